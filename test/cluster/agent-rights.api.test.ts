@@ -17,6 +17,7 @@ import {
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { chartObjects, createAll } from '../controller/chart-objects.ts';
 import { objectOf } from '../controller/proposals.ts';
+import { type AuditLog, createAuditLog } from './audit-log.ts';
 import { type ControlPlane, type ServiceAccountClient, startControlPlane } from './control-plane.ts';
 import { installCustomResources } from './custom-resources.ts';
 import { type FaultProxy, startFaultProxy } from './fault-proxy.ts';
@@ -32,12 +33,7 @@ import {
   syntheticWorkloads,
   type WorkloadPrefix,
 } from './synthetic-workloads.ts';
-import {
-  testsWithoutOneRight,
-  unneededRights,
-  type VisibleFunction,
-  worksWithin,
-} from './visible-functions.ts';
+import { testsWithoutOneRight, unneededRights, type VisibleFunction, succeeds } from './visible-functions.ts';
 
 const OWN = 'runtime-enforcer';
 const ACCOUNT = 'runtime-enforcer-agent';
@@ -48,11 +44,13 @@ let plane: ControlPlane;
 let proxy: FaultProxy;
 let account: ServiceAccountClient;
 let rights: RevocableRights;
+let audit: AuditLog;
 let workloads: SyntheticWorkloads;
 let next = 0;
 
 beforeAll(async () => {
-  plane = await startControlPlane();
+  audit = await createAuditLog();
+  plane = await startControlPlane({ apiServerArguments: audit.apiServerArguments });
   const { client } = plane.admin;
   await installCustomResources(client);
   workloads = syntheticWorkloads(client);
@@ -68,11 +66,12 @@ beforeAll(async () => {
   proxy = await startFaultProxy(plane);
   account = await plane.serviceAccount(OWN, ACCOUNT, { server: proxy.url });
   const roles = objects.filter(({ kind }) => kind === 'ClusterRole' || kind === 'Role');
-  rights = revocableRights(client, { namespace: OWN, name: ACCOUNT }, roles);
+  rights = revocableRights(client, { namespace: OWN, name: ACCOUNT }, roles, audit);
 });
 afterAll(async () => {
   await proxy.stop();
   await plane.stop();
+  await audit.remove();
 });
 
 const create = async (resource: Resource, body: object, namespace = NAMESPACE): Promise<KubeObject> =>
@@ -89,7 +88,7 @@ async function isLearned(kind: WorkloadPrefix, exists = false): Promise<boolean>
   await learner.start();
   exec({ namespace: NAMESPACE, podName: metadata.name, podUid: metadata.uid ?? '' }, '/bin/server');
   try {
-    return await worksWithin(async () => {
+    return await succeeds(async () => {
       const proposal = await objectOf(plane.admin.client, WORKLOAD_POLICY_PROPOSALS, NAMESPACE, name);
       return allowedIn(proposal).includes('/bin/server');
     });
@@ -133,7 +132,7 @@ async function isEnforced(): Promise<boolean> {
     spec,
   });
   try {
-    return await worksWithin(() => table.state(`${NAMESPACE}/${name}`)?.state === 'ready');
+    return await succeeds(() => table.state(`${NAMESPACE}/${name}`)?.state === 'ready');
   } finally {
     await watch.stop();
   }
@@ -150,7 +149,7 @@ async function isPodRead(): Promise<boolean> {
     containerName: 'main',
   };
   const read = createPodReader(account.client);
-  return await worksWithin(async () => {
+  return await succeeds(async () => {
     const facts = await read(names, AbortSignal.timeout(10_000));
     return facts !== undefined && facts.labels.size > 0 && facts.images.size > 0;
   });
@@ -192,15 +191,16 @@ async function ownDaemonSet(before: 'there' | 'deleted without rights'): Promise
   const state = async () => await own.state(AbortSignal.timeout(1_000));
   own.start();
   try {
-    if (before === 'there') return await worksWithin(async () => (await state()) === 'present');
-    await worksWithin(async () => (await state()) === 'present');
-    const followed = `watch=true`;
-    await worksWithin(() => proxy.requests.some((each) => each.includes(name) && each.includes(followed)));
+    if (before === 'there') return await succeeds(async () => (await state()) === 'present');
+    await expect.poll(state).toBe('present');
+    await expect
+      .poll(() => proxy.requests.some((each) => each.includes(name) && each.includes('watch=true')))
+      .toBe(true);
     const path = objectPath({ resource: DAEMON_SETS, namespace: OWN, name });
     // The RBAC rules are deleted with the DaemonSet.
     proxy.setFault((request) => (request === `GET ${path}` ? { status: 403 } : undefined));
     await plane.admin.client.request({ method: 'DELETE', path });
-    return await worksWithin(async () => (await state()) === 'deleted');
+    return await succeeds(async () => (await state()) === 'deleted');
   } finally {
     proxy.setFault(undefined);
     await own.stop();

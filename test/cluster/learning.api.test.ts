@@ -431,7 +431,7 @@ describe('learning', () => {
     expect(counts.get('learned_paths_lost') ?? 0).toBe(0);
   });
 
-  it('finds the run of a CronJob that is deleted seconds after a busy start, and counts one that is not found', async () => {
+  it('looks up the run of a CronJob first after a busy start, and counts one that is deleted', async () => {
     const namespace = await namespaceOf('runs');
     const { replicaSet } = await deploy(namespace, 'web');
     const owners = controlledBy('ReplicaSet', replicaSet);
@@ -457,9 +457,10 @@ describe('learning', () => {
     for (const each of others) exec(each, '/bin/server');
     exec(deleted, '/bin/backup', ofCronJob('deleted'));
     exec(brief, '/bin/backup', ofCronJob('brief'));
-    await sleep(4_000);
-    await remove(brief);
     await hasPath(namespace, 'cronjob-brief', '/bin/backup');
+    // At 5 lookups per second after a burst of 50, the first 70 take 4 s.
+    const lookups = proxy.requests.filter((line) => line.includes(`/namespaces/${namespace}/pods/`));
+    expect(lookups.slice(0, 70)).toContainEqual(expect.stringContaining(brief.podName));
     await eventually('the count', () => counts.get('learned_containers_lost') === 1 || undefined);
     expect(counts.get('learned_paths_lost')).toBe(1);
     expect(lines.filter((line) => line.startsWith('pod was deleted before'))).toHaveLength(1);

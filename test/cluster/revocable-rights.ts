@@ -2,6 +2,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { eventually } from '../runtime/eventually.ts';
+import type { AuditLog } from './audit-log.ts';
 import type { PolicyRule } from './service-account.ts';
 
 const RBAC = { group: 'rbac.authorization.k8s.io', version: 'v1' } as const;
@@ -33,6 +34,8 @@ export interface RevocableRights {
   revoke(right: Right): Promise<void>;
   /** Restores all permissions. Resolves when the change is in effect. */
   restore(): Promise<void>;
+  /** Whether the API server has denied a request for the revoked permission. */
+  isDenied(): Promise<boolean>;
 }
 
 /** @param roles the ClusterRoles and Roles that the account is bound to */
@@ -40,6 +43,7 @@ export function revocableRights(
   client: ApiClient,
   account: { readonly namespace: string; readonly name: string },
   roles: readonly KubeObject[],
+  audit: AuditLog,
 ): RevocableRights {
   const user = `system:serviceaccount:${account.namespace}:${account.name}`;
   const pathOf = ({ kind, metadata: { name, namespace } }: KubeObject): string =>
@@ -48,6 +52,8 @@ export function revocableRights(
       : objectPath({ resource: CLUSTER_ROLES, name });
   const rulesOf = (role: KubeObject) => role['rules'] as readonly PolicyRule[];
   let revoked: Right | undefined;
+  /** The length of the audit log when the permission was revoked. */
+  let auditOffset = 0;
 
   async function write(role: KubeObject, rules: readonly PolicyRule[]): Promise<void> {
     const path = pathOf(role);
@@ -72,11 +78,11 @@ export function revocableRights(
     return (answer as { readonly status: { readonly allowed: boolean } }).status.allowed;
   }
 
-  async function takenIn({ verbs, resource }: Right, isGiven: boolean): Promise<void> {
+  async function waitForEffect({ verbs, resource }: Right, isGiven: boolean): Promise<void> {
     for (const role of roles) {
       for (const rule of rulesOf(role)) {
         for (const verb of verbs.filter((each) => gives(rule, { verbs: [each], resource }))) {
-          const what = `RBAC has taken in the right to ${verb} ${resource}`;
+          const what = `RBAC has applied the change of the permission to ${verb} ${resource}`;
           const place = role.kind === 'Role' ? role.metadata.namespace : undefined;
           await eventually(what, async () =>
             (await isAllowed(rule, verb, resource, place)) === isGiven ? true : undefined,
@@ -95,13 +101,22 @@ export function revocableRights(
           role,
           rulesOf(role).flatMap((rule) => without(rule, right)),
         );
-      await takenIn(right, false);
+      await waitForEffect(right, false);
+      auditOffset = (await audit.read()).length;
     },
     async restore() {
       if (revoked === undefined) return;
       for (const role of roles) await write(role, rulesOf(role));
-      await takenIn(revoked, true);
+      await waitForEffect(revoked, true);
       revoked = undefined;
+    },
+    async isDenied() {
+      if (revoked === undefined) return false;
+      const { verbs, resource } = revoked;
+      return (await audit.read()).slice(auditOffset).some(({ verb, objectRef, responseStatus }) => {
+        const requested = [objectRef?.resource, objectRef?.subresource].filter(Boolean).join('/');
+        return responseStatus.code === 403 && verbs.includes(verb) && requested === resource;
+      });
     },
   };
 }

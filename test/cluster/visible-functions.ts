@@ -2,11 +2,10 @@ import { expect, it } from 'vitest';
 import { eventually } from '../runtime/eventually.ts';
 import { gives, type RevocableRights, rightOf } from './revocable-rights.ts';
 
-/** How long something that works may take on a busy machine. */
-const WORKS_MS = 60_000;
-/** After this long without its right, a function counts as not working. */
-const FAILS_MS = 4_000;
-let isRevoked = false;
+/** After a denied request, a feature has this long to succeed by another request. */
+const AFTER_DENIAL_MS = 1_500;
+/** Set while a test runs without one permission. */
+let reduced: RevocableRights | undefined;
 
 /** A feature, the permission that it needs (see `rightOf`), and a check whether it works. */
 export type VisibleFunction = readonly [what: string, right: string, works: () => Promise<boolean>];
@@ -20,8 +19,8 @@ export function testsWithoutOneRight(
     const right = rightOf(text);
     expect(rights().rules.some((rule) => gives(rule, right))).toBe(true);
     await rights().revoke(right);
-    isRevoked = true;
-    expect(await works().finally(() => (isRevoked = false))).toBe(false);
+    reduced = rights();
+    expect(await works().finally(() => (reduced = undefined))).toBe(false);
     await rights().restore();
     expect(await works()).toBe(true);
   });
@@ -42,16 +41,13 @@ export function unneededRights(
   );
 }
 
-/**
- * Whether something works.
- * @param failsMs after this long without its right it counts as not working
- */
-export async function worksWithin(
-  works: () => Promise<boolean> | boolean,
-  failsMs = FAILS_MS,
-): Promise<boolean> {
-  const budgetMs = isRevoked ? failsMs : WORKS_MS;
-  return await eventually('it works', async () => ((await works()) ? true : undefined), budgetMs).catch(
-    () => false,
-  );
+/** Waits until a check passes, or still fails after the API server has denied the revoked permission. */
+export async function succeeds(check: () => Promise<boolean> | boolean): Promise<boolean> {
+  const outcome = await eventually('the feature works or its request is denied', async () => {
+    if (await reduced?.isDenied()) return 'denied';
+    return (await check()) ? 'works' : undefined;
+  });
+  if (outcome === 'works') return true;
+  const passed = async (): Promise<true | undefined> => (await check()) || undefined;
+  return await eventually('the feature works', passed, AFTER_DENIAL_MS).catch(() => false);
 }

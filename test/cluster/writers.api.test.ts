@@ -76,8 +76,12 @@ describe('leaseElector', () => {
 
   function candidate(name: string, identity: string, client = account.client, timings = FAST) {
     const log: string[] = [];
+    let attempts = 0;
     const elector = createLeaseElector({
-      client,
+      client: {
+        ...client,
+        request: async (request) => await client.request(request).finally(() => attempts++),
+      },
       namespace: NAMESPACE,
       name,
       identity,
@@ -87,7 +91,8 @@ describe('leaseElector', () => {
     });
     electors.push(elector);
     elector.start();
-    return { elector, log };
+    const hasTried = async (): Promise<void> => await expect.poll(() => attempts).toBeGreaterThan(3);
+    return { elector, log, hasTried };
   }
 
   const leads = async (what: string, elector: LeaseElector, is = true) =>
@@ -99,7 +104,7 @@ describe('leaseElector', () => {
     const first = candidate('handed', 'first', account.client, timings);
     await leads('the first leads', first.elector);
     const second = candidate('handed', 'second', account.client, timings);
-    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    await second.hasTried();
     expect(second.elector.isLeader()).toBe(false);
     await first.elector.stop();
     await leads('the second leads', second.elector);
@@ -123,7 +128,7 @@ describe('leaseElector', () => {
     const first = candidate(lease, 'first');
     await leads('the first leads', first.elector);
     const second = candidate(lease, 'second', plane.admin.client);
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    await second.hasTried();
     proxy.setFault(() => fault);
     let together = 0;
     const watching = setInterval(() => {

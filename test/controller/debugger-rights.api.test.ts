@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { renderChart } from '../chart/render-chart.ts';
+import { type AuditLog, createAuditLog } from '../cluster/audit-log.ts';
 import { type ControlPlane, startControlPlane } from '../cluster/control-plane.ts';
 import { freePorts } from '../cluster/port.ts';
 import { type RevocableRights, revocableRights } from '../cluster/revocable-rights.ts';
@@ -22,11 +23,13 @@ let plane: ControlPlane;
 let agent: SimulatedAgent;
 let runner: DebuggerRunner;
 let rights: RevocableRights;
+let audit: AuditLog;
 let directory = '';
 
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-debugger-rights-'));
-  plane = await startControlPlane();
+  audit = await createAuditLog();
+  plane = await startControlPlane({ apiServerArguments: audit.apiServerArguments });
   const { client } = plane.admin;
   for (const name of [NAMESPACE, CONTROLLER_NAMESPACE]) await plane.serviceAccount(name, 'default');
   const [port = 0] = await freePorts(1);
@@ -41,11 +44,12 @@ beforeAll(async () => {
     .map(({ object }) => object)
     .filter(({ kind }) => kind === 'ClusterRole' || kind === 'Role');
   const account = { namespace: CONTROLLER_NAMESPACE, name: 'runtime-enforcer-debugger' };
-  rights = revocableRights(client, account, roles);
+  rights = revocableRights(client, account, roles, audit);
 });
 afterAll(async () => {
   await agent.stop();
   await plane.stop();
+  await audit.remove();
   await rm(directory, { recursive: true, force: true });
 });
 

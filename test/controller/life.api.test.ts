@@ -7,7 +7,7 @@ import { type ControlPlane, startControlPlane } from '../cluster/control-plane.t
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources';
 import { installCustomResources } from '../cluster/custom-resources.ts';
 import { eventually } from '../runtime/eventually.ts';
-import { type AuditLog, createAuditLog } from './audit-log.ts';
+import { type AuditLog, createAuditLog } from '../cluster/audit-log.ts';
 import { createAll } from './chart-objects.ts';
 import {
   CONTROLLER_ACCOUNT,

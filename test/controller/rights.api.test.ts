@@ -4,17 +4,17 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { leaseRecordOf } from '@runtime-enforcer/kube/lease-record';
 import { LEASES } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type AuditLog, createAuditLog } from '../cluster/audit-log.ts';
 import { type ControlPlane, startControlPlane } from '../cluster/control-plane.ts';
 import { installCustomResources } from '../cluster/custom-resources.ts';
-import { type RevocableRights, revocableRights, type Right } from '../cluster/revocable-rights.ts';
+import { type RevocableRights, revocableRights } from '../cluster/revocable-rights.ts';
 import {
   testsWithoutOneRight,
   unneededRights,
   type VisibleFunction,
-  worksWithin,
+  succeeds,
 } from '../cluster/visible-functions.ts';
 import { eventually } from '../runtime/eventually.ts';
-import { type AuditLog, createAuditLog } from './audit-log.ts';
 import { chartObjects, createAll } from './chart-objects.ts';
 import {
   CONTROLLER_ACCOUNT,
@@ -31,8 +31,6 @@ const NAMESPACE = 'shop';
 const ENDING = 'ending';
 const API_VERSION = 'runtimeenforcer.kubewarden.io/v1alpha1';
 const GROUP_PATH = `/apis/${API_VERSION}/namespaces`;
-/** Time in which the controller could still succeed by another request. */
-const AFTER_DENIAL_MS = 1_500;
 const LEASE = '4e873589.rancher.io';
 
 const POD = { containers: [{ name: 'app', image: 'app' }], restartPolicy: 'Never' };
@@ -58,8 +56,6 @@ let controller: ControllerProcess;
 let rights: RevocableRights;
 let command: readonly string[];
 let audit: AuditLog;
-/** The revoked permission, and the length of the audit log at that time. */
-let revoked: (Right & { readonly auditOffset: number }) | undefined;
 
 beforeAll(async () => {
   audit = await createAuditLog();
@@ -77,18 +73,7 @@ beforeAll(async () => {
       kind === 'Role' || (kind === 'ClusterRole' && metadata.name === CONTROLLER_ACCOUNT),
   );
   const account = { namespace: CONTROLLER_NAMESPACE, name: CONTROLLER_ACCOUNT };
-  const granted = revocableRights(client, account, roles);
-  rights = {
-    rules: granted.rules,
-    async revoke(right) {
-      await granted.revoke(right);
-      revoked = { ...right, auditOffset: (await audit.read()).length };
-    },
-    async restore() {
-      revoked = undefined;
-      await granted.restore();
-    },
-  };
+  rights = revocableRights(client, account, roles, audit);
   for (const [plural, { group, spec }] of Object.entries(WORKLOADS)) {
     const path = `/apis/${group}/v1/namespaces/${NAMESPACE}/${plural}`;
     expect((await send('POST', path, { metadata: { name: 'app' }, spec })).status).toBe(201);
@@ -111,24 +96,6 @@ afterAll(async () => {
 
 const send = async (method: 'GET' | 'POST' | 'PATCH' | 'DELETE', path: string, body?: unknown) =>
   await directRequest(plane, { method, path, ...(body !== undefined && { body }) });
-
-/** Waits until something works, or still fails after the API server has denied the revoked permission. */
-async function succeeds(check: () => Promise<boolean>): Promise<boolean> {
-  await eventually(
-    'the function works or its request is denied',
-    async () => (await isDenied()) || (await check()) || undefined,
-  );
-  return await worksWithin(check, AFTER_DENIAL_MS);
-}
-
-async function isDenied(): Promise<boolean> {
-  if (revoked === undefined) return false;
-  const { verbs, resource, auditOffset } = revoked;
-  return (await audit.read()).slice(auditOffset).some(({ verb, objectRef, responseStatus }) => {
-    const requested = [objectRef?.resource, objectRef?.subresource].filter(Boolean).join('/');
-    return responseStatus.code === 403 && verbs.includes(verb) && requested === resource;
-  });
-}
 
 async function readerBinding(): Promise<KubeObject[]> {
   await plane.serviceAccount('monitoring', 'prometheus');

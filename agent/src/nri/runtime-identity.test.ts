@@ -15,7 +15,12 @@ beforeEach(async () => {
 afterEach(async () => await rm(directory, { recursive: true, force: true }));
 
 it('reads the name and version without becoming a plugin', async () => {
-  const runtime = await startFakeRuntime({ socketPath, name: 'containerd', version: 'v2.1.9' });
+  const runtime = await startFakeRuntime({
+    socketPath,
+    requestTimeoutMs: 60_000,
+    name: 'containerd',
+    version: 'v2.1.9',
+  });
   try {
     const asked = readRuntimeIdentity(socketPath);
     const plugin = await runtime.accept();
@@ -28,7 +33,7 @@ it('reads the name and version without becoming a plugin', async () => {
 });
 
 it('times out if the runtime accepts no plugins', async () => {
-  const runtime = await startFakeRuntime({ socketPath });
+  const runtime = await startFakeRuntime({ socketPath, requestTimeoutMs: 60_000 });
   try {
     expect(await readRuntimeIdentity(socketPath, 50)).toBeUndefined();
   } finally {

@@ -1,5 +1,5 @@
-import { setTimeout as delay } from 'node:timers/promises';
-import { describe, expect, it } from 'vitest';
+import { once } from 'node:events';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { EventCarrier } from '../testing/fake-runtime.ts';
 import { ContainerRefusedError } from './handlers.ts';
 import {
@@ -9,6 +9,7 @@ import {
 } from '../testing/plugin-fixture.ts';
 
 const CARRIERS: EventCarrier[] = ['dedicated', 'StateChange'];
+const NEVER = Promise.withResolvers<undefined>().promise;
 
 const { startRuntime, createPlugin, connectPlugin } = usePluginFixture();
 
@@ -52,7 +53,7 @@ describe.each(CARRIERS)('container events by %s', (carrier) => {
       {
         async startContainer(_, { name }, deadline) {
           if (name !== 'slow') return;
-          await delay(3_000, undefined, { signal: deadline }).catch(() => undefined);
+          await once(deadline, 'abort');
           aborted = deadline.reason;
         },
       },
@@ -69,19 +70,29 @@ describe.each(CARRIERS)('container events by %s', (carrier) => {
   });
 
   it('use the deadline of the call if it is shorter', async () => {
+    const called = Promise.withResolvers<undefined>();
     const { seen, plugin } = await connectPlugin(
-      { startContainer: () => delay(2_000) },
-      { requestTimeoutMs: 10_000, replyTimeoutMs: 1_000 },
+      {
+        startContainer() {
+          called.resolve(undefined);
+          return NEVER;
+        },
+      },
+      { requestTimeoutMs: 100_000, replyTimeoutMs: 60_000 },
     );
-    await expect(seen.startContainer(pod, container, carrier)).rejects.toThrow('no decision within 750 ms');
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const started = seen.startContainer(pod, container, carrier);
+    await called.promise;
+    const refused = expect(started).rejects.toThrow('no decision within 45000 ms');
+    await Promise.all([refused, vi.advanceTimersByTimeAsync(45_000)]);
     expect(plugin.connected).toBe(true);
   });
 
   it('answer a removal in time and without error, whatever its handler does', async () => {
     const { seen, plugin, counts, logged } = await connectPlugin(
       {
-        removeContainer: (_, { name }) =>
-          name === 'slow' ? delay(1_000) : Promise.reject(new Error('unknown')),
+        removeContainer: (_, { name }) => (name === 'slow' ? NEVER : Promise.reject(new Error('unknown'))),
       },
       { requestTimeoutMs: 200 },
     );

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   EVIDENCE_ANNOTATION,
   PROMOTE_LABEL,
@@ -66,6 +65,15 @@ function world() {
     policy: (name: string, labels: Record<string, string> = {}) =>
       api.put(`${POLICIES}/${name}`, { metadata: { name, labels }, spec: { mode: 'monitor' } }),
     failure: (name: string) => conditionsOf(api.get(`${PROPOSALS}/${name}`) ?? { metadata: { name } })[0],
+    /** Resolves when all earlier changes are reconciled: a later one, in another namespace, has been. */
+    caughtUp: async (promotion: Promotion) => {
+      const later = `${ROOT}-later/workloadpolicyproposals/later`;
+      api.put(`${ROOT}-later/workloadpolicies/later`, {
+        metadata: { labels: { [PROMOTED_FROM_LABEL]: 'later' } },
+      });
+      api.put(later, {});
+      await eventually('the queue is empty', () => api.get(later) === undefined && promotion.depth() === 0);
+    },
   };
 }
 
@@ -123,9 +131,10 @@ describe('promotion', () => {
   });
 
   it('keeps a proposal whose deleted policy is still in the cache', async () => {
-    const { api, start, propose, policy } = world();
+    const { api, start, propose, policy, caughtUp } = world();
     policy('deploy-web', { [PROMOTED_FROM_LABEL]: 'deploy-web' });
-    await start().synced;
+    const promotion = start();
+    await promotion.synced;
     // The watch does not deliver the deletion.
     const asked: string[] = [];
     api.intercept = (moment, { method = 'GET', path }) => {
@@ -136,7 +145,7 @@ describe('promotion', () => {
     };
     propose('deploy-web');
     await eventually('the proposal is reconciled', () => asked.includes(`GET ${POLICIES}/deploy-web`));
-    await sleep(20);
+    await caughtUp(promotion);
     expect(api.list(PROPOSALS)).toHaveLength(1);
   });
 
@@ -156,11 +165,11 @@ describe('promotion', () => {
     ],
     ['InvalidProposal', 'deploy-web', 'monitor', { spec: { rulesByContainer: { 'No Name': {} } } }],
   ])('reports %s once with a remedy, and does not retry', async (reason, name, promote, fields) => {
-    const { api, events, start, propose, failure } = world();
+    const { api, events, start, propose, failure, caughtUp } = world();
     propose(name, promote, fields);
-    start();
+    const first = start();
     await eventually('it is reported', () => failure(name) !== undefined && events.notes.length > 0);
-    await sleep(50);
+    await caughtUp(first);
     expect(failure(name)).toMatchObject({
       type: 'PromotionFailed',
       status: 'True',
@@ -170,11 +179,11 @@ describe('promotion', () => {
     expect(events.notes).toEqual([
       expect.objectContaining({ type: 'Warning', reason: 'PromotionFailed' }) as object,
     ]);
+    await first.stop();
     const before = api.requests.length;
-    start();
-    await sleep(100);
+    await caughtUp(start());
     const writes = api.requests.slice(before).filter((request) => !request.startsWith('GET'));
-    expect(writes).toEqual([]);
+    expect(writes.filter((request) => request.includes(`${ROOT}/`))).toEqual([]);
     expect(api.list(POLICIES)).toEqual([]);
   });
 
@@ -211,7 +220,7 @@ describe('promotion', () => {
   });
 
   it('delays the retry of a rejected policy, even if the error message varies', async () => {
-    const { api, start, propose, failure } = world();
+    const { api, start, propose, failure, caughtUp } = world();
     let refusals = 0;
     api.intercept = (moment, { method, path }) => {
       if (moment === 'before' && method === 'POST' && path === POLICIES) {
@@ -219,9 +228,9 @@ describe('promotion', () => {
       }
     };
     propose('deploy-web', 'monitor');
-    start();
+    const promotion = start();
     await eventually('reported', () => failure('deploy-web') !== undefined);
-    await sleep(100);
+    await caughtUp(promotion);
     expect(refusals).toBe(1);
     expect(failure('deploy-web')).toMatchObject({
       reason: 'PolicyRefused',
@@ -233,7 +242,7 @@ describe('promotion', () => {
   });
 
   it('skips a terminating namespace', async () => {
-    const { api, start, propose, failure } = world();
+    const { api, start, propose, failure, caughtUp } = world();
     api.intercept = (_, { method, path }) => {
       if (method === 'POST' && path === POLICIES) {
         const details = { causes: [{ reason: 'NamespaceTerminating' }] };
@@ -241,8 +250,7 @@ describe('promotion', () => {
       }
     };
     propose('deploy-web', 'monitor');
-    await start().synced;
-    await sleep(50);
+    await caughtUp(start());
     expect(failure('deploy-web')).toBeUndefined();
   });
 
@@ -260,11 +268,13 @@ describe('promotion', () => {
   });
 
   it('writes nothing when it does not lead', async () => {
-    const { api, start, propose } = world();
+    const { api, errors, start, propose } = world();
     propose('deploy-web', 'monitor');
     propose('deploy-db', 'no');
     start(createLeaderClient(api.client, () => false));
-    await sleep(100);
+    await eventually('both writes are refused', () =>
+      [`POST ${POLICIES}`, `${PROPOSALS}/deploy-db`].every((write) => errors.join('\n').includes(write)),
+    );
     expect(api.requests.every((request) => request.startsWith('GET'))).toBe(true);
   });
 });

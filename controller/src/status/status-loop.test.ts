@@ -141,8 +141,18 @@ const observation = (executablePath: string) => ({
 let cluster: ReturnType<typeof createCluster>;
 afterEach(async () => await cluster.stop());
 
+function useFakeClock(): void {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+}
+
+async function advance(ms: number): Promise<void> {
+  for (let passed = 0; passed < ms; passed += 10) await vi.advanceTimersByTimeAsync(10);
+}
+
 describe('nodes', () => {
   it('are ready, failing, changing or missing, and their states are written once', async () => {
+    useFakeClock();
     cluster = createCluster(['n1', 'n2', 'n3', 'n4']);
     const { api, agent } = cluster;
     putPolicy(api);
@@ -151,7 +161,7 @@ describe('nodes', () => {
     agent('n3').setPolicy('shop/web', { mode: 'monitor' });
     agent('n4').setReachable(false);
     cluster.start();
-    await eventually('there is a status', () => cluster.status().totalNodes === 4);
+    while (cluster.status().totalNodes !== 4) await advance(10);
     const { nodesWithIssues, nodesTransitioning, phase, successfulNodes } = cluster.status();
     expect({ phase, successfulNodes }).toEqual({ phase: 'Failed', successfulNodes: 1 });
     expect(nodesWithIssues.get('n2')).toMatchObject({ code: 'Failed', message: 'no room' });
@@ -162,14 +172,14 @@ describe('nodes', () => {
     expect(nodesTransitioning).toMatchObject([{ nodeName: 'n3', code: 'Transitioning' }]);
     const writes = (): number => api.requests.filter((request) => !request.startsWith('GET')).length;
     const before = writes();
-    await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS * 20));
+    await advance(2_000);
     expect(writes()).toBe(before);
 
     agent('n2').setPolicy('shop/web', {});
     agent('n3').setPolicy('shop/web', {});
     agent('n4').setPolicy('shop/web', {});
     agent('n4').setReachable(true);
-    await eventually('all are ready', () => cluster.status().phase === 'Ready');
+    while (cluster.status().phase !== 'Ready') await advance(10);
     expect(cluster.status().conditions).toMatchObject([
       { type: 'Ready', status: 'True' },
       { type: 'Progressing', status: 'False' },
@@ -225,30 +235,12 @@ describe('nodes', () => {
     expect(cluster.status().nodesWithIssues.get('n1')?.message).toContain('reports another node name');
     expect(cluster.status().violationCount).toBe(0);
   });
-
-  it("are reconciled after a write by another client, but not after the controller's own", async () => {
-    cluster = createCluster(['n1']);
-    const { api, agent, outcomes } = cluster;
-    putPolicy(api);
-    agent('n1').setPolicy('shop/web', {});
-    cluster.start();
-    await eventually('it is ready', () => cluster.status().phase === 'Ready');
-    await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS * 20));
-    expect(outcomes.at(-1)).toBe('written');
-    const before = outcomes.length;
-    const path = `${POLICIES}/web`;
-    api.put(path, { ...api.get(path), status: {} });
-    await eventually('its status is there again', () => cluster.status().phase === 'Ready');
-    await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS * 20));
-    expect(outcomes.slice(before)).toEqual(['written']);
-  });
 });
 
 describe('scheduling', () => {
   /** A loop with an interval of 1 s on a fake clock, after its first write. */
   async function startOnFakeClock(nodeNames: readonly string[]): Promise<void> {
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
-    onTestFinished(() => void vi.useRealTimers());
+    useFakeClock();
     cluster = createCluster(nodeNames);
     putPolicy(cluster.api);
     cluster.start(1_000);
@@ -257,9 +249,13 @@ describe('scheduling', () => {
     expect(cluster.outcomes.splice(0)).toEqual(['written']);
   }
 
-  async function advance(ms: number): Promise<void> {
-    for (let passed = 0; passed < ms; passed += 10) await vi.advanceTimersByTimeAsync(10);
-  }
+  it("reconciles after a write by another client, but not after the controller's own", async () => {
+    await startOnFakeClock(['n1']);
+    const path = `${POLICIES}/web`;
+    cluster.api.put(path, { ...cluster.api.get(path), status: {} });
+    await advance(3_000);
+    expect([cluster.outcomes, cluster.status().totalNodes]).toEqual([['written'], 1]);
+  });
 
   it('writes once for a change that nodes report one after the other', async () => {
     const nodeNames = Array.from({ length: 15 }, (_, index) => `n${index}`);

@@ -1,7 +1,6 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { CoreV1Api } from '@kubernetes/client-node';
 import { createServer } from 'node:https';
 import { once } from 'node:events';
@@ -152,7 +151,8 @@ describe('apiClient', () => {
       },
     });
     const refused = expect(waiting).rejects.toThrow('not any more');
-    await sleep(50);
+    // A later request, with a pool of its own, is sent and answered in the meantime.
+    await (await fake(({ reply }) => reply(200, {}))).client.request({ path: '/' });
     expect(asked).toBe(0);
     for (const { reply } of held) reply(200, {});
     await refused;

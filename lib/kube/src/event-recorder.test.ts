@@ -139,19 +139,20 @@ describe('eventRecorder', () => {
   });
 
   it('pauses between Events only if many are queued', async () => {
-    const { recorder } = await open(({ reply }) => reply(200, {}));
-    const took = async (count: number): Promise<number> => {
-      const start = performance.now();
-      for (let index = 0; index < count; index++) {
-        recorder.record(note({ subject: { ...note().subject, name: `of-${count}-${index}` } }));
-      }
-      await recorder.flush();
-      return performance.now() - start;
-    };
-    const few = await took(25);
-    // A pause follows all but the last 26.
-    expect(await took(36)).toBeGreaterThan(few + 400);
-    expect(recorder.counters()).toEqual({ written: 61, suppressed: 0, lost: 0 });
+    const arrivedAtMs: number[] = [];
+    const { recorder } = await open(({ reply }) => {
+      arrivedAtMs.push(performance.now());
+      reply(200, {});
+    });
+    for (let index = 0; index < 36; index++) {
+      recorder.record(note({ subject: { ...note().subject, name: `web-${index}` } }));
+    }
+    await recorder.flush();
+    const gapsMs = arrivedAtMs.slice(1).map((atMs, index) => atMs - (arrivedAtMs[index] ?? 0));
+    // A pause of 50 ms follows all but the last 26. A busy machine can only lengthen a gap.
+    expect(Math.min(...gapsMs.slice(0, 10))).toBeGreaterThan(45);
+    expect(Math.min(...gapsMs.slice(10))).toBeLessThan(45);
+    expect(recorder.counters()).toEqual({ written: 36, suppressed: 0, lost: 0 });
   });
 
   it('keeps the name of the Event within bounds', async () => {

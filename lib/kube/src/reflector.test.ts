@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
   type FakeApiServer,
   type FakeRequest,
@@ -277,16 +277,16 @@ describe('reflector', () => {
     expect(changes).toHaveLength(2);
   });
 
-  it('stops immediately in any state and sends no further request', async () => {
+  it('stops during a watch and sends no further request', async () => {
     const { fake, reflector: mine } = await reflect((request) => {
       if (request.url.searchParams.has('watch')) request.watch();
       else request.reply(200, listOf(10));
     });
-    await mine.synced;
-    await mine.stop();
-    const before = fake.requests.length;
-    await new Promise((resolve) => setTimeout(resolve, 100));
-    expect(fake.requests).toHaveLength(before);
+    await waitFor(() => expect(fake.requests).toHaveLength(2));
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    await Promise.all([mine.stop(), vi.advanceTimersByTimeAsync(60_000)]).finally(() => vi.useRealTimers());
+    await fake.client.request({ path: '/later' });
+    expect(fake.requests.slice(2)).toEqual(['GET /later']);
   });
 
   it('lets other work run while thousands of events come', async () => {
