@@ -53,7 +53,7 @@ export async function startController(options: ControllerOptions, log: Logger): 
       try {
         await each();
       } catch (err) {
-        log.error({ err }, 'a part of the controller did not stop cleanly');
+        log.error({ err }, 'a controller component failed to stop');
       }
     }
   };
@@ -130,7 +130,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     observeExportLosses(metrics.registry, collector);
   }
   if (directory === undefined)
-    log.warn({}, 'agents are not read, so that every status shows all nodes as missing');
+    log.warn({}, 'calls to agents are disabled; every status shows all nodes as missing');
   const agentCertificates =
     directory === undefined ? undefined : await openStore({ directory, names: CERTIFICATE_FILE_NAMES });
   observeCertificateEnds(metrics.registry, {

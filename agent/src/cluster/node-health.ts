@@ -11,7 +11,7 @@ export interface HealthSubjects {
   policies?: { waitingFor(): string | undefined } | undefined;
 }
 
-const NOT_ATTACHED = 'the program is not attached: enforcement was taken off this node';
+const NOT_ATTACHED = 'the program is not attached: enforcement was removed from this node';
 
 /** The probes evaluate the current state. `notCalled` does not affect liveness, because a restart does not fix it. */
 export function createNodeHealth(): HealthChecks & { readonly subjects: HealthSubjects } {

@@ -72,7 +72,7 @@ export function createOwnershipLoop(parts: {
         case 'refused':
           isRefused = true;
           log.warn({ reason: answer.reason }, 'the current agent refused the handover; standing by');
-          onStandby(`another agent keeps this node: ${answer.reason}; taking over when it ends`);
+          onStandby(`another agent owns this node: ${answer.reason}; taking over when it ends`);
           return;
         case 'silent':
           log.warn({ reason: answer.reason }, 'the current agent does not answer; will retry the handover');

@@ -21,7 +21,7 @@ import type { HealthSubjects } from './node-health.ts';
 import type { NodeTerm } from './ownership-loop.ts';
 import { serveObservers } from './serve-observers.ts';
 
-/** Shutdown timeouts. That of the term includes the gRPC server's and the reserve of the ownership loop. */
+/** Shutdown timeouts. The term's includes the gRPC server's timeout and the reserve of the ownership loop. */
 const AGENT_STOP_MS = 2_000;
 const STORE_STOP_MS = 5_000;
 const FILE_STOP_MS = 500;

@@ -94,7 +94,7 @@ export function createPodNotices(parts: {
     refused(pod, { id, name }, reason) {
       // The binder keeps a refused container until its removal, although it may never run.
       renewAt.set(id, performance.now() + RENEW_AFTER_MS);
-      noteContainer(pod, name, CONTAINER_EVENT.refused, `was kept from starting: ${reason}`);
+      noteContainer(pod, name, CONTAINER_EVENT.refused, `was prevented from starting: ${reason}`);
     },
     boundAfterRefusal: (pod, { name }) =>
       noteContainer(pod, name, CONTAINER_EVENT.bound, 'is bound and starts'),

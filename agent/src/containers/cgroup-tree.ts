@@ -75,7 +75,7 @@ export async function findContainerCgroup(
   return { path, directory, id: idOf(native, tree, directory), level: path.split('/').length - 1 };
 }
 
-/** The id that a cgroup of this path has now; 0 where there is none. Throws a NativeError for any other failure. */
+/** The current id of the cgroup at this path; 0 if it is missing. Throws a NativeError for any other failure. */
 export function presentCgroupId(
   native: Pick<Native, 'cgroupId'>,
   { root }: Pick<CgroupTree, 'root'>,
@@ -116,7 +116,7 @@ async function pathOf(tree: CgroupTree, cgroupsPath: string, pid: number): Promi
   }
 }
 
-/** The path that the text of /proc/<pid>/cgroup names for the hierarchy. */
+/** The hierarchy's path in the text of /proc/<pid>/cgroup. */
 export function cgroupIn(text: string, { version }: Pick<CgroupTree, 'version'>): string | undefined {
   for (const line of text.split('\n')) {
     const [, hierarchy, controllers, path] = /^(\d+):([^:]*):(.*)$/s.exec(line) ?? [];

@@ -9,7 +9,7 @@ export type { BoundContainer } from './bound-container.ts';
 /** The policy that a pod names is not loaded. */
 export class PolicyNotReadyError extends Error {
   override readonly name = 'PolicyNotReadyError';
-  /** `namespace/name`; the name is the label's value, which may be no valid name. */
+  /** `namespace/name`; the name is the label's value, which may be invalid. */
   readonly policy: string;
   /** `unknown`: no policy of that name. `invalid`: no policy can have that name. `failed`: it could not be loaded. */
   readonly problem: 'unknown' | 'invalid' | 'failed';

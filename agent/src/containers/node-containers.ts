@@ -174,7 +174,7 @@ export async function findFirstProcess(directory: string): Promise<ProcessFacts 
   return first;
 }
 
-/** Its second field is a name that may hold anything, and ends at the last parenthesis. */
+/** The second field is an arbitrary name, and ends at the last parenthesis. */
 function parseProcessFacts(pid: number, stat: string): ProcessFacts | undefined {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   /** By its number in proc_pid_stat(5). */

@@ -43,7 +43,7 @@ export function ownKernelProgram(pid: number): string | undefined {
       const name = basename(read());
       if (OWN_KERNEL_PROGRAMS.test(name)) return name;
     } catch {
-      // It has ended, or is a kernel thread.
+      // The process has ended, or is a kernel thread.
     }
   }
   return undefined;

@@ -1,7 +1,7 @@
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/keys';
 import type { BoundContainer } from './bound-container.ts';
 
-/** What the agent knows of its own pod; undefined outside Kubernetes, where no pod is the product's. */
+/** The agent's own pod; undefined outside Kubernetes. */
 export interface AgentPodIdentity {
   readonly podUid: string | undefined;
   /** Namespace of the agent's pod, in which the product's other pods run, too. */

@@ -107,7 +107,7 @@ export function mountNamespaceFile(pid: number): string {
   return `/proc/${pid}/ns/mnt`;
 }
 
-/** The processes of a cgroup and of those below it, as far as they are read. */
+/** The processes of a cgroup and its descendants, up to the limits. */
 export async function processesBelow(
   root: string,
 ): Promise<{ pids: ReadonlySet<number>; incomplete: boolean }> {

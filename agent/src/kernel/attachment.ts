@@ -108,7 +108,7 @@ export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind
   };
 }
 
-/** Undefined where the LSM program works; else why it does not, with the remedy. */
+/** Why the LSM program does not work, and the remedy; undefined if it works. */
 function whyNotLsm(facts: AttachmentFacts): string | undefined {
   const version = parseKernelVersion(facts.release);
   if (version === undefined || !isAtLeast(version, 5, 12))
@@ -146,7 +146,7 @@ function describeDegradation(facts: AttachmentFacts): string {
   );
 }
 
-/** How to have an LSM program that is never skipped; undefined where it does not load. */
+/** How to get an LSM program that is never skipped; undefined if it does not load. */
 function withLsm(facts: AttachmentFacts): string | undefined {
   const { lsmProgram, lsmList } = facts;
   if (!lsmProgram.works) return undefined;
@@ -160,7 +160,7 @@ function withLsm(facts: AttachmentFacts): string | undefined {
   return `boot with ${bootOption(lsmList)}`;
 }
 
-/** How to have a kernel that does not preempt; undefined from 7.0 on, where there is none. */
+/** How to get a kernel without preemption; undefined since 7.0, which always preempts. */
 function withoutPreemption(facts: AttachmentFacts): string | undefined {
   const version = parseKernelVersion(facts.release);
   const offers = facts.schedPreempt?.includes('voluntary') ?? obeysBootOption(facts);

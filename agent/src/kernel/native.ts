@@ -35,15 +35,15 @@ export interface NativeMap {
   lookup(key: Uint8Array): Uint8Array | undefined;
   /** `flags`: the kernel's BPF_ANY (0, default), BPF_NOEXIST (1), BPF_EXIST (2). A full map is E2BIG. */
   update(key: Uint8Array, value: Uint8Array, flags?: number): void;
-  /** False when the key was not there. */
+  /** False if the key was missing. */
   delete(key: Uint8Array): boolean;
   /** Reads the whole map on a worker thread. Not atomic. */
   entries(): Promise<MapEntries>;
-  /** Writes `count` entries off the loop, in order. Resolves with `count`; a NativeError carries `written`. */
+  /** Writes `count` entries on a worker thread, in order. Resolves with `count`; a NativeError carries `written`. */
   updateMany(keys: Uint8Array, values: Uint8Array, count: number): Promise<number>;
-  /** Deletes off the loop; a missing key is no error. Resolves with how many were there. */
+  /** Deletes on a worker thread; a missing key is no error. Resolves with how many were there. */
   deleteMany(keys: Uint8Array, count: number): Promise<number>;
-  /** One byte per key, off the loop: 1 present, 0 absent. */
+  /** One byte per key, read on a worker thread: 1 present, 0 absent. */
   lookupMany(keys: Uint8Array, count: number): Promise<Uint8Array>;
   /** Maps the values of a BPF_F_MMAPABLE array into this process. The buffer keeps the map alive. */
   mmap(): ArrayBuffer;
@@ -51,7 +51,7 @@ export interface NativeMap {
   pin(path: string): void;
   /** Kernel memory in bytes. Kernels before 6.4 estimate it from the capacity, later ones count. */
   memoryBytes(): number;
-  /** Closes the descriptor; the map lives on while it is pinned or a program uses it. May be called again. */
+  /** Closes the descriptor; the map remains while it is pinned or a program uses it. May be called again. */
   close(): void;
 }
 
@@ -63,7 +63,7 @@ export interface NativeLink {
   close(): void;
 }
 
-/** Figures of a program; run count and time only with kernel.bpf_stats_enabled. 0 where the kernel has none. */
+/** Statistics of a program; run count and time only with kernel.bpf_stats_enabled. 0 where the kernel has none. */
 export interface ProgramInfo {
   readonly runCount: bigint;
   readonly runTimeNs: bigint;

@@ -16,7 +16,7 @@ export async function releaseNode(pinRoot: string = DEFAULT_PIN_ROOT): Promise<r
 export interface PinnedNode {
   readonly abi: number;
   readonly programs: readonly string[];
-  /** Undefined where the ABI is not ours. */
+  /** Undefined for another ABI. */
   readonly override: Override | undefined;
 }
 

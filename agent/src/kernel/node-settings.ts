@@ -73,8 +73,8 @@ export function createNodeSettings(map: NativeMap): NodeSettings {
       if (shallowest === known?.shallowest && deepest === known.deepest) return;
       if (from < 1 || to < from || deepest - shallowest + 1 > CGROUP_LEVELS_MAX) {
         throw new RangeError(
-          `a cgroup at level ${from} to ${to}: containers can be bound at ${CGROUP_LEVELS_MAX} levels in all, from 1 on` +
-            (known === undefined ? '' : `, and some are at ${known.shallowest} to ${known.deepest}`),
+          `cannot bind a cgroup at level ${from} to ${to}: containers must be below the root and span at most ${CGROUP_LEVELS_MAX} levels` +
+            (known === undefined ? '' : `; others are at ${known.shallowest} to ${known.deepest}`),
         );
       }
       view.setUint32(OFFSETS.shallowest_level, shallowest, true);

@@ -283,7 +283,7 @@ function logVerifierError(
   );
 }
 
-/** The pinned maps, if they are all there and as this object would make them. */
+/** The pinned maps, if all exist and match this object's definitions. */
 function openMatchingMaps(
   options: OpenOptions,
   plan: LoadPlan,

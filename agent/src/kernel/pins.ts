@@ -56,7 +56,7 @@ export function pinDirectory(root: string, abi: number, which: 'live' | 'next' =
   };
 }
 
-/** Undefined where the directory is not there. */
+/** Undefined if the directory is missing. */
 export async function listPins(directory: PinDirectory): Promise<PinListing | undefined> {
   const names = await namesIn(directory.path);
   if (names === undefined) return undefined;

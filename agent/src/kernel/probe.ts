@@ -190,7 +190,7 @@ function judgeKeySize({ largeKeys }: NodeFacts): Finding {
     state: 'limited',
     sentence:
       `This kernel takes map keys of at most 512 bytes (${largeKeys.code}), so paths of more than 508 bytes are never ` +
-      'found in a list. Update to Linux 5.11 or later if you have longer ones.',
+      'found in an allow-list. Update to Linux 5.11 or later if you have longer ones.',
   };
 }
 

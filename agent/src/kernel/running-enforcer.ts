@@ -23,7 +23,7 @@ export interface RunningEnforcerParts {
   readonly fileChecks: OwnedFileChecks;
   readonly pins: PinDirectory;
   readonly pinRoot: string;
-  /** Set where new maps have yet to take effect. */
+  /** Set while new maps are not in effect yet. */
   readonly commit: (() => Promise<void>) | undefined;
   readonly close: () => void;
 }
@@ -44,7 +44,7 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
     fileChecks: parts.fileChecks,
     outcomes: () => readOutcomes(maps.outcomes),
     recursionMisses() {
-      // A skipped report of a script lets nothing pass.
+      // The open hook only reports, so skipping it allows nothing.
       const denying = [...attachment.programs, ...FILE_HOOKS.filter((hook) => hook !== 'open')];
       for (const name of commit === undefined ? denying : []) {
         try {

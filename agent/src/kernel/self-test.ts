@@ -17,7 +17,7 @@ export async function testProgram(
   let failure: Error | undefined;
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     if (attempt > 0) await delay(PAUSE_MS);
-    // Four characters of ASCII, so that the complement is never such a word.
+    // Four ASCII characters, so that the complement is never a valid word.
     const name = randomBytes(3).toString('base64url');
     const word = Buffer.from(name).readUInt32LE();
     settings.setSelfTest(word);

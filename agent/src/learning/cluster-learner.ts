@@ -169,7 +169,7 @@ export function createClusterLearner(options: ClusterLearnerOptions): ClusterLea
       }
       return undefined;
     }
-    // Any other container is ephemeral: somebody debugs the pod.
+    // Any other container is an ephemeral debug container.
     if (!identity.commands.has(track.containerName)) return undefined;
     const name = identity.workload.proposalName;
     if (objectNameError(name, []) !== undefined) return undefined;

@@ -88,7 +88,7 @@ export function formatStatus(status: AgentStatus): string {
 }
 
 function enforcementOf({ attached, notCalled, attachment }: AgentStatus): string {
-  if (!attached) return 'none: it was taken off this node; restart the agent to restore it';
+  if (!attached) return 'none: it was removed from this node; restart the agent to restore it';
   if (notCalled !== undefined) return `none: ${notCalled}`;
   return `${attachment.kind} (${attachment.programs.join(', ')}), ${attachment.adopted}`;
 }

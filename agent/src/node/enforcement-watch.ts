@@ -49,7 +49,7 @@ export function createEnforcementWatch(parts: {
       const isAttached = await enforcer.attached();
       if (isAttached !== attached) {
         if (isAttached) log.info({}, 'the BPF program is attached again');
-        else log.error({}, 'enforcement was taken off this node; restart the agent to restore it');
+        else log.error({}, 'enforcement was removed from this node; restart the agent to restore it');
       }
       attached = isAttached;
       await test();

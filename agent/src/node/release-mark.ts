@@ -40,7 +40,7 @@ export async function removeReleaseMark(stateDirectory: string): Promise<boolean
 }
 
 export function describeRelease({ since }: ReleaseMark): string {
-  return `enforcement was taken off this node by agent release${since === '' ? '' : ` at ${since}`}; agent resume restores it`;
+  return `enforcement was removed from this node by agent release${since === '' ? '' : ` at ${since}`}; agent resume restores it`;
 }
 
 /** Polls until the mark is set or removed, or `signal` aborts. Read errors count as no change. Never rejects. */

@@ -102,7 +102,7 @@ describe('formatStatus', () => {
       containers: [],
     });
     for (const part of [
-      'taken off this node',
+      'removed from this node',
       'boot with',
       'bound after they start',
       'did not check: 7',

@@ -7,7 +7,7 @@ import { toPatternEntries } from './pattern-entries.ts';
 
 /** Trades the number of system calls against the latency of other writers. */
 const BATCH_ENTRIES_MAX = 8_192;
-/** A pattern takes about as long to encode as so many paths. */
+/** Encoding a pattern takes about as long as encoding this many paths. */
 const PATTERN_WEIGHT = 8;
 /** The kernel processes one batch while the next is prepared. */
 const BATCHES_MAX = 2;

@@ -80,7 +80,7 @@ export async function streamReports(
       if (isNew) sentNode = JSON.stringify(node);
       cursors = advance(cursors, report);
       heartbeatAt = performance.now() + heartbeatMs;
-      // Reports for a client that is far remaining take at most half of the event loop's time.
+      // Reports for a client that is far behind take at most half of the event loop's time.
       await pause(Math.min(tookMs, MAX_PAUSE_MS));
     }
   } finally {

@@ -55,7 +55,7 @@ export function createPolicyDirectory(options: {
     });
     watched = { watcher, identity };
     watcher.on('error', (error) => {
-      log.debug({ err: error, directory }, 'watching the policy directory failed; it is polled');
+      log.debug({ err: error, directory }, 'watching the policy directory failed; falling back to polling');
       watcher.close();
       if (watched?.watcher === watcher) watched = undefined;
     });
@@ -64,7 +64,7 @@ export function createPolicyDirectory(options: {
   const scan = async (): Promise<ScanResult> => {
     // The watch starts before the scan, so that no change is missed.
     await follow().catch((error: unknown) =>
-      log.debug({ err: error, directory }, 'watching the policy directory failed; it is polled'),
+      log.debug({ err: error, directory }, 'watching the policy directory failed; falling back to polling'),
     );
     const result = await files.scan();
     if (result.changes.length > 0) await onChanges(result.changes);

@@ -28,7 +28,7 @@ export function createPolicyStore(parts: {
   readonly failures: (place: string) => void;
 }): PolicyStore {
   const { policiesOf, log, failures } = parts;
-  // Policies of another policy directory must not come back.
+  // Policies of another policy directory must not be restored.
   const id = createHash('sha256').update(resolve(parts.policyDirectory)).digest('hex').slice(0, 16);
   const directory = join(parts.dataDirectory, `policies-${id}`);
   const pending = new Set<string>();

@@ -183,9 +183,9 @@ describe('an agent with a policy directory', () => {
     kernel.enforcer.setOverride('monitor');
     kernel.attached = false;
     const messages = (): string[] => reporting.lines.map(({ message }) => message);
-    await expect.poll(() => messages().join(), { timeout: 60_000 }).toContain('taken off');
+    await expect.poll(() => messages().join(), { timeout: 60_000 }).toContain('removed from this node');
     expect(messages()).toContain('override of this node changed');
-    expect(messages()).toContain('enforcement was taken off this node; restart the agent to restore it');
+    expect(messages()).toContain('enforcement was removed from this node; restart the agent to restore it');
     expect(await metrics.text()).toContain('runtime_enforcer_attached 0');
   });
 });

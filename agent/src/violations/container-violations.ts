@@ -5,11 +5,11 @@ import type { BoundContainer } from '../containers/bound-container.ts';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import type { NodeViolation } from './node-violation.ts';
 
-/** Different violations of one container that have an entry of their own. */
+/** Limit of distinct violations per container. Further ones are counted without a path. */
 export const MAX_VIOLATIONS_PER_CONTAINER = 100;
 /** Counters of the kernel that are tracked for one container: a violation has one for each version of the allow-list. */
 const MAX_KEYS_PER_CONTAINER = 4 * MAX_VIOLATIONS_PER_CONTAINER;
-/** Violations without a record are reported after so many readings, because their record may still arrive. */
+/** Violations without a record are reported after this many readings, because their record may still arrive. */
 const READINGS_WITHOUT_RECORD = 2;
 
 /** A single occurrence, seen by the kernel or found in `/proc`. */

@@ -26,7 +26,7 @@ const CONCURRENCY = 16;
 const MAX_BATCH_MS = 1_000;
 /** After this long a write failure counts as permanent. */
 const PERMANENT_AFTER_MS = 300_000;
-/** While an agent is paused because of pending entries, so many failures in a row are enough. */
+/** While an agent is paused because of pending entries, this many consecutive failures are enough. */
 const MAX_FAILURES_WHILE_PAUSED = 3;
 /** The message of etcd, or of the API server's client for it, about an object over the size limit. The code is 500. */
 const TOO_LARGE = /too large|larger than max/;
@@ -252,7 +252,7 @@ function isGeneral(error: unknown): boolean {
 export interface SelfWriteFilter {
   /** A reconcile of the object begins. */
   begin(key: string): void;
-  /** It has ended. `written` is the resource version that it wrote; undefined if it wrote nothing. */
+  /** Ends a reconcile. `written` is the resource version that it wrote; undefined if it wrote nothing. */
   end(key: string, written: string | undefined): void;
   /** The watch delivered this resource version. */
   observe(key: string, version: string | undefined): void;

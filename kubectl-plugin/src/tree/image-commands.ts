@@ -30,7 +30,7 @@ export const IMAGE_OPTIONS: readonly OptionSpec[] = [
 
 export const IGNORE: OptionSpec = {
   flags: '--ignore <path>',
-  help: 'pass over this path and those below it; repeatable',
+  help: 'skip this path and those below it; repeatable',
   repeated: true,
 };
 export const DRAFT_MODE: OptionSpec = {

@@ -24,7 +24,7 @@ export const MEMFD_PREFIX = '/memfd:';
 export const DELETED_SUFFIX = ' (deleted)';
 
 const EXPECTED = 'an absolute path of 2 to 4,095 bytes, as the kernel resolves it';
-/** One or more components behind a slash each, none of them `.` or `..`. */
+/** One or more components, each after a slash, none of them `.` or `..`. */
 const WELL_FORMED = /^(?:\/(?!\.{1,2}(?:\/|$))[^/]+)+$/;
 const PLAIN_ASCII = /^[ -[\]-~]*$/;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/u;

@@ -35,7 +35,7 @@ const explain = (exec: Partial<ExplainedExec>) =>
 
 describe('explainExec', () => {
   it.each<[string, string, Partial<ExplainedExec>]>([
-    ['a path on the list', 'allowed', {}],
+    ['a path on the allow-list', 'allowed', {}],
     ['a path that is not', 'denied', { path: '/usr/bin/ps' as ExecutablePath }],
     [
       'the same in monitor',
@@ -48,7 +48,7 @@ describe('explainExec', () => {
       'denied',
       { path: '/usr/bin/ps' as ExecutablePath, agent: 'unknown' },
     ],
-    ['a path on the list without an agent', 'allowed', { agent: 'none' }],
+    ['a path on the allow-list without an agent', 'allowed', { agent: 'none' }],
     ['a container that is not named', 'unrestricted', { container: 'debugger' }],
     [
       'a container that must be named',

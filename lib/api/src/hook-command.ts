@@ -16,7 +16,7 @@ const SHELLS = new Set(['ash', 'bash', 'dash', 'ksh', 'mksh', 'yash', 'zsh']);
 /** `python3` is a link to `python3.12`. */
 const VERSION = /^[-.0-9]+$/;
 
-/** Of a script in a command, only so much is read. */
+/** Only this much of an inline script is read. */
 const MAX_SCRIPT_CHARACTERS = 4_096;
 /** A comment, a redirection with its target, an operator, or a word with its quotations. */
 const SHELL_TOKEN = /#.*|[\d&]?[<>]+&? *[^\s;&|()]*|[;&|()\n`]|(?:"[^"]*"|'[^']*'|\\.|[^\s;&|()<>`"'\\])+/g;

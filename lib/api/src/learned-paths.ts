@@ -60,8 +60,8 @@ export const FULL = {
   status: 'True',
   reason: 'PathLimitReached',
   message:
-    `The proposal has no room for a further path: it takes ${MAX_LEARNED_PATHS} paths of together ` +
-    `${MAX_LEARNED_BYTES / 1024} KiB, in ${MAX_CONTAINERS} containers. Add what is missing by hand.`,
+    `The proposal has reached a limit: ${MAX_LEARNED_PATHS} paths, ${MAX_LEARNED_BYTES / 1024} KiB of text ` +
+    `or ${MAX_CONTAINERS} containers. Add the missing executables manually.`,
 } as const;
 
 /** A proposal without paths. The owner is written in part: admission completes it. */

@@ -21,7 +21,7 @@ export const PATTERN_LIMITS = {
   shapesPerDirectory: 16,
 } as const;
 
-/** The BPF program identifies a directory by its length and so many final bytes. */
+/** The BPF program identifies a directory by its length and this many final bytes. */
 export const DIRECTORY_TAIL_BYTES = 8;
 const SUBTREE = '**';
 const PLAIN_ASCII = /^[ -[\]-~]*$/;

@@ -42,7 +42,7 @@ describe('runPolicyTest', () => {
   });
 
   it.each<[string, object, object, string]>([
-    ['an allowed one', { container: 'app', path: '/usr/bin/ls', expect: 'deny' }, {}, 'is on the list'],
+    ['an allowed one', { container: 'app', path: '/usr/bin/ls', expect: 'deny' }, {}, 'is on the allow-list'],
     ['a denied one', { container: 'app', path: '/x', expect: 'allow' }, {}, 'violation (Unlisted)'],
     [
       'an unlisted container',

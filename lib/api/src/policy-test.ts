@@ -11,7 +11,7 @@ import type { WorkloadPolicySpec } from './workload-policy.ts';
 
 export const POLICY_TEST_KIND = 'PolicyTest';
 
-/** `deny`: not on the list, so denied in protect mode and reported in monitor mode. */
+/** `deny`: not on the allow-list, so denied in protect mode and reported in monitor mode. */
 export type ExpectedAnswer = 'allow' | 'deny';
 
 export interface ExpectedExec extends FileFacts {
@@ -103,7 +103,7 @@ export function runPolicyTest(test: PolicyTest, policy: WorkloadPolicySpec): Pol
 function describe(decision: Decision, container: string): string {
   switch (decision.outcome) {
     case 'allowed':
-      return 'the path is on the list';
+      return 'the path is on the allow-list';
     case 'unrestricted':
       return `the policy does not name container ${container} and does not restrict such containers`;
     case 'unchecked':

@@ -2,7 +2,7 @@ import { isScalar, isSeq, parseAllDocuments } from 'yaml';
 
 /**
  * Pod annotation: the NRI plugins without which the container runtime's validator refuses a container, as a YAML list.
- * With `/pod` behind it, it means the same; with `/container.NAME` it is for that container alone.
+ * The suffix `/pod` means the same; with `/container.NAME` it is for that container alone.
  */
 export const REQUIRED_PLUGINS_ANNOTATION = 'required-plugins.noderesource.dev';
 /** Far more than any list of plugins; deep nesting takes the parser seconds. */

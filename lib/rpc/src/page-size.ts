@@ -1,4 +1,4 @@
-/** Tag, length and number of one field at the most. */
+/** Maximum size of the tag, length and number of one field. */
 const FIELD_BYTES = 16;
 
 /**

@@ -27,7 +27,7 @@ import type { RpcLog } from './refusal-log.ts';
 import type { NodeReport, WatchCursors } from './reported.ts';
 import { createTlsListener, type ListenerCounters } from './tls-listener.ts';
 
-/** The handlers of the service. Authentication is not their task. */
+/** The handlers of the service. Callers are already authenticated. */
 export interface ObserverHandlers {
   /**
    * Sends reports until the signal is aborted.

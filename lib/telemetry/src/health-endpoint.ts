@@ -12,7 +12,7 @@ export interface HealthChecks {
 export function createHealthEndpoint(address: EndpointAddress, checks: HealthChecks): HttpEndpoint {
   return createHttpEndpoint({
     address,
-    nothing: '/healthz and /readyz are here\n',
+    nothing: 'not found; use /healthz or /readyz\n',
     answer(path) {
       const check = path === '/healthz' ? checks.live : path === '/readyz' ? checks.ready : undefined;
       if (check === undefined) return undefined;

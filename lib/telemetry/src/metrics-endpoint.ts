@@ -19,7 +19,7 @@ export function createMetricsEndpoint(options: {
   const { metrics, ...rest } = options;
   return createHttpEndpoint({
     ...rest,
-    nothing: 'the metrics are at /metrics\n',
+    nothing: 'not found; use /metrics\n',
     answer: async (path) =>
       path === '/metrics'
         ? { status: 200, contentType: metrics.contentType, text: await metrics.text() }

@@ -85,7 +85,7 @@ export async function createTlsFromFiles(
 async function readMaterial(files: TlsFiles): Promise<TlsMaterial> {
   if ((files.certificate === undefined) !== (files.key === undefined)) {
     const only = files.certificate ?? files.key ?? '';
-    throw new Error(`${only}: a client certificate and its key go together; give both or neither`);
+    throw new Error(`${only}: set both the client certificate and its key, or neither`);
   }
   const authorities = files.authorities === undefined ? undefined : await readPem(files.authorities);
   const certificate = files.certificate === undefined ? undefined : await readPem(files.certificate);
