@@ -1,11 +1,12 @@
 import { execFile } from 'node:child_process';
-import { chmod, copyFile, mkdir, writeFile } from 'node:fs/promises';
+import { chmod, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { goInstall } from '../../test/cluster/go-install.ts';
+import { printProgress } from '../../test/vm/progress.ts';
 import type { NodeRelease } from './node-release.ts';
 import { hostPlatform, type Platform, platformName } from './platform.ts';
-import { removeAuthenticode, signAdHoc } from './signature.ts';
 
 const run = promisify(execFile);
 
@@ -13,6 +14,9 @@ const run = promisify(execFile);
 const RESOURCE = 'NODE_SEA_BLOB';
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
 const MACHO_SEGMENT = 'NODE_SEA';
+/** Offsets of the PE32+ format: the pointer to its header, and from there the entry of the certificate table. */
+const PE_HEADER_POINTER = 0x3c;
+const CERTIFICATE_ENTRY = 168;
 
 /** Builds a single executable from Node and a script in `directory`, and returns its path. */
 export async function createExecutable(
@@ -46,4 +50,21 @@ export async function createExecutable(
   await run(process.execPath, [injector, executable, RESOURCE, blob, '--sentinel-fuse', FUSE, ...segment]);
   if (platform.os === 'darwin') await signAdHoc(executable);
   return executable;
+}
+
+/** Signs a Mach-O file without a certificate. macOS on arm64 kills a program that has no signature. */
+async function signAdHoc(executable: string): Promise<void> {
+  const quill = await goInstall('github.com/anchore/quill/cmd/quill', 'v0.7.1', printProgress);
+  await run(quill, ['sign', '--ad-hoc', executable]);
+}
+
+/** Removes the Authenticode signature from the end of a PE file. After a change Windows would report it as corrupt. */
+async function removeAuthenticode(executable: string): Promise<void> {
+  const file = await readFile(executable);
+  const entry = file.readUInt32LE(PE_HEADER_POINTER) + CERTIFICATE_ENTRY;
+  const [offset, size] = [file.readUInt32LE(entry), file.readUInt32LE(entry + 4)];
+  if (size === 0) return;
+  if (offset + size !== file.length)
+    throw new Error(`${executable}: the signature is not at the end of the file`);
+  await writeFile(executable, file.fill(0, entry, entry + 8).subarray(0, offset));
 }
