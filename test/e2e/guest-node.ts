@@ -5,7 +5,7 @@ import { kubernetesBinary } from '../cluster/kubernetes-binary.ts';
 import { eventually } from '../runtime/eventually.ts';
 import { bundleForGuest } from '../vm/guest-bundle.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
-import { runInGuest } from '../vm/guest.ts';
+import { COARSE_TIMERS, runInGuest } from '../vm/guest.ts';
 import { printProgress } from '../vm/progress.ts';
 import { NODE_ADDRESS, TAP } from './cluster-network.ts';
 import { CONTROL_PORT, NODE_NAME, createNodeFiles, SUPERVISOR } from './node-files.ts';
@@ -147,7 +147,7 @@ function startMachine(
     mayReboot: true,
     disk,
     memoryMib: MEMORY_MIB,
-    append,
+    append: `${COARSE_TIMERS} ${append}`,
     network: { tap: TAP },
     payload,
     command: ['node', SUPERVISOR],

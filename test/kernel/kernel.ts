@@ -60,9 +60,9 @@ export function probe(forced?: AttachmentKind): NodeReport {
 }
 
 /** Probe results by attachment, shared by all test files because a probe takes seconds in a guest. */
-const reports = new Map<AttachmentKind, NodeReport>();
+const reports = new Map<AttachmentKind | undefined, NodeReport>();
 
-function reportOf(kind: AttachmentKind): NodeReport {
+function reportOf(kind: AttachmentKind | undefined): NodeReport {
   const report = reports.get(kind) ?? probe(kind);
   reports.set(kind, report);
   return report;
@@ -112,12 +112,14 @@ export async function openKernel(
     objectPath?: string;
     capacity?: number;
     onAttach?: () => void;
+    /** Replaces the shared probe result. */
+    report?: NodeReport;
     /** Inode number of the node's pid namespace, where that is not the guest's own. */
     pidNamespace?: number;
   } = {},
 ): Promise<Kernel> {
   const { pinRoot = PIN_ROOT, objectPath = OBJECTS.enforcer, capacity = CAPACITY, onAttach } = options;
-  const report = forced === undefined ? probe() : reportOf(forced);
+  const report = options.report ?? reportOf(forced);
   const { attachment } = report;
   if ('problem' in attachment) throw new Error(attachment.problem);
   const tree = openCgroupTree(native);

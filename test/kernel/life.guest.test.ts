@@ -142,10 +142,14 @@ describe('enforcement outlives its agent', { skip: isOwner ? 'the owner runs no 
     await kernel.stop({ release: true });
     const others = (['probe_lsm', 'probe_fmod_ret'] as const).flatMap(takeEveryPlace);
     try {
-      const { attachment, usable } = probe();
+      const report = probe();
+      const { attachment, usable } = report;
       strictEqual(usable, false);
       match('problem' in attachment ? attachment.problem : '', /other tools use all program slots/);
-      await rejects(openKernel(undefined, { pinRoot: PIN_ROOT }), /other tools use all program slots/);
+      await rejects(
+        openKernel(undefined, { pinRoot: PIN_ROOT, report }),
+        /other tools use all program slots/,
+      );
     } finally {
       for (const other of others) other.close();
     }

@@ -11,6 +11,7 @@ import { agentPayload } from '../runtime/agent-payload.ts';
 import { collectorCertificates, startCollector, type Collector } from '../telemetry/collector.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
 import { runGuestSuite } from '../vm/guest-suite.ts';
+import { containerGuestCpus } from '../vm/guest.ts';
 import { createRunDirectory } from '../vm/run-directory.ts';
 import { agentGrants, debuggerGrants } from './agent-rules.ts';
 import {
@@ -56,6 +57,7 @@ export const run: RunSuite = async (report, scope) => {
       {
         kernel: '6.12',
         containerd: true,
+        cpus: containerGuestCpus(scope),
         network: 'user',
         payload: [
           ...payload,

@@ -9,6 +9,7 @@ import { openPrivateApt } from '../vm/debian.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
 import { guestSlots } from '../vm/guest-process.ts';
 import { type GuestSuiteOptions, runGuestSuite } from '../vm/guest-suite.ts';
+import { containerGuestCpus } from '../vm/guest.ts';
 import { KERNEL_SERIES } from '../vm/kernel-series.ts';
 import { printProgress } from '../vm/progress.ts';
 import { agentPayload } from './agent-payload.ts';
@@ -98,6 +99,7 @@ export const run: RunSuite = async (report, scope) => {
         ...guest,
         ...(suites.includes('image-only') && { disk: await applicationDisk() }),
         containerd: true,
+        cpus: containerGuestCpus(scope),
         env: { EXPECTED_CONTAINERD_VERSION: guest.containerdVersion ?? '2' },
         payload: [...payload, ...(await runtimePayload(suites))],
         files: suites.map((suite) => join(import.meta.dirname, `${suite}.guest.test.ts`)),

@@ -3,6 +3,7 @@ import { appendFile, copyFile, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ArchitectureName } from '../../images/architecture.ts';
 import { buildTestImages } from '../images/build.ts';
+import type { SuiteScope } from '../suites/report.ts';
 import { diskAsset } from './assets-disk.ts';
 import { kernelAsset } from './assets-kernel.ts';
 import { qemuAsset } from './assets-qemu.ts';
@@ -21,6 +22,11 @@ export type { KernelSeries } from './kernel-series.ts';
 const DEFAULT_CPUS = 2;
 const DEFAULT_MEMORY_MIB = 2_048;
 const MARK_BYTES = 8;
+/**
+ * Go's runtime sleeps for microseconds, and each timer interrupt is slow to emulate. With coarse timers a container
+ * starts in two thirds of the time.
+ */
+export const COARSE_TIMERS = 'highres=off';
 
 export interface GuestOptions extends ContainerdOptions {
   kernel: KernelSeries;
@@ -65,6 +71,11 @@ export interface GuestResult {
   readySeconds: number;
 }
 
+/** `npm test` keeps every core busy. A second emulated CPU would then only add a third to the cost of a container. */
+export function containerGuestCpus(scope: SuiteScope): number {
+  return scope === 'part' ? 1 : DEFAULT_CPUS;
+}
+
 /**
  * Boots a guest on a Debian kernel, runs one command and powers off. Waits while all guest slots are in use. A failing
  * command is reported through `exitCode`.
@@ -101,7 +112,7 @@ export async function runInGuest(options: GuestOptions): Promise<GuestResult> {
       consoleLog,
       cpus: options.cpus ?? (instructionCounted ? 1 : DEFAULT_CPUS),
       memoryMib: options.memoryMib ?? DEFAULT_MEMORY_MIB,
-      append: options.append ?? '',
+      append: `${options.containerd === true ? COARSE_TIMERS : ''} ${options.append ?? ''}`,
       instructionCounted,
       ...(options.mayReboot === true && { mayReboot: true }),
       ...(options.network !== undefined && { network: options.network }),
