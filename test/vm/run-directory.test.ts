@@ -1,28 +1,39 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { basename, join } from 'node:path';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { createRunDirectory, runDirectoryOwner } from './run-directory.ts';
 
 describe('createRunDirectory', () => {
-  it('removes only the directories of exited processes', async () => {
-    const { pid } = spawnSync('true');
-    const stale = join(tmpdir(), `runtime-enforcer-guest-${pid}-Abc123`);
-    const foreign = join(tmpdir(), 'runtime-enforcer-guest-notes');
+  let stale: string;
+
+  beforeEach(() => {
+    const root = mkdtempSync(join(tmpdir(), 'run-directory-'));
+    vi.stubEnv('TMPDIR', root);
+    stale = join(root, `runtime-enforcer-guest-${spawnSync('true').pid}-Abc123`);
     mkdirSync(stale);
-    mkdirSync(foreign, { recursive: true });
+    return () => {
+      vi.unstubAllEnvs();
+      vi.restoreAllMocks();
+      rmSync(root, { recursive: true });
+    };
+  });
+
+  it('removes only the directories of exited processes', async () => {
+    const foreign = join(tmpdir(), 'runtime-enforcer-guest-notes');
+    mkdirSync(foreign);
     const first = await createRunDirectory();
     const second = await createRunDirectory();
-    try {
-      expect(existsSync(stale)).toBe(false);
-      expect(existsSync(foreign)).toBe(true);
-      expect(existsSync(first)).toBe(true);
-      expect(first).not.toBe(second);
-      expect(runDirectoryOwner(first.slice(tmpdir().length + 1))).toBe(process.pid);
-    } finally {
-      for (const path of [first, second, foreign]) rmSync(path, { recursive: true });
-    }
+    expect([stale, foreign, first].map((path) => existsSync(path))).toEqual([false, true, true]);
+    expect(first).not.toBe(second);
+    expect(runDirectoryOwner(basename(first))).toBe(process.pid);
+  });
+
+  it('keeps the directory of another user, which it may not be able to remove', async () => {
+    vi.spyOn(process, 'getuid').mockReturnValue(statSync(stale).uid + 1);
+    await createRunDirectory();
+    expect(existsSync(stale)).toBe(true);
   });
 
   it.each([
@@ -30,7 +41,7 @@ describe('createRunDirectory', () => {
     'runtime-enforcer-guest-0-x',
     'runtime-enforcer-guest-1-',
     'other-1-x',
-  ])('takes %s for somebody else’s', (name) => {
+  ])('finds no owner in %s', (name) => {
     expect(runDirectoryOwner(name)).toBeUndefined();
   });
 });

@@ -1,15 +1,18 @@
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { lstat, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const PREFIX = 'runtime-enforcer-guest-';
 
-/** Creates a temporary directory for one run, and removes those that killed processes left behind. */
+/** Creates a temporary directory for one run, and removes those that killed processes of this user left behind. */
 export async function createRunDirectory(): Promise<string> {
   for (const name of await readdir(tmpdir())) {
     const owner = runDirectoryOwner(name);
-    if (owner !== undefined && !isAlive(owner))
-      await rm(join(tmpdir(), name), { recursive: true, force: true });
+    if (owner === undefined || isAlive(owner)) continue;
+    const path = join(tmpdir(), name);
+    // A concurrent run may have removed it.
+    const found = await lstat(path).catch(() => undefined);
+    if (found?.uid === process.getuid?.()) await rm(path, { recursive: true, force: true });
   }
   return await mkdtemp(join(tmpdir(), `${PREFIX}${process.pid}-`));
 }
