@@ -101,13 +101,14 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
   });
   const table = await createPolicyTable({ native, maps, log, countFailure });
   const grace = createGracePeriod(native);
+  const slots = createContainerSlots({ maps, grace, hostMountNamespace, countFailure });
   const binder = createKernelBinder({
     native,
     tree,
     table,
     log,
     countFailure,
-    slots: createContainerSlots({ maps, grace, hostMountNamespace, countFailure }),
+    slots,
     settings: running.settings,
     learning: options.learnDirectory !== undefined || options.cluster?.learningSelector !== undefined,
     own: { podUid: undefined, namespace: undefined },
@@ -139,6 +140,7 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
     tree,
     async close() {
       stopReplay();
+      await slots.settled();
       await table.settled();
       await running.stop({ release: false });
     },

@@ -52,6 +52,12 @@ export async function kernelNode(): Promise<KernelNode> {
   const table = await createPolicyTable({ native, maps, log, countFailure });
   await table.apply(examplePolicy(POLICY_NAME, { app: ['/bin/true'] }));
   table.complete();
+  const slots = createContainerSlots({
+    maps,
+    countFailure,
+    grace: createGracePeriod(native),
+    hostMountNamespace: EXAMPLE_FACTS.hostMountNamespace,
+  });
   const binder = createKernelBinder({
     native,
     tree,
@@ -59,12 +65,7 @@ export async function kernelNode(): Promise<KernelNode> {
     log,
     countFailure,
     learning: true,
-    slots: createContainerSlots({
-      maps,
-      countFailure,
-      grace: createGracePeriod(native),
-      hostMountNamespace: EXAMPLE_FACTS.hostMountNamespace,
-    }),
+    slots,
     settings: createNodeSettings(maps.settings),
     own: { podUid: undefined, namespace: undefined },
   });
@@ -101,6 +102,7 @@ export async function kernelNode(): Promise<KernelNode> {
         await binder.unbind(example.container.id);
         await example.remove();
       }
+      await slots.settled();
       await table.settled();
       close();
     },

@@ -36,6 +36,15 @@ describe('container slots', () => {
     expect(failures).toEqual([]);
   });
 
+  it('can be awaited until a release no longer needs the maps', async () => {
+    const { free } = slots;
+    const released = slots.release(slots.bind(content));
+    await slots.settled();
+    expect(slots.free).toBe(free);
+    opened.close();
+    await expect(released).resolves.toBeUndefined();
+  });
+
   it('uses the slot that the program tries first, and indexes the mount namespace', () => {
     const slot = slots.bind(content);
     expect(slot.slot).toBe(70_001 & 4_095);

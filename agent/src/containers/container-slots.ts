@@ -64,6 +64,8 @@ export interface ContainerSlots {
   bind(content: SlotContent): Slot;
   /** Removes the entries that still point to the slot. Resolves after a grace period. */
   release(slot: Slot): Promise<void>;
+  /** Resolves when the releases in progress have ended. Call before closing the maps. */
+  settled(): Promise<void>;
   /** Whether the slot's map entries are unchanged. */
   holds(slot: Slot): boolean;
   /** Removes entries that belong to no slot in use, and returns their number. */
@@ -90,6 +92,7 @@ export function createContainerSlots(parts: {
   const reserved = Math.min(REFUSED_SLOTS_MAX, Math.floor(capacity / REFUSED_SHARE));
   const taken = new Set<number>();
   const generations = new Map<number, number>();
+  const releasing = new Set<Promise<void>>();
   let last = 0;
 
   /** The program tries the slot of the id's low bits first (bpf/cgroup.h); slot 0 stands for none. */
@@ -225,20 +228,29 @@ export function createContainerSlots(parts: {
       }
       return slot;
     },
-    async release(slot) {
-      // Keep the other fields for programs that have already found the slot.
-      write(slot, 0n);
-      const cgroup = u64(slot.cgroupId);
-      if (pointsTo(maps.cgroups, cgroup, slot.slot)) maps.cgroups.delete(cgroup);
-      const namespace = u32(slot.mountNamespace);
-      if (isOwnNamespace(slot.mountNamespace) && pointsTo(maps.mountNamespaces, namespace, slot.slot))
-        maps.mountNamespaces.delete(namespace);
-      await grace.passed();
-      for (let i = 0; i < SCRATCHES_PER_CONTAINER; i++)
-        maps.spareScratches.delete(u32(slot.slot * SCRATCHES_PER_CONTAINER + i));
-      taken.delete(slot.slot);
+    release(slot) {
+      const released = remove(slot).finally(() => releasing.delete(released));
+      releasing.add(released);
+      return released;
+    },
+    async settled() {
+      await Promise.allSettled(releasing);
     },
   };
+
+  async function remove(slot: Slot): Promise<void> {
+    // Keep the other fields for programs that have already found the slot.
+    write(slot, 0n);
+    const cgroup = u64(slot.cgroupId);
+    if (pointsTo(maps.cgroups, cgroup, slot.slot)) maps.cgroups.delete(cgroup);
+    const namespace = u32(slot.mountNamespace);
+    if (isOwnNamespace(slot.mountNamespace) && pointsTo(maps.mountNamespaces, namespace, slot.slot))
+      maps.mountNamespaces.delete(namespace);
+    await grace.passed();
+    for (let i = 0; i < SCRATCHES_PER_CONTAINER; i++)
+      maps.spareScratches.delete(u32(slot.slot * SCRATCHES_PER_CONTAINER + i));
+    taken.delete(slot.slot);
+  }
 
   /** A bound container keeps both values: its first process may have changed its mount namespace or its root since. */
   function identify({

@@ -16,7 +16,7 @@ import { createPolicyTable, type PolicyTable } from '../policies/policy-table.ts
 import { cgroupIn, openCgroupTree } from './cgroup-tree.ts';
 import { PolicyNotReadyError, type ContainerBinder } from './container-binder.ts';
 import { startExampleContainer, type ExampleContainer } from '../testing/container-example.ts';
-import { createContainerSlots, REFUSED_POLICY_ID } from './container-slots.ts';
+import { type ContainerSlots, createContainerSlots, REFUSED_POLICY_ID } from './container-slots.ts';
 import { containerOf, slotOfNamespace } from '../testing/kernel-answer-example.ts';
 import { createKernelBinder } from './kernel-binder.ts';
 import type { AgentPodIdentity } from './own-pods.ts';
@@ -31,6 +31,7 @@ describe('kernel binder', () => {
   let binder: ContainerBinder;
   let started: ExampleContainer[];
   let failures: string[];
+  const allSlots: ContainerSlots[] = [];
   let logged: ReturnType<typeof exampleLog>['lines'];
 
   const makeAgent = async (
@@ -45,15 +46,17 @@ describe('kernel binder', () => {
     const { log, lines } = exampleLog();
     logged = lines;
     const newTable = await createPolicyTable({ native, maps: opened.maps, log, countFailure });
+    const slots = createContainerSlots({
+      maps: opened.maps,
+      grace: createGracePeriod(native),
+      hostMountNamespace: EXAMPLE_FACTS.hostMountNamespace,
+      countFailure,
+    });
+    allSlots.push(slots);
     const newBinder = createKernelBinder({
       native,
       tree,
-      slots: createContainerSlots({
-        maps: opened.maps,
-        grace: createGracePeriod(native),
-        hostMountNamespace: EXAMPLE_FACTS.hostMountNamespace,
-        countFailure,
-      }),
+      slots,
       settings: createNodeSettings(opened.maps.settings),
       table: newTable,
       learning,
@@ -92,8 +95,8 @@ describe('kernel binder', () => {
   });
   afterEach(async () => {
     for (const example of started) await example.remove();
+    for (const slots of allSlots.splice(0)) await slots.settled();
     await table.settled();
-    await createGracePeriod(native).passed();
     opened.close();
   });
 

@@ -64,6 +64,7 @@ async function createAgent({ learning = true, maps = openMaps() } = {}) {
   });
   onTestFinished(async () => {
     for (const { containerId } of binder.containers()) await binder.unbind(containerId);
+    await slots.settled();
     await table.settled();
   });
   return {

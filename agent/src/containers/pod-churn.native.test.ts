@@ -193,6 +193,7 @@ it(`${ROUNDS * AT_A_TIME} containers that come and go leave nothing behind`, asy
   } finally {
     await learner.stop();
     await reading.stop();
+    await slots.settled();
     opened.close();
     rmSync(root, { recursive: true });
   }

@@ -108,10 +108,11 @@ async function open(
     const grace = createGracePeriod(native);
     const table = await createPolicyTable({ native, maps, fileChecks, log, countFailure });
     const probe = openProcessProbe(native, builtFiles().probeObject, countFailure);
+    const slots = createContainerSlots({ maps, probe, grace, hostMountNamespace, countFailure });
     const binder = createKernelBinder({
       native,
       tree,
-      slots: createContainerSlots({ maps, probe, grace, hostMountNamespace, countFailure }),
+      slots,
       settings,
       table,
       boundBefore,
@@ -128,6 +129,7 @@ async function open(
       readings: createKernelReadings(native, tree, maps, hostMountNamespace),
       tree,
       async close({ release: everything }) {
+        await slots.settled();
         await table.settled();
         probe.close();
         await enforcer.stop({ release: everything });
