@@ -38,12 +38,12 @@ describe('an agent that lies', () => {
       const node = nodeState(scene.honestNode);
       await watch.send(encodedReport({ node, violations: page([violation(about, { occurrences: 999 })]) }));
     });
+    await scene.waitForStatus('the report is read', names.policy, ({ nodesWithIssues }) =>
+      (nodesWithIssues.get(names.nodeName)?.message ?? '').includes('reports another node name'),
+    );
     const status = await scene.unharmed(names);
     expect(status.violationCount).toBe(1);
-    expect(status.nodesWithIssues.get(names.nodeName)).toMatchObject({
-      code: 'Missing',
-      message: expect.stringContaining('reports another node name') as string,
-    });
+    expect(status.nodesWithIssues.get(names.nodeName)).toMatchObject({ code: 'Missing' });
   });
 
   it("about other tenants' pods, and other nodes', is not accepted", async () => {
@@ -58,9 +58,14 @@ describe('an agent that lies', () => {
           violation(mine, { policyName: `${NAMESPACE}/made-up-${at}` }),
         ),
       ];
-      await watch.send(encodedReport({ violations: page(lies) }));
+      await watch.send(
+        encodedReport({ violations: page([...lies, violation(mine, { executablePath: '/bin/last' })]) }),
+      );
     });
-    expect((await scene.unharmed(names)).violationCount).toBe(1);
+    await scene.waitForStatus('the entry after the lies is stored', names.policy, ({ violations }) =>
+      violations.some(({ executablePath }) => executablePath === '/bin/last'),
+    );
+    expect((await scene.unharmed(names)).violationCount).toBe(2);
   });
 
   it.each([
@@ -248,7 +253,9 @@ describe('an agent that sends', () => {
       await watch.send(encodedReport({ violations: page([violation(mine, words)]) }));
     });
     await scene.unharmed(names);
-    const { violations } = await scene.statusNow(names.policy);
+    const { violations } = await scene.waitForStatus('it is stored', names.policy, (status) =>
+      status.violations.some(({ nodeName }) => nodeName === names.nodeName),
+    );
     const record = violations.find(({ nodeName }) => nodeName === names.nodeName);
     expect(record).toMatchObject({ executablePath: `/bin/${WORDS}`, image: WORDS, parentName: WORDS });
     expect(record).not.toHaveProperty('reason');

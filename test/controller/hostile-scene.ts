@@ -32,6 +32,12 @@ export interface HostileScene {
   /** Number of watch calls to the hostile agent. */
   watches(): number;
   statusNow(policy: string): Promise<WorkloadPolicyStatus>;
+  /** Waits for an effect of the hostile agent, which may be read later than the honest one. */
+  waitForStatus(
+    what: string,
+    policy: string,
+    is: (status: WorkloadPolicyStatus) => boolean,
+  ): Promise<WorkloadPolicyStatus>;
   /** @throws Error if the honest agent's report is not stored in time, or the controller exits or uses too much memory */
   unharmed(names: HostileNames): Promise<WorkloadPolicyStatus>;
   /** Like `unharmed`, but checks only the count: the hostile agent's records may displace all others. */
@@ -106,6 +112,7 @@ export async function createHostileScene(): Promise<HostileScene> {
     },
     watches: () => hostile?.watches ?? 0,
     statusNow,
+    waitForStatus,
     async unharmed({ policy, honestPod }) {
       const executablePath = `/bin/honest-${++reported}`;
       one.violate({ policy, pod: honestPod, executablePath, occurrences: 1 });
