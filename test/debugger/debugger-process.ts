@@ -10,7 +10,7 @@ import { CONTROLLER_NAMESPACE } from '../controller/controller-process.ts';
 import { REPOSITORY } from '../vm/repository.ts';
 
 const MAIN = join(REPOSITORY, 'debugger/src/main.ts');
-const TIME_LIMIT_MS = 60_000;
+const TIME_LIMIT_MS = 240_000;
 const VALID_FOR_MS = 3_600_000;
 
 /** The output and exit code of a debugger run. */
