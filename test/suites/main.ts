@@ -26,7 +26,7 @@ interface Suite {
   readonly isByNameOnly?: true;
 }
 
-/** Within a level, suites run in this order. */
+/** Within a level, suites run in this order. Those with several guests are last: they can use the cores that others free. */
 const SUITES: readonly Suite[] = [
   { name: 'static', level: 'check', run: runStaticSuite },
   { name: 'unit', level: 'check', run: runUnitSuite },
@@ -47,9 +47,6 @@ const SUITES: readonly Suite[] = [
   { name: 'nri', level: 'node', run: suiteModule('test/nri-runtime/suite.ts') },
   { name: 'telemetry', level: 'cluster', run: suiteModule('test/telemetry/suite.ts') },
   { name: 'chart', level: 'cluster', run: suiteModule('test/chart/suite.ts') },
-  { name: 'kernel', level: 'node', run: suiteModule('test/kernel/suite.ts') },
-  { name: 'arm64', level: 'node', run: suiteModule('test/kernel/arm64-suite.ts') },
-  { name: 'runtime', level: 'node', run: suiteModule('test/runtime/suite.ts') },
   { name: 'drafts', level: 'node', run: suiteModule('test/pipeline/drafts-suite.ts'), isByNameOnly: true },
   {
     name: 'registry',
@@ -59,6 +56,9 @@ const SUITES: readonly Suite[] = [
   },
   { name: 'demo', level: 'node', run: suiteModule('test/demo/suite.ts') },
   { name: 'cluster-agent', level: 'node', run: suiteModule('test/node/suite.ts') },
+  { name: 'arm64', level: 'node', run: suiteModule('test/kernel/arm64-suite.ts') },
+  { name: 'runtime', level: 'node', run: suiteModule('test/runtime/suite.ts') },
+  { name: 'kernel', level: 'node', run: suiteModule('test/kernel/suite.ts') },
   { name: 'walk-through', level: 'e2e', run: suiteModule('test/e2e/suite.ts') },
   { name: 'installation', level: 'e2e', run: suiteModule('test/installation/suite.ts'), isByNameOnly: true },
   { name: 'faults', level: 'e2e', run: suiteModule('test/e2e/full-suite.ts'), isByNameOnly: true },
