@@ -9,7 +9,7 @@ import { createKernelBinder } from '@runtime-enforcer/agent/containers/kernel-bi
 import { createKernelReadings } from '@runtime-enforcer/agent/containers/kernel-bindings';
 import { readMountNamespace } from '@runtime-enforcer/agent/containers/running-programs';
 import { createBootClock } from '@runtime-enforcer/agent/kernel/boot-clock';
-import { decodeExecEvents } from '@runtime-enforcer/agent/kernel/exec-record';
+import { decodeExecEvents, deliverExecEvents } from '@runtime-enforcer/agent/kernel/exec-record';
 import type { CountFailure } from '@runtime-enforcer/agent/kernel/failures';
 import { createFileChecks } from '@runtime-enforcer/agent/kernel/file-checks';
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
@@ -120,8 +120,8 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
       ...running,
       // No program is attached, so the real self-test would fail.
       selfTest: () => Promise.resolve(undefined),
-      startEvents(lookup, onBatch) {
-        running.startEvents(lookup, onBatch);
+      startEvents(lookup, handlers) {
+        running.startEvents(lookup, handlers);
         if (eventsPerSecond === 0) return;
         const clock = createBootClock();
         stopReplay = replayRecords({
@@ -130,7 +130,10 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
           kindsMax: maps.seen.maxEntries,
           mark: ({ keys, values, count }) => void maps.seen.updateMany(keys, values, count),
           deliver: (batch) =>
-            onBatch(decodeExecEvents(batch, clock, lookup, () => countFailure('event_undecodable'))),
+            deliverExecEvents(
+              decodeExecEvents(batch, clock, lookup, () => countFailure('event_undecodable')),
+              handlers,
+            ),
         });
       },
     },

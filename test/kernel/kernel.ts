@@ -192,9 +192,7 @@ export async function openKernel(
       await enforcer.stop({ release: everything });
     },
   };
-  enforcer.startEvents(
-    () => undefined,
-    (batch) => void events.push(...batch),
-  );
+  const collect = (batch: readonly ExecEvent[]): void => void events.push(...batch);
+  enforcer.startEvents(() => undefined, { violation: collect, learned: collect, failed: () => undefined });
   return kernel;
 }

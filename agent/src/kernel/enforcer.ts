@@ -70,6 +70,14 @@ export interface SeenEntry {
   readonly lastMs: number;
 }
 
+/** Receives the records of the ring buffers, by kind. */
+export interface ExecEventHandlers {
+  violation(events: readonly ExecEvent[]): void;
+  learned(events: readonly ExecEvent[]): void;
+  /** Called with the number of records that were lost to an error. */
+  failed(count: number): void;
+}
+
 export type ContainerLookup = (slot: number, generation: number) => BoundContainer | undefined;
 
 /** The attached BPF program and its maps. */
@@ -86,7 +94,7 @@ export interface KernelEnforcer {
   /** Returns at least the entries changed since the last call, and all at first. The map evicts by LRU. */
   seen(lookup: ContainerLookup): Promise<readonly SeenEntry[]>;
   /** Call once, when containers can be looked up. Buffered records are delivered first. */
-  startEvents(lookup: ContainerLookup, onBatch: (events: readonly ExecEvent[]) => void): void;
+  startEvents(lookup: ContainerLookup, handlers: ExecEventHandlers): void;
   /** False after an operator has released the node. */
   attached(): Promise<boolean>;
   /** Returns the problem if the kernel does not call the program. Rejects if the test exec fails. */

@@ -1,8 +1,10 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import { createBootClock } from './boot-clock.ts';
-import { decodeExecEvents, seenEntryAt } from './exec-record.ts';
-import { EXEC_EVENT_LAYOUT, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';
+import { decodeExecEvents, readExecEvents, seenEntryAt } from './exec-record.ts';
+import { EventKind, EXEC_EVENT_LAYOUT, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';
+import type { KernelMaps } from './maps.ts';
+import type { Native } from './native.ts';
 
 const clock = createBootClock({ uptime: () => 100, now: () => 1_000_000 });
 const { offsets: AT } = EXEC_EVENT_LAYOUT;
@@ -161,5 +163,31 @@ describe('counts of records', () => {
       mode: 'protect',
       reason: 'Unlisted',
     });
+  });
+});
+
+describe('readExecEvents', () => {
+  it('counts the records that a handler fails on, and delivers the next batch by kind', () => {
+    const startReader = vi.fn<Native['startReader']>();
+    const countFailure = vi.fn<(place: string) => void>();
+    const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+    const handlers = { violation: vi.fn(), learned: vi.fn(), failed: vi.fn() };
+    const parts = { native: { startReader } as unknown as Native, maps: {} as KernelMaps, log, countFailure };
+    readExecEvents(parts, clock, () => undefined, handlers);
+    const deliver = (kind: number): void => {
+      const data = record({ kind });
+      startReader.mock.lastCall?.[1](0, { data, offsets: Uint32Array.of(0, data.length) });
+    };
+    handlers.violation.mockImplementationOnce(() => {
+      throw new Error('the handler fails');
+    });
+
+    deliver(EventKind.EVENT_VIOLATION);
+    deliver(EventKind.EVENT_LEARNED);
+
+    expect(handlers.failed.mock.calls).toEqual([[1]]);
+    expect(countFailure.mock.calls).toEqual([['event_handler']]);
+    expect(handlers.violation).toHaveBeenLastCalledWith([]);
+    expect(handlers.learned.mock.calls).toEqual([[[expect.objectContaining({ kind: 'learned' })]]]);
   });
 });

@@ -5,7 +5,14 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { BootClock } from './boot-clock.ts';
 import { viewOf } from './bytes.ts';
-import type { ContainerLookup, ExecEvent, KernelOrigin, RecordKey, SeenEntry } from './enforcer.ts';
+import type {
+  ContainerLookup,
+  ExecEvent,
+  ExecEventHandlers,
+  KernelOrigin,
+  RecordKey,
+  SeenEntry,
+} from './enforcer.ts';
 import {
   COMMAND_BYTES,
   EventKind,
@@ -52,26 +59,36 @@ const EVENT = EXEC_EVENT_LAYOUT.offsets;
 const SEEN_KEY = SEEN_KEY_LAYOUT.offsets;
 const SEEN_VALUE = SEEN_VALUE_LAYOUT.offsets;
 
-/** Reads both ring buffers until stopped. An error of `onBatch` is logged and counted. */
+/** Reads both ring buffers until stopped. An error of a handler is logged and counted. */
 export function readExecEvents(
   parts: { native: Native; maps: KernelMaps; log: Logger; countFailure: CountFailure },
   clock: BootClock,
   lookup: ContainerLookup,
-  onBatch: (events: readonly ExecEvent[]) => void,
+  handlers: ExecEventHandlers,
 ): RecordReader {
   const { native, maps, log, countFailure } = parts;
   return native.startReader(
     [maps.violationEvents, maps.learningEvents],
     (_index, batch) => {
       try {
-        onBatch(decodeExecEvents(batch, clock, lookup, () => countFailure('event_undecodable')));
+        deliverExecEvents(
+          decodeExecEvents(batch, clock, lookup, () => countFailure('event_undecodable')),
+          handlers,
+        );
       } catch (error) {
         countFailure('event_handler');
+        handlers.failed(batch.offsets.length - 1);
         log.error({ err: error }, 'failed to handle a batch of exec records');
       }
     },
     { maxBatch: EVENTS_PER_BATCH_MAX },
   );
+}
+
+export function deliverExecEvents(events: readonly ExecEvent[], handlers: ExecEventHandlers): void {
+  const { violation = [], learned = [] } = Object.groupBy(events, ({ kind }) => kind);
+  handlers.violation(violation);
+  handlers.learned(learned);
 }
 
 /** Decodes a batch. Malformed records are skipped and reported to `undecodable`. */

@@ -63,9 +63,9 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
       return { violations: readU64(value, violations), learned: readU64(value, learned) };
     },
     seen: createSeenReading(maps.seen, clock),
-    startEvents(lookup, onBatch) {
+    startEvents(lookup, handlers) {
       if (reading !== undefined) throw new Error('the ring buffers already have a reader');
-      reading = readExecEvents(parts, clock, lookup, onBatch);
+      reading = readExecEvents(parts, clock, lookup, handlers);
     },
     async attached() {
       const links = (await listPins(pins))?.links ?? [];

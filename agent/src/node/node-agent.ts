@@ -7,7 +7,6 @@ import { createRuntimeLabels } from '../container-runtime/runtime-labels.ts';
 import { CONTAINER_STATES, type BoundContainer } from '../containers/bound-container.ts';
 import { CONTAINER_LOG_DIRECTORY } from '../containers/node-containers.ts';
 import { isOwnPod, readAgentPod } from '../containers/own-pods.ts';
-import type { ExecEvent } from '../kernel/enforcer.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentMetrics } from '../metrics.ts';
 import { createNriPlugin } from '../nri/plugin.ts';
@@ -105,25 +104,17 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
   });
   const watch = createEnforcementWatch({ enforcer, log, failures });
 
-  const onEvents = (events: readonly ExecEvent[]): void => {
-    const learned = events.filter(({ kind }) => kind === 'learned');
-    const violations = events.filter(({ kind }) => kind === 'violation');
-    try {
-      tracker.events(violations);
-      learner?.events(learned);
-    } catch (error) {
-      counters.add('events_failed', events.length);
-      log.error({ err: error }, 'failed to process exec records');
-    }
-  };
-
   let isActive = false;
   /** Activates the program and its maps, and starts reading its records. */
   const activate = async (): Promise<void> => {
     await enforcer.commit();
     if (isActive) return;
     isActive = true;
-    enforcer.startEvents(lookup, onEvents);
+    enforcer.startEvents(lookup, {
+      violation: (events) => tracker.events(events),
+      learned: (events) => learner?.events(events),
+      failed: (count) => counters.add('events_failed', count),
+    });
     reading.start();
     watch.start();
   };

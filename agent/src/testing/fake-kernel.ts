@@ -7,6 +7,7 @@ import { OwnKernelError } from '../containers/own-kernel.ts';
 import { createNamespaceDefaults } from '../containers/policy-choice.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent, KernelEnforcer, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
+import { deliverExecEvents } from '../kernel/exec-record.ts';
 import type { Override } from '../kernel/node-settings.ts';
 import type { AgentCounters } from '../metrics.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -224,8 +225,8 @@ export function createFakeKernel(): FakeKernel {
       recursionMisses: () => 0n,
       containerTotals: (slot) => ({ violations: fake.totals.get(slot) ?? 0n, learned: 0n }),
       seen: () => Promise.resolve(fake.seen),
-      startEvents(_lookup, batch) {
-        onBatch = batch;
+      startEvents(_lookup, handlers) {
+        onBatch = (events) => deliverExecEvents(events, handlers);
       },
       attached: () => Promise.resolve(fake.attached),
       selfTest: () => Promise.resolve(fake.notCalled),
