@@ -78,12 +78,10 @@ export async function withSettledFleet(
   try {
     const [port = 0] = await freePorts(1);
     place = await createControllerFixture(plane);
-    const command = await place.bundle();
     await prepare(plane, agents, port, children);
     watch.start();
     const start = async (intervalText: string): Promise<ControllerProcess> => {
       const started = await place?.start({
-        command,
         args: [
           `--wp-status-reconciler-agent-grpc-port=${port}`,
           `--wp-status-reconciler-update-interval=${intervalText}`,

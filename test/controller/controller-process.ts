@@ -12,13 +12,11 @@ import type { ControlPlane } from '../cluster/control-plane.ts';
 import { freePorts } from '../cluster/port.ts';
 import { type ServerProcess, startServer } from '../cluster/server-process.ts';
 import { eventually } from '../runtime/eventually.ts';
-import { REPOSITORY } from '../vm/repository.ts';
 import { chartObjects, createAll, withWebhooksAt } from './chart-objects.ts';
 
 export const CONTROLLER_NAMESPACE = 'runtime-enforcer';
 export const CONTROLLER_ACCOUNT = 'runtime-enforcer-controller';
 
-const MAIN = join(REPOSITORY, 'controller/src/main.ts');
 const READY_BUDGET_MS = 60_000;
 const VALID_FOR_MS = 3_600_000;
 
@@ -28,7 +26,7 @@ export interface ControllerFixture {
    * @param options.account its service account
    * @param options.server URL of a proxy for the API server
    * @param options.args additional arguments
-   * @param options.command the program; by default the sources
+   * @param options.command the program; by default the bundled controller
    */
   start(options?: {
     account?: string;
@@ -36,8 +34,6 @@ export interface ControllerFixture {
     args?: readonly string[];
     command?: readonly string[];
   }): Promise<ControllerProcess>;
-  /** @returns the command of the bundled controller, which starts three times faster than the sources */
-  bundle(): Promise<readonly string[]>;
   /** Registers this controller's webhooks with the API server. */
   installWebhooks(controller: ControllerProcess): Promise<void>;
   /** Stops all controllers. */
@@ -98,17 +94,14 @@ export async function createControllerFixture(plane: ControlPlane): Promise<Cont
   await plane.serviceAccount(CONTROLLER_NAMESPACE, 'default');
   await createAll(plane.admin.client, await chartObjects('controller/rbac.yaml'));
 
+  const bundled = await bundleController(join(directory, 'bundle'));
+
   async function stopAll(): Promise<void> {
     await Promise.all(processes.map(async (each) => await each.stop()));
   }
 
   return {
-    async start({
-      account = CONTROLLER_ACCOUNT,
-      server: apiServer,
-      args = [],
-      command = [process.execPath, MAIN],
-    } = {}) {
+    async start({ account = CONTROLLER_ACCOUNT, server: apiServer, args = [], command = bundled } = {}) {
       const [webhookPort = 0, metricsPort = 0, healthPort = 0] = await freePorts(3);
       const name = `controller-${processes.length}`;
       const kubeconfig = await accountKubeconfig(
@@ -150,13 +143,6 @@ export async function createControllerFixture(plane: ControlPlane): Promise<Cont
       processes.push(started);
       return started;
     },
-    async bundle() {
-      const bundle = join(directory, 'bundle');
-      await bundleProgram(CONTROLLER, bundle);
-      const environment = Object.entries(NODE_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
-      const program = [...(CONTROLLER.nodeFlags ?? []), join(bundle, `${CONTROLLER.name}.mjs`)];
-      return ['env', ...environment, process.execPath, ...program];
-    },
     async installWebhooks({ webhookPort }) {
       const configurations = await chartObjects('controller/webhooks.yaml');
       await createAll(
@@ -170,6 +156,14 @@ export async function createControllerFixture(plane: ControlPlane): Promise<Cont
       await rm(directory, { recursive: true, force: true });
     },
   };
+}
+
+/** Returns the command of the controller as it is shipped. It starts three times faster than the sources. */
+async function bundleController(directory: string): Promise<readonly string[]> {
+  await bundleProgram(CONTROLLER, directory);
+  const environment = Object.entries(NODE_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
+  const program = [...(CONTROLLER.nodeFlags ?? []), join(directory, `${CONTROLLER.name}.mjs`)];
+  return ['env', ...environment, process.execPath, ...program];
 }
 
 async function statusOf(port: number, path: string): Promise<number | undefined> {

@@ -262,8 +262,7 @@ describe('controllers that are killed', () => {
           await sleep(chance() * 100);
         }
       })();
-      const command = await place.bundle();
-      await killControllers(async () => await place.start({ command }), chance);
+      await killControllers(async () => await place.start(), chance);
       load.isOver = true;
       await loading;
       console.log(`killed ${KILLS} times under ${names.length} promotions, seed ${SEED}`);

@@ -54,7 +54,6 @@ let plane: ControlPlane;
 let place: ControllerFixture;
 let controller: ControllerProcess;
 let rights: RevocableRights;
-let command: readonly string[];
 let audit: AuditLog;
 
 beforeAll(async () => {
@@ -64,8 +63,7 @@ beforeAll(async () => {
   await installCustomResources(client);
   for (const name of [NAMESPACE, ENDING]) await plane.serviceAccount(name, 'default');
   place = await createControllerFixture(plane);
-  command = await place.bundle();
-  controller = await place.start({ command, args: ['--wp-status-reconciler-update-interval=100ms'] });
+  controller = await place.start({ args: ['--wp-status-reconciler-update-interval=100ms'] });
   await controller.ready();
   await place.installWebhooks(controller);
   const roles = (await chartObjects('controller/rbac.yaml')).filter(
@@ -158,7 +156,7 @@ async function leaseHolder(): Promise<string> {
 /** Whether a new controller acquires the free lease. */
 async function isElected(): Promise<boolean> {
   const previous = await leaseHolder();
-  const candidate = await place.start({ command, args: ['--leader-elect'] });
+  const candidate = await place.start({ args: ['--leader-elect'] });
   try {
     return await succeeds(async () => !['', previous].includes(await leaseHolder()));
   } finally {
@@ -174,7 +172,7 @@ async function isElectedFirst(): Promise<boolean> {
 /** Whether a new controller syncs its caches and reconciles a policy. */
 async function isFollowed(): Promise<boolean> {
   await policy(fresh());
-  const started = await place.start({ command, args: ['--wp-status-reconciler-update-interval=100ms'] });
+  const started = await place.start({ args: ['--wp-status-reconciler-update-interval=100ms'] });
   try {
     return await succeeds(async () => {
       const { text } = await metricsOf(started);

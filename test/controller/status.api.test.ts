@@ -102,9 +102,8 @@ async function statusNow(name: string): Promise<WorkloadPolicyStatus> {
   return statusOf(policy);
 }
 
-async function startController(command?: readonly string[]): Promise<ControllerProcess> {
+async function startController(): Promise<ControllerProcess> {
   return await place.start({
-    ...(command && { command }),
     args: [
       `--wp-status-reconciler-agent-grpc-port=${port}`,
       '--wp-status-reconciler-update-interval=100ms',
@@ -272,21 +271,16 @@ it(
         agent.violations.put(key, violationOf(agent, policy, path, before + added));
       }
     })();
-    const command = await place.bundle();
     let replaced = 0;
-    await killControllers(
-      async () => await startController(command),
-      random,
-      async (kills) => {
-        const agent = agents[replaced % NODES];
-        if (agent === undefined || kills < (replaced + 1) * AGENT_LIFE) return;
-        replaced++;
-        load.spares = agent;
-        await eventually('all entries of the agent are read', () => isAcknowledged(agent) || undefined);
-        await agent.replace();
-        load.spares = undefined;
-      },
-    );
+    await killControllers(startController, random, async (kills) => {
+      const agent = agents[replaced % NODES];
+      if (agent === undefined || kills < (replaced + 1) * AGENT_LIFE) return;
+      replaced++;
+      load.spares = agent;
+      await eventually('all entries of the agent are read', () => isAcknowledged(agent) || undefined);
+      await agent.replace();
+      load.spares = undefined;
+    });
     load.isOver = true;
     await loading;
     const last = await startController();

@@ -2,14 +2,14 @@ import { spawn } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { issueCertificate } from '@runtime-enforcer/certs/authority';
+import { DEBUGGER } from '../../debugger/bundled-program.ts';
+import { bundleProgram } from '../../images/program-bundle.ts';
 import { renderChart } from '../chart/render-chart.ts';
 import { accountKubeconfig } from '../cluster/account-kubeconfig.ts';
 import type { ControlPlane } from '../cluster/control-plane.ts';
 import { createAll } from '../controller/chart-objects.ts';
 import { CONTROLLER_NAMESPACE } from '../controller/controller-process.ts';
-import { REPOSITORY } from '../vm/repository.ts';
 
-const MAIN = join(REPOSITORY, 'debugger/src/main.ts');
 const TIME_LIMIT_MS = 240_000;
 const VALID_FOR_MS = 3_600_000;
 
@@ -49,6 +49,9 @@ export async function debuggerRunner(
   );
   const account = { namespace: CONTROLLER_NAMESPACE, name: 'runtime-enforcer-debugger' };
   const kubeconfig = await accountKubeconfig(plane, directory, account);
+  const bundle = join(directory, 'bundle');
+  await bundleProgram(DEBUGGER, bundle);
+  const program = join(bundle, `${DEBUGGER.name}.mjs`);
 
   async function certificates(dnsName: string): Promise<string> {
     const { authority } = plane.credentials;
@@ -73,7 +76,7 @@ export async function debuggerRunner(
         name === undefined
           ? kubeconfig
           : await accountKubeconfig(plane, directory, { namespace: CONTROLLER_NAMESPACE, name });
-      const child = spawn(process.execPath, [MAIN, `--kubeconfig=${own}`, ...args], {
+      const child = spawn(process.execPath, [program, `--kubeconfig=${own}`, ...args], {
         env: {
           NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'],
           POD_NAMESPACE: CONTROLLER_NAMESPACE,
