@@ -11,6 +11,7 @@ import { agentPayload } from '../runtime/agent-payload.ts';
 import type { RunSuite } from '../suites/report.ts';
 import { runParts } from '../suites/reports-in-turn.ts';
 import { runTest } from '../suites/run-test.ts';
+import { SCOPE_VARIABLE } from '../suites/scope.ts';
 import { diskAsset } from '../vm/assets-disk.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
 import { guestSlots } from '../vm/guest-process.ts';
@@ -89,6 +90,7 @@ export const run: RunSuite = async (report, scope) => {
       {
         ...GUEST,
         containerd: directory === 'runtime',
+        env: { [SCOPE_VARIABLE]: scope },
         payload: payloads[directory],
         files: files
           .filter(isSelected)

@@ -1,7 +1,7 @@
 import { deepStrictEqual, ok, strictEqual } from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { enforce, createPlace, policyOf, type Place } from './bound-place.ts';
-import { exactAttachments, openKernel, type Kernel } from './kernel.ts';
+import { exactAttachments, inScope, openKernel, type Kernel } from './kernel.ts';
 import { STORM_MIN, startStorm } from './storm.ts';
 
 const ALLOWED = '/usr/bin/allowed';
@@ -11,7 +11,7 @@ const CHANGES_MS = 4_000;
 /** The storm leaves little time on two processors; each change waits until no program looks into the old list. */
 const CHANGES_MIN = 6;
 
-for (const kind of exactAttachments()) {
+for (const kind of inScope(exactAttachments())) {
   describe(`changes under a storm of execs, by ${kind}`, () => {
     let kernel: Kernel;
     let place: Place;

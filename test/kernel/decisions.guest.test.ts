@@ -2,6 +2,8 @@ import { deepStrictEqual, ok, strictEqual } from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { promisify } from 'node:util';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
 import { REFUSED_POLICY_ID } from '@runtime-enforcer/agent/containers/container-slots';
@@ -13,6 +15,8 @@ import { STORM_MIN, startStorm } from './storm.ts';
 
 const run = promisify(execFile);
 const VERIFIED_MAX = 250_000;
+
+const STORM_S = IS_WHOLE_SUITE ? 8 : 2;
 
 const available = attachments();
 const exact = exactAttachments();
@@ -340,18 +344,24 @@ for (const kind of exact) {
       await run('nsenter', ['-t', String(place.pid), '-m', '--', `${PROGRAMS}/tiny`]).catch(() => undefined);
     });
 
-    it('decides correctly while allow-list and mode change under load', async () => {
+    it('decides correctly while the allow-list changes under load', async () => {
       const held = await enforce(kernel, other, policyOf('b', 'protect', LISTED));
-      const storm = startStorm(other, 8, '/usr/bin/allowed', '/usr/bin/forbidden');
       const lists = [LISTED, [...LISTED, '/nowhere/1'], [...LISTED, '/nowhere/2', '/nowhere/3']];
-      const end = Date.now() + 6_000;
-      for (let i = 0; Date.now() < end; i++) {
-        await kernel.table.apply(policyOf('b', 'protect', lists[i % lists.length] ?? LISTED));
+      // A busy machine needs more than one storm for enough execs.
+      for (let execs = 0; execs < STORM_MIN;) {
+        const over = new AbortController();
+        const storm = startStorm(other, STORM_S, '/usr/bin/allowed', '/usr/bin/forbidden').finally(() =>
+          over.abort(),
+        );
+        for (let i = 0; !over.signal.aborted; i++) {
+          await kernel.table.apply(policyOf('b', 'protect', lists[i % lists.length] ?? LISTED));
+          await nextTurn();
+        }
+        const counts = await storm;
+        const [allowed, forbidden] = [counts.of('/usr/bin/allowed'), counts.of('/usr/bin/forbidden')];
+        deepStrictEqual([allowed.denied, allowed.other, forbidden.ran, forbidden.other], [0, 0, 0, 0]);
+        execs += Math.min(allowed.ran, forbidden.denied);
       }
-      const counts = await storm;
-      const [allowed, forbidden] = [counts.of('/usr/bin/allowed'), counts.of('/usr/bin/forbidden')];
-      deepStrictEqual([allowed.denied, forbidden.ran], [0, 0]);
-      ok(allowed.ran >= STORM_MIN && forbidden.denied >= STORM_MIN, JSON.stringify({ allowed, forbidden }));
       await held.unbind();
     });
   });

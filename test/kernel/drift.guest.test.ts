@@ -14,7 +14,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
 import { eventually } from '../runtime/eventually.ts';
 import { bindPlace, createPlace, enforce, type Place } from './bound-place.ts';
 import { OBJECTS, PROGRAMS } from './guest-files.ts';
-import { attachments, logLines, openKernel, PIN_ROOT, type Kernel } from './kernel.ts';
+import { attachments, inScope, logLines, openKernel, PIN_ROOT, type Kernel } from './kernel.ts';
 
 const TINY = `${PROGRAMS}/tiny`;
 const MARKER = `${PROGRAMS}/marker`;
@@ -74,7 +74,7 @@ function imageFiles(): Record<string, string> {
   };
 }
 
-for (const attachment of attachments()) {
+for (const attachment of inScope(attachments())) {
   describe(`files that are not from the image, by ${attachment}`, () => {
     let kernel: Kernel;
     let place: Place;

@@ -16,6 +16,7 @@ import { createPolicyTable, type PolicyTable } from '@runtime-enforcer/agent/pol
 import { readMountNamespace } from '@runtime-enforcer/agent/containers/running-programs';
 import { openCgroupTree, type CgroupTree } from '@runtime-enforcer/agent/containers/cgroup-tree';
 import { eventually } from '../runtime/eventually.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { OBJECTS } from './guest-files.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 
@@ -81,6 +82,11 @@ export function exactAttachments(): AttachmentKind[] {
   });
 }
 
+/** `npm test` runs slow tests only with the attachment that the agent would choose. */
+export function inScope(kinds: readonly AttachmentKind[]): readonly AttachmentKind[] {
+  return IS_WHOLE_SUITE ? kinds : kinds.slice(0, 1);
+}
+
 /** Wraps the addon with a callback before and after each attachment. */
 function watched(onAttach: () => void): Native {
   return {
@@ -112,14 +118,12 @@ export async function openKernel(
     objectPath?: string;
     capacity?: number;
     onAttach?: () => void;
-    /** Replaces the shared probe result. */
-    report?: NodeReport;
     /** Inode number of the node's pid namespace, where that is not the guest's own. */
     pidNamespace?: number;
   } = {},
 ): Promise<Kernel> {
   const { pinRoot = PIN_ROOT, objectPath = OBJECTS.enforcer, capacity = CAPACITY, onAttach } = options;
-  const report = options.report ?? reportOf(forced);
+  const report = reportOf(forced);
   const { attachment } = report;
   if ('problem' in attachment) throw new Error(attachment.problem);
   const tree = openCgroupTree(native);

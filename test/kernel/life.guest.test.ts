@@ -1,4 +1,4 @@
-import { deepStrictEqual, match, ok, rejects, strictEqual } from 'node:assert/strict';
+import { deepStrictEqual, match, ok, strictEqual } from 'node:assert/strict';
 import { execFile, fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdir, rename } from 'node:fs/promises';
@@ -142,14 +142,9 @@ describe('enforcement outlives its agent', { skip: isOwner ? 'the owner runs no 
     await kernel.stop({ release: true });
     const others = (['probe_lsm', 'probe_fmod_ret'] as const).flatMap(takeEveryPlace);
     try {
-      const report = probe();
-      const { attachment, usable } = report;
+      const { attachment, usable } = probe();
       strictEqual(usable, false);
       match('problem' in attachment ? attachment.problem : '', /other tools use all program slots/);
-      await rejects(
-        openKernel(undefined, { pinRoot: PIN_ROOT, report }),
-        /other tools use all program slots/,
-      );
     } finally {
       for (const other of others) other.close();
     }

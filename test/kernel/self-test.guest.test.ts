@@ -6,7 +6,7 @@ import { isAtLeast, parseKernelVersion } from '@runtime-enforcer/agent/kernel/ke
 import { createEnforcementWatch } from '@runtime-enforcer/agent/node/enforcement-watch';
 import { eventually } from '../runtime/eventually.ts';
 import { enforce, LISTED, createPlace, policyOf } from './bound-place.ts';
-import { attachments, log, logLines, openKernel, probe, type Kernel } from './kernel.ts';
+import { attachments, inScope, log, logLines, openKernel, probe, type Kernel } from './kernel.ts';
 import { startStorm } from './storm.ts';
 
 const FORBIDDEN = '/usr/bin/forbidden';
@@ -39,7 +39,7 @@ describe('an attached program that the kernel does not call', () => {
       /does not call the attached program.*sysctl -w kernel\.ftrace_enabled=1/,
     );
 
-  for (const kind of attachments()) {
+  for (const kind of inScope(attachments())) {
     it(`is found by ${kind}, whether it was attached before or after ftrace was switched off`, async () => {
       await switchFtrace('0');
       if (isImpossible) {

@@ -29,9 +29,12 @@ interface Boot {
 }
 
 /** The suites that `npm test` runs on each kernel. */
-const ON_EACH = ['decisions', 'containers', 'rules', 'drift'];
-/** The suites that `npm test` runs only on the kernel of Debian's stable release. */
+const ON_EACH = ['decisions', 'containers'];
+/** It runs these on the oldest kernel too: its verifier is the strictest, and its image check uses other code. */
+const ON_OLDEST = ['rules', 'drift'];
+/** The suites that `npm test` adds on the kernel of Debian's stable release. */
 const ON_STABLE = [
+  ...ON_OLDEST,
   'outcomes',
   'evasion',
   'cgroups',
@@ -72,8 +75,7 @@ const BOOTS: readonly Boot[] = [
       ...LIFE,
       ...LONG.filter((suite) => kernel !== '7' || suite !== 'preemption'),
     ],
-    // Before Linux 6.2, the image check uses other code.
-    partly: ON_EACH.filter((suite) => suite !== 'drift' || kernel === '5.10'),
+    partly: [...ON_EACH, ...(kernel === '5.10' ? ON_OLDEST : [])],
   })),
   {
     title: 'cgroups of version 1 and 2, on Linux 6.1',

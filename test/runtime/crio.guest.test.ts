@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
 import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { readContainerStates } from './agent-process.ts';
 import { type Crio, CRIO_NRI_SOCKET, type CrioContainer, type CrioPodSpec, startCrio } from './crio.ts';
 import { type Enforcer, startEnforcer } from './enforcer.ts';
@@ -95,6 +96,8 @@ describe('emulated CRI-O', () => {
       });
     });
   }
+
+  if (!IS_WHOLE_SUITE) return;
 
   it('a refusal survives a restart of the agent and ends when the policy arrives', async () => {
     const denied = await createRefused(CONFIGURATIONS[0], 'deleted');

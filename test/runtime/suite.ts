@@ -4,6 +4,7 @@ import { applicationDisk } from '../images/applications.ts';
 import { nriRuntimeBinary } from '../nri-runtime/nri-runtime-binary.ts';
 import { runParts } from '../suites/reports-in-turn.ts';
 import type { RunSuite } from '../suites/report.ts';
+import { SCOPE_VARIABLE } from '../suites/scope.ts';
 import { type Asset, cachedAsset, contentKey } from '../vm/cache.ts';
 import { openPrivateApt } from '../vm/debian.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
@@ -100,7 +101,7 @@ export const run: RunSuite = async (report, scope) => {
         ...(suites.includes('image-only') && { disk: await applicationDisk() }),
         containerd: true,
         cpus: containerGuestCpus(scope),
-        env: { EXPECTED_CONTAINERD_VERSION: guest.containerdVersion ?? '2' },
+        env: { EXPECTED_CONTAINERD_VERSION: guest.containerdVersion ?? '2', [SCOPE_VARIABLE]: scope },
         payload: [...payload, ...(await runtimePayload(suites))],
         files: suites.map((suite) => join(import.meta.dirname, `${suite}.guest.test.ts`)),
         timeoutMs: GUEST_BUDGET_MS,

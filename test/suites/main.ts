@@ -26,7 +26,7 @@ interface Suite {
   readonly isByNameOnly?: true;
 }
 
-/** Within a level, suites run in this order. Those with several guests are last: they can use the cores that others free. */
+/** Within a level, suites run in this order. Those with several guests come early: they use the cores while cluster tests wait. */
 const SUITES: readonly Suite[] = [
   { name: 'static', level: 'check', run: runStaticSuite },
   { name: 'unit', level: 'check', run: runUnitSuite },
@@ -54,11 +54,11 @@ const SUITES: readonly Suite[] = [
     run: suiteModule('test/pipeline/registry-suite.ts'),
     isByNameOnly: true,
   },
-  { name: 'demo', level: 'node', run: suiteModule('test/demo/suite.ts') },
-  { name: 'cluster-agent', level: 'node', run: suiteModule('test/node/suite.ts') },
-  { name: 'arm64', level: 'node', run: suiteModule('test/kernel/arm64-suite.ts') },
-  { name: 'runtime', level: 'node', run: suiteModule('test/runtime/suite.ts') },
   { name: 'kernel', level: 'node', run: suiteModule('test/kernel/suite.ts') },
+  { name: 'runtime', level: 'node', run: suiteModule('test/runtime/suite.ts') },
+  { name: 'arm64', level: 'node', run: suiteModule('test/kernel/arm64-suite.ts') },
+  { name: 'cluster-agent', level: 'node', run: suiteModule('test/node/suite.ts') },
+  { name: 'demo', level: 'node', run: suiteModule('test/demo/suite.ts') },
   { name: 'walk-through', level: 'e2e', run: suiteModule('test/e2e/suite.ts') },
   { name: 'installation', level: 'e2e', run: suiteModule('test/installation/suite.ts'), isByNameOnly: true },
   { name: 'faults', level: 'e2e', run: suiteModule('test/e2e/full-suite.ts'), isByNameOnly: true },
