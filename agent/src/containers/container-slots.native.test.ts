@@ -33,7 +33,7 @@ describe('container slots', () => {
   });
   afterEach(() => {
     opened.close();
-    expect(failures).toEqual([]);
+    expect(failures.splice(0)).toEqual([]);
   });
 
   it('can be awaited until a release no longer needs the maps', async () => {
@@ -176,7 +176,7 @@ describe('container slots', () => {
     });
     await failing.adopt();
     expect(() => failing.bind({ ...content, policyId: 6 })).toThrow('no room');
-    await createGracePeriod(native).passed();
+    await failing.settled();
     expect(containerOf(opened.maps, 70_001n)).toMatchObject({ slot: bound.slot, policy: 5 });
     expect(slotOfNamespace(opened.maps, 9_001)).toBe(bound.slot);
   });
