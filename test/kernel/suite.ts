@@ -30,7 +30,7 @@ interface Boot {
 
 /** The suites that `npm test` runs on each kernel. */
 const ON_EACH = ['decisions', 'containers'];
-/** It runs these on the oldest kernel too: its verifier is the strictest, and its image check uses other code. */
+/** The suites that `npm test` adds on the oldest kernel. Before Linux 6.2, the image check uses other code. */
 const ON_OLDEST = ['rules', 'drift'];
 /** The suites that `npm test` adds on the kernel of Debian's stable release. */
 const ON_STABLE = [

@@ -74,7 +74,7 @@ export interface SeenEntry {
 export interface ExecEventHandlers {
   violation(events: readonly ExecEvent[]): void;
   learned(events: readonly ExecEvent[]): void;
-  /** Called with the number of records that were lost to an error. */
+  /** Called with the size of a batch whose decoding or handling threw an error. */
   failed(count: number): void;
 }
 

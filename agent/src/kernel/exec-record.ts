@@ -85,6 +85,7 @@ export function readExecEvents(
   );
 }
 
+/** Passes each record to the handler of its kind. Errors of a handler propagate. */
 export function deliverExecEvents(events: readonly ExecEvent[], handlers: ExecEventHandlers): void {
   const { violation = [], learned = [] } = Object.groupBy(events, ({ kind }) => kind);
   handlers.violation(violation);
