@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { hash } from 'node:crypto';
 import {
   withExecutables,
   type ExecutableRules,
@@ -122,14 +122,10 @@ export function rulesDigest(rules: readonly RuleDigest[]): string {
           (field) => field !== undefined,
         ),
     );
-  return sha256(JSON.stringify(sorted)).slice(0, POLICY_DIGEST_BYTES * 2);
+  return hash('sha256', JSON.stringify(sorted)).slice(0, POLICY_DIGEST_BYTES * 2);
 }
 
 /** Hexadecimal SHA-256 of sorted, unique paths and patterns. Their text maps one-to-one to their bytes and has no NUL. */
 export function listDigest(paths: readonly string[], patterns: readonly string[] = []): string {
-  return sha256((patterns.length === 0 ? paths : [...paths, '', ...patterns]).join('\0'));
-}
-
-function sha256(text: string): string {
-  return createHash('sha256').update(text).digest('hex');
+  return hash('sha256', (patterns.length === 0 ? paths : [...paths, '', ...patterns]).join('\0'));
 }
