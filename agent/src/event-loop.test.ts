@@ -27,6 +27,20 @@ describe('nextTurn', () => {
     await Promise.all([...calls, turn]);
   });
 
+  it('resumes after the caller of urgent work has handled its result', async () => {
+    const order: string[] = [];
+    const work = Promise.withResolvers<undefined>();
+    const call = urgently(() => work.promise);
+    const turn = nextTurn().then(() => order.push('background'));
+    await immediate();
+    work.resolve(undefined);
+    await call;
+    for (let step = 0; step < 10; step++) await Promise.resolve();
+    order.push('reply');
+    await turn;
+    expect(order).toEqual(['reply', 'background']);
+  });
+
   it('limits the wait', async () => {
     const endless = Promise.withResolvers<undefined>();
     const call = urgently(() => endless.promise);

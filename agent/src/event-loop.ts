@@ -1,4 +1,4 @@
-import { setImmediate as turn, setTimeout as delay } from 'node:timers/promises';
+import { setImmediate as turn } from 'node:timers/promises';
 
 /** Keeps a continuous stream of urgent calls from starving background work. */
 const MAX_WAIT_MS = 20;
@@ -24,10 +24,11 @@ export async function urgently<T>(work: () => Promise<T>): Promise<T> {
 export async function nextTurn(): Promise<void> {
   await turn();
   if (urgentCalls === 0) return;
-  const ended = new AbortController();
-  await Promise.race([
-    idle.promise,
-    delay(MAX_WAIT_MS, undefined, { signal: ended.signal }).catch(() => undefined),
-  ]);
-  ended.abort();
+  // Aborting a promised timer would create two errors with stack traces.
+  const late = Promise.withResolvers<undefined>();
+  const timer = setTimeout(late.resolve, MAX_WAIT_MS, undefined);
+  await Promise.race([idle.promise, late.promise]);
+  clearTimeout(timer);
+  // The caller of `urgently` sends its reply first.
+  await turn();
 }
