@@ -37,6 +37,8 @@ export interface ClusterAgent {
   /** Stops everything except the kernel side and the violation log. */
   stop(): Promise<void>;
   status(): Promise<AgentStatus>;
+  /** Resolves when the cache is synced and every policy has been loaded or has failed. */
+  readonly policiesLoaded: Promise<void>;
   readonly observations: KeptLog<NodeObservation>;
   /** The data that the gRPC server serves. */
   readonly sources: ObserverSources;
@@ -177,6 +179,7 @@ export function createClusterAgent(parts: {
       await notices.stop();
     },
     status: () => node.status(),
+    policiesLoaded: watch.loaded,
     observations,
     sources: {
       node: nodeState,

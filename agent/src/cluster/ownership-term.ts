@@ -94,6 +94,7 @@ export async function enforce(term: NodeTerm, parts: TermParts): Promise<void> {
     certificates && (await serveObservers({ log, stops, metrics }, cluster, certificates, agent.sources));
   signal.throwIfAborted();
   metrics.setRole('owner');
+  void agent.policiesLoaded.then(context.onPoliciesLoaded);
   await agent.start();
   observers?.setServing(true);
   context.onReady();

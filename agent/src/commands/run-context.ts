@@ -22,6 +22,8 @@ export interface RunContext {
   readonly stops: StopStack;
   /** Called when the agent becomes ready, also after standby. */
   readonly onReady: () => void;
+  /** Called when the policies that existed at the start are loaded. */
+  readonly onPoliciesLoaded: () => void;
   /** Aborted on SIGTERM or SIGINT. */
   readonly termination: AbortSignal;
 }

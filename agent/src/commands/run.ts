@@ -19,7 +19,7 @@ const START_V8_FLAGS = [
   // Memory that the heap takes while policies load stays resident.
   '--optimize-for-size',
   '--semi-space-growth-factor=1',
-  '--heap-growing-percent=20',
+  '--heap-growing-percent=50',
   // A long loop that runs once does not need the optimizing compiler; see also bundled-program.ts.
   '--no-use-osr',
   // One thread collects the small young generation faster than several.
@@ -30,6 +30,8 @@ const START_V8_FLAGS = [
 ].join(' ');
 /** After startup, latency matters more: a small heap is collected often, which delays the container runtime. */
 const READY_V8_FLAGS = '--no-optimize-for-size --use-osr';
+/** Each full collection delays container starts. A slow agent is ready before its policies are loaded. */
+const LOADED_V8_FLAGS = '--heap-growing-percent=100';
 
 /** Runs the agent until SIGTERM or SIGINT and returns the exit code. Rejects if it cannot start. */
 export async function runAgent(
@@ -74,6 +76,7 @@ export async function runAgent(
       setFlagsFromString(READY_V8_FLAGS);
       log.info({}, 'agent is ready');
     },
+    onPoliciesLoaded: () => setFlagsFromString(LOADED_V8_FLAGS),
   };
   const start = async (): Promise<void> => {
     await ensureDirectory(options.stateDirectory, '--state-dir', 0o700);
@@ -82,6 +85,7 @@ export async function runAgent(
     if (options.cluster === undefined) {
       const { startStandalone } = await import('../standalone/run-standalone.ts');
       await startStandalone(context, findFit);
+      context.onPoliciesLoaded();
       context.onReady();
       notifySystemd(log);
     } else {
