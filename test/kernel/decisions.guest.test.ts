@@ -2,7 +2,6 @@ import { deepStrictEqual, ok, strictEqual } from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
 import { REFUSED_POLICY_ID } from '@runtime-enforcer/agent/containers/container-slots';
@@ -11,7 +10,7 @@ import { DENIED, RUNS } from './attempts.ts';
 import { PROGRAMS } from './guest-files.ts';
 import { attachments, exactAttachments, openKernel, type Kernel } from './kernel.ts';
 import { bindPlace, enforce, LISTED, createPlace, policyOf, type Place } from './bound-place.ts';
-import { STORM_MIN, startStorm } from './storm.ts';
+import { changeDuringStorms, STORM_MIN } from './storm.ts';
 
 const run = promisify(execFile);
 const VERIFIED_MAX = 250_000;
@@ -347,22 +346,19 @@ for (const kind of exact) {
     it('decides correctly while the allow-list changes under load', async () => {
       const held = await enforce(kernel, other, policyOf('b', 'protect', LISTED));
       const lists = [LISTED, [...LISTED, '/nowhere/1'], [...LISTED, '/nowhere/2', '/nowhere/3']];
-      // A busy machine needs more than one storm for enough execs.
-      for (let execs = 0; execs < STORM_MIN;) {
-        const over = new AbortController();
-        const storm = startStorm(other, STORM_S, '/usr/bin/allowed', '/usr/bin/forbidden').finally(() =>
-          over.abort(),
-        );
-        for (let i = 0; !over.signal.aborted; i++) {
-          await kernel.table.apply(policyOf('b', 'protect', lists[i % lists.length] ?? LISTED));
-          await nextTurn();
-        }
-        const counts = await storm;
-        const [allowed, forbidden] = [counts.of('/usr/bin/allowed'), counts.of('/usr/bin/forbidden')];
-        deepStrictEqual([allowed.denied, allowed.other, forbidden.ran, forbidden.other], [0, 0, 0, 0]);
-        execs += Math.min(allowed.ran, forbidden.denied);
-      }
+      const [allowed, forbidden] = ['/usr/bin/allowed', '/usr/bin/forbidden'];
+      const { of } = await changeDuringStorms(other, {
+        seconds: STORM_S,
+        loops: [allowed, forbidden],
+        change: (index) =>
+          kernel.table.apply(policyOf('b', 'protect', lists[index % lists.length] ?? LISTED)),
+        isEnough: (counts) => Math.min(counts.of(allowed).ran, counts.of(forbidden).denied) >= STORM_MIN,
+      });
       await held.unbind();
+      deepStrictEqual(
+        [of(allowed).denied, of(allowed).other, of(forbidden).ran, of(forbidden).other],
+        [0, 0, 0, 0],
+      );
     });
   });
 }

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Place } from './bound-place.ts';
 
 /** The results of the execs of one path. */
@@ -9,12 +10,13 @@ export interface StormCounts {
 
 export interface StormResult {
   /** All zero for a path that was no part of it. */
-  of(path: string): StormCounts;
+  readonly of: (path: string) => StormCounts;
 }
 
 /** The minimum number of execs per path, even on a busy machine. */
 export const STORM_MIN = 25;
 
+const STORMS_MAX = 30;
 const NOTHING: StormCounts = { ran: 0, denied: 0, other: 0 };
 
 /**
@@ -32,4 +34,41 @@ export async function startStorm(
   if (code !== 0 || report === '') throw new Error(`execstorm ended with ${code}: ${stdout}${stderr}`);
   const { paths } = JSON.parse(report) as { paths: Readonly<Record<string, StormCounts>> };
   return { of: (path) => paths[path] ?? NOTHING };
+}
+
+interface ChangingStorm {
+  readonly seconds: number;
+  readonly loops: readonly string[];
+  /** Called repeatedly while a storm runs, with the number of earlier calls. */
+  readonly change: (index: number) => Promise<unknown>;
+  readonly isEnough: (counts: StormResult, changes: number) => boolean;
+}
+
+/**
+ * Repeats a storm until the totals are enough: a busy machine needs more than one.
+ * @throws Error if they never are
+ */
+export async function changeDuringStorms(
+  place: Place,
+  { seconds, loops, change, isEnough }: ChangingStorm,
+): Promise<StormResult> {
+  const storms: StormResult[] = [];
+  const sum = (path: string, result: keyof StormCounts): number =>
+    storms.reduce((total, storm) => total + storm.of(path)[result], 0);
+  const totals: StormResult = {
+    of: (path) => ({ ran: sum(path, 'ran'), denied: sum(path, 'denied'), other: sum(path, 'other') }),
+  };
+  let changes = 0;
+  while (storms.length < STORMS_MAX) {
+    const over = new AbortController();
+    const storm = startStorm(place, seconds, ...loops).finally(() => over.abort());
+    while (!over.signal.aborted) {
+      await change(changes++);
+      await nextTurn();
+    }
+    storms.push(await storm);
+    if (isEnough(totals, changes)) return totals;
+  }
+  const counts = loops.flatMap((loop) => loop.split(',')).map((path) => [path, totals.of(path)]);
+  throw new Error(`not enough after ${STORMS_MAX} storms and ${changes} changes: ${JSON.stringify(counts)}`);
 }
