@@ -1,4 +1,4 @@
-import { readdir } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buildGuestPrograms } from '../guest-programs/build.ts';
 import { withFileLock } from '../vm/file-lock.ts';
@@ -13,16 +13,20 @@ const AGENT_IN_GUEST = '/run/payload/agent';
 /** Builds the shipped agent and returns its files for a guest, with the marker program. */
 export async function agentPayload(): Promise<readonly PayloadItem[]> {
   printProgress('building the agent');
-  await withFileLock(
-    join(cacheDirectory(), 'locks', 'build'),
-    async () => await runHostCommand(['npm', 'run', '--silent', 'build'], { cwd: REPOSITORY }),
-    () => printProgress('waiting for another process that builds'),
+  const files = await withFileLock(join(cacheDirectory(), 'locks', 'build'), buildAndRead, () =>
+    printProgress('waiting for another process that builds'),
   );
-  const dist = join(REPOSITORY, 'agent', 'dist');
-  const files = await readdir(dist);
   const { marker } = await buildGuestPrograms();
-  return [
-    ...files.map((name) => ({ path: `${AGENT_IN_GUEST}/${name}`, source: join(dist, name) })),
-    { path: '/run/payload/marker', source: marker },
-  ];
+  return [...files, { path: '/run/payload/marker', source: marker }];
+}
+
+/** Reads the files at once, because another suite's build can replace them before the guest starts. */
+async function buildAndRead(): Promise<readonly PayloadItem[]> {
+  await runHostCommand(['npm', 'run', '--silent', 'build'], { cwd: REPOSITORY });
+  const dist = join(REPOSITORY, 'agent', 'dist');
+  const read = async (name: string): Promise<PayloadItem> => ({
+    path: `${AGENT_IN_GUEST}/${name}`,
+    source: await readFile(join(dist, name)),
+  });
+  return await Promise.all((await readdir(dist)).map(read));
 }

@@ -56,8 +56,8 @@ const SUITES: readonly Suite[] = [
   },
   { name: 'kernel', level: 'node', run: suiteModule('test/kernel/suite.ts') },
   { name: 'runtime', level: 'node', run: suiteModule('test/runtime/suite.ts') },
-  { name: 'arm64', level: 'node', run: suiteModule('test/kernel/arm64-suite.ts') },
   { name: 'cluster-agent', level: 'node', run: suiteModule('test/node/suite.ts') },
+  { name: 'arm64', level: 'node', run: suiteModule('test/kernel/arm64-suite.ts') },
   { name: 'demo', level: 'node', run: suiteModule('test/demo/suite.ts') },
   { name: 'walk-through', level: 'e2e', run: suiteModule('test/e2e/suite.ts') },
   { name: 'installation', level: 'e2e', run: suiteModule('test/installation/suite.ts'), isByNameOnly: true },
@@ -73,7 +73,7 @@ const SUITES: readonly Suite[] = [
 
 /**
  * The groups of one stage run concurrently. Cluster tests mostly wait, and one guest rarely uses two cores. The levels
- * of one group share build output (`agent/dist`, `kubectl-plugin/dist`), so their suites run in sequence.
+ * of one group share `kubectl-plugin/dist`, so their suites run in sequence.
  */
 const STAGES = [[['check']], [['cluster', 'e2e'], ['node']]] as const;
 /** Runs one suite at a time. */
@@ -148,9 +148,11 @@ async function main(args: readonly string[]): Promise<number> {
     const groups = stage
       .map((levels) => levels.flatMap((level) => chosen.filter((suite) => suite.level === level)))
       .filter((group) => group.length > 0);
+    // A group that has finished takes suites from the last one, so that both cores stay busy.
+    const next = (group: Suite[]): Suite | undefined => group.shift() ?? groups.at(-1)?.shift();
     await Promise.all(
       groups.map(async (group) => {
-        for (const suite of group) {
+        for (let suite = next(group); suite !== undefined; suite = next(group)) {
           const scope = names.includes(suite.name) ? 'whole' : 'part';
           const prefix = groups.length > 1 ? `[${suite.name}] ` : '';
           ended.push(await runSuite(suite, scope, (line) => console.log(prefix + line)));
