@@ -53,7 +53,7 @@ export function createPolicyApplier(parts: {
     const [ofNamespace] = key.split('/', 1);
     const before = new Map<string, BoundContainer['state']>();
     for (const { namespace, containerId, state } of binder.containers())
-      if (namespace === ofNamespace) before.set(containerId, state);
+      if (state !== 'enforced' && namespace === ofNamespace) before.set(containerId, state);
     for (const container of await binder.policyChanged(key)) {
       const previous = before.get(container.containerId);
       const wasUnchecked = previous === 'learning' || previous === 'unbound';
