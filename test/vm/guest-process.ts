@@ -24,6 +24,8 @@ export interface GuestProcess {
   directory: string;
   output: GuestOutput;
   timeoutMs: number;
+  /** A guest that has not booted by then is started once more, without this limit. */
+  bootTimeoutMs: number;
   progress: Progress;
   signal?: AbortSignal;
 }
@@ -36,13 +38,21 @@ export interface GuestEnd {
 
 /** Runs QEMU until the guest powers off or this process exits. Waits for a free slot first. */
 export async function runGuestProcess(guest: GuestProcess): Promise<GuestEnd> {
+  const end = await runInFreeSlot(guest, Math.min(guest.bootTimeoutMs, guest.timeoutMs));
+  if (!end.timedOut || guest.output.readySeconds !== undefined) return end;
+  // An emulated CPU can lose its timer while the kernel boots. The command has not started, so no result is hidden.
+  guest.progress(`the guest has not booted after ${Math.round(end.durationMs / 1_000)} s; starting it again`);
+  return await runInFreeSlot(guest, guest.timeoutMs);
+}
+
+async function runInFreeSlot(guest: GuestProcess, bootTimeoutMs: number): Promise<GuestEnd> {
   const locks = join(cacheDirectory(), 'locks');
   await mkdir(locks, { recursive: true });
   const slots = guestSlots();
   let hasReportedWait = false;
   for (;;) {
     for (let slot = 0; slot < slots; slot++) {
-      const end = await runInSlot(guest, join(locks, `guest-${slot}`));
+      const end = await runInSlot(guest, join(locks, `guest-${slot}`), bootTimeoutMs);
       if (end !== undefined) return end;
     }
     if (!hasReportedWait)
@@ -63,7 +73,11 @@ export function guestSlots(): number {
   return slots;
 }
 
-async function runInSlot(guest: GuestProcess, slot: string): Promise<GuestEnd | undefined> {
+async function runInSlot(
+  guest: GuestProcess,
+  slot: string,
+  bootTimeoutMs: number,
+): Promise<GuestEnd | undefined> {
   const start = performance.now();
   // setpriv makes the kernel kill QEMU when this process exits. flock execs QEMU, which then holds the slot.
   const dieWithParent = ['--pdeathsig', 'KILL'];
@@ -79,12 +93,15 @@ async function runInSlot(guest: GuestProcess, slot: string): Promise<GuestEnd | 
   let stderr = '';
   let timedOut = false;
   let powerOff: NodeJS.Timeout | undefined;
-  const deadline = setTimeout(() => {
+  const timeOut = (): void => {
     timedOut = true;
-    child.kill('SIGKILL');
-  }, guest.timeoutMs);
+    end();
+  };
+  const deadline = setTimeout(timeOut, guest.timeoutMs);
+  const bootDeadline = setTimeout(timeOut, bootTimeoutMs);
   child.stdout.on('data', (chunk: Buffer) => {
     guest.output.push(chunk);
+    if (guest.output.readySeconds !== undefined) clearTimeout(bootDeadline);
     if (guest.output.exitCode === undefined) return;
     clearTimeout(deadline);
     powerOff ??= setTimeout(() => child.kill('SIGKILL'), POWER_OFF_MS);
@@ -98,6 +115,7 @@ async function runInSlot(guest: GuestProcess, slot: string): Promise<GuestEnd | 
     return { timedOut, stderr, durationMs: performance.now() - start };
   } finally {
     clearTimeout(deadline);
+    clearTimeout(bootDeadline);
     clearTimeout(powerOff);
     guest.signal?.removeEventListener('abort', end);
     removeSignalHandlers();

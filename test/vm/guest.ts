@@ -22,6 +22,7 @@ export type { KernelSeries } from './kernel-series.ts';
 const DEFAULT_CPUS = 2;
 const DEFAULT_MEMORY_MIB = 2_048;
 const MARK_BYTES = 8;
+const BOOT_TIMEOUT_MS = 180_000;
 /**
  * Go's runtime sleeps for microseconds, and each timer interrupt is slow to emulate. With coarse timers a container
  * starts in two thirds of the time.
@@ -124,6 +125,7 @@ export async function runInGuest(options: GuestOptions): Promise<GuestResult> {
       directory,
       output,
       timeoutMs: options.timeoutMs,
+      bootTimeoutMs: BOOT_TIMEOUT_MS,
       progress: printProgress,
       ...(options.signal !== undefined && { signal: options.signal }),
     });
