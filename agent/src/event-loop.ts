@@ -24,7 +24,7 @@ export async function urgently<T>(work: () => Promise<T>): Promise<T> {
 export async function nextTurn(): Promise<void> {
   await turn();
   if (urgentCalls === 0) return;
-  // Aborting a promised timer would create two errors with stack traces.
+  // Aborting a timer of `node:timers/promises` would create two errors with stack traces.
   const late = Promise.withResolvers<undefined>();
   const timer = setTimeout(late.resolve, MAX_WAIT_MS, undefined);
   await Promise.race([idle.promise, late.promise]);

@@ -70,5 +70,7 @@ export async function changeDuringStorms(
     if (isEnough(totals, changes)) return totals;
   }
   const counts = loops.flatMap((loop) => loop.split(',')).map((path) => [path, totals.of(path)]);
-  throw new Error(`not enough after ${STORMS_MAX} storms and ${changes} changes: ${JSON.stringify(counts)}`);
+  throw new Error(
+    `too few execs or changes after ${STORMS_MAX} storms: ${changes} changes, ${JSON.stringify(counts)}`,
+  );
 }

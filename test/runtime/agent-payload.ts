@@ -20,7 +20,7 @@ export async function agentPayload(): Promise<readonly PayloadItem[]> {
   return [...files, { path: '/run/payload/marker', source: marker }];
 }
 
-/** Reads the files at once, because another suite's build can replace them before the guest starts. */
+/** Reads the files into memory, because another suite's build can replace them before the guest starts. */
 async function buildAndRead(): Promise<readonly PayloadItem[]> {
   await runHostCommand(['npm', 'run', '--silent', 'build'], { cwd: REPOSITORY });
   const dist = join(REPOSITORY, 'agent', 'dist');

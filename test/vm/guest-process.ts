@@ -38,7 +38,7 @@ export interface GuestEnd {
 
 /** Runs QEMU until the guest powers off or this process exits. Waits for a free slot first. */
 export async function runGuestProcess(guest: GuestProcess): Promise<GuestEnd> {
-  const end = await runInFreeSlot(guest, Math.min(guest.bootTimeoutMs, guest.timeoutMs));
+  const end = await runInFreeSlot(guest, guest.bootTimeoutMs);
   if (!end.timedOut || guest.output.readySeconds !== undefined) return end;
   // An emulated CPU can lose its timer while the kernel boots. The command has not started, so no result is hidden.
   guest.progress(`the guest has not booted after ${Math.round(end.durationMs / 1_000)} s; starting it again`);

@@ -30,7 +30,7 @@ const START_V8_FLAGS = [
 ].join(' ');
 /** After startup, latency matters more: a small heap is collected often, which delays the container runtime. */
 const READY_V8_FLAGS = '--no-optimize-for-size --use-osr';
-/** Each full collection delays container starts. A slow agent is ready before its policies are loaded. */
+/** Reduces full collections, which delay container starts. On a slow node, loading continues after the agent is ready. */
 const LOADED_V8_FLAGS = '--heap-growing-percent=100';
 
 /** Runs the agent until SIGTERM or SIGINT and returns the exit code. Rejects if it cannot start. */
