@@ -151,20 +151,24 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
         }
       }
     },
-    add(container, executablePath, { origin, count, firstMs, lastMs, ...traits }, kind) {
+    add(container, executablePath, execs, kind) {
       const { containerId, containerName, podName } = container;
-      const proposal = proposalOf(container);
+      const proposal = containers.get(containerId) ?? proposalOf(container);
       if (typeof proposal === 'string') {
         reject(container, proposal);
         return;
       }
       containers.set(containerId, proposal);
       const { pending, full } = proposal;
+      const { origin, count, firstMs, lastMs, foreignRoot = false } = execs;
+      const isFull = full !== undefined && performance.now() < full.untilMs && !foreignRoot;
+      if (isFull && !isCovered(full.rules.get(containerName)?.executables, executablePath)) {
+        counters.add('learned_paths_refused');
+        return;
+      }
       const id = JSON.stringify([containerName, podName, origin, executablePath]);
       const known = pending.get(id);
-      const isFull = full !== undefined && performance.now() < full.untilMs && traits.foreignRoot !== true;
-      const isRefused = isFull && !isCovered(full.rules.get(containerName)?.executables, executablePath);
-      if (isRefused || (known === undefined && pending.size >= MAX_PENDING)) {
+      if (known === undefined && pending.size >= MAX_PENDING) {
         counters.add('learned_paths_refused');
         return;
       }
@@ -175,7 +179,7 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
         origin,
         nodeName,
         kind: 'file',
-        ...mergeTraits(known ?? {}, traits),
+        ...mergeTraits(known ?? {}, execs),
         count: Math.min((known?.count ?? 0) + count, Number.MAX_SAFE_INTEGER),
         firstSeen: known?.firstSeen ?? new Date(firstMs).toISOString(),
         lastSeen: new Date(lastMs).toISOString(),

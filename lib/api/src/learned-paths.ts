@@ -176,15 +176,16 @@ export function boundedObservations(
 
 /** Combines traits, oldest first, within the limits of an observation. Omits what is empty or false. */
 export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
-  const named = all
-    .flatMap(({ images = [] }) => images)
-    .filter(({ length }) => length > 0 && length <= MAX_IMAGE_CHARACTERS);
-  const images = [...new Set(named)].slice(-MAX_OBSERVED_IMAGES);
-  return {
-    ...(images.length > 0 && { images }),
-    ...(all.some(({ firstProcess }) => firstProcess === true) && { firstProcess: true }),
-    ...(all.some(({ foreignRoot }) => foreignRoot === true) && { foreignRoot: true }),
-  };
+  const images = new Set<string>();
+  const merged: { images?: string[]; firstProcess?: true; foreignRoot?: true } = {};
+  for (const traits of all) {
+    for (const image of traits.images ?? [])
+      if (image !== '' && image.length <= MAX_IMAGE_CHARACTERS) images.add(image);
+  }
+  if (images.size > 0) merged.images = [...images].slice(-MAX_OBSERVED_IMAGES);
+  if (all.some(({ firstProcess }) => firstProcess === true)) merged.firstProcess = true;
+  if (all.some(({ foreignRoot }) => foreignRoot === true)) merged.foreignRoot = true;
+  return merged;
 }
 
 /**
