@@ -10,5 +10,6 @@ export default defineConfig({
     hookTimeout: 300_000,
     // Files that wait for a control plane can overlap with those that run helm.
     maxWorkers: 2,
+    isolate: false,
   },
 });

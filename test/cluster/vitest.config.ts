@@ -10,5 +10,6 @@ export default defineConfig({
     // A control plane each, which waits most of the time.
     maxWorkers: 3,
     hookTimeout: 300_000,
+    isolate: false,
   },
 });

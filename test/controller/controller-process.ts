@@ -12,6 +12,7 @@ import type { ControlPlane } from '../cluster/control-plane.ts';
 import { freePorts } from '../cluster/port.ts';
 import { type ServerProcess, startServer } from '../cluster/server-process.ts';
 import { eventually } from '../runtime/eventually.ts';
+import { createRunDirectory } from '../vm/run-directory.ts';
 import { chartObjects, createAll, withWebhooksAt } from './chart-objects.ts';
 
 export const CONTROLLER_NAMESPACE = 'runtime-enforcer';
@@ -19,6 +20,9 @@ export const CONTROLLER_ACCOUNT = 'runtime-enforcer-controller';
 
 const READY_BUDGET_MS = 60_000;
 const VALID_FOR_MS = 3_600_000;
+
+/** Shared by the test files of one process. A later run removes its directory. */
+let bundledController: Promise<readonly string[]> | undefined;
 
 /** Starts the controller processes of one test, and holds their files. */
 export interface ControllerFixture {
@@ -94,7 +98,7 @@ export async function createControllerFixture(plane: ControlPlane): Promise<Cont
   await plane.serviceAccount(CONTROLLER_NAMESPACE, 'default');
   await createAll(plane.admin.client, await chartObjects('controller/rbac.yaml'));
 
-  const bundled = await bundleController(join(directory, 'bundle'));
+  const bundled = await (bundledController ??= bundleController());
 
   async function stopAll(): Promise<void> {
     await Promise.all(processes.map(async (each) => await each.stop()));
@@ -159,7 +163,8 @@ export async function createControllerFixture(plane: ControlPlane): Promise<Cont
 }
 
 /** Returns the command of the controller as it is shipped. It starts three times faster than the sources. */
-async function bundleController(directory: string): Promise<readonly string[]> {
+async function bundleController(): Promise<readonly string[]> {
+  const directory = await createRunDirectory();
   await bundleProgram(CONTROLLER, directory);
   const environment = Object.entries(NODE_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
   const program = [...(CONTROLLER.nodeFlags ?? []), join(directory, `${CONTROLLER.name}.mjs`)];

@@ -9,7 +9,12 @@ export const PLUGIN_DIRECTORY = join(
   `linux-${process.arch === 'x64' ? 'amd64' : process.arch}`,
 );
 
-/** Packages the plugin once for all tests, as a release does. */
+/** Set for this process and its children when the plugin is packaged. */
+const PACKAGED_VARIABLE = 'RUNTIME_ENFORCER_PLUGIN_PACKAGED';
+
+/** Packages the plugin as a release does, once for all suites of a run. */
 export async function setup(): Promise<void> {
+  if (process.env[PACKAGED_VARIABLE] !== undefined) return;
   await runHostCommand([NODE_BINARY, join(REPOSITORY, 'kubectl-plugin/packaging/main.ts')]);
+  process.env[PACKAGED_VARIABLE] = 'true';
 }

@@ -12,5 +12,6 @@ export default defineConfig({
     hookTimeout: 300_000,
     // Each worker has its own, mostly idle, control plane.
     maxWorkers: 3,
+    isolate: false,
   },
 });

@@ -1,11 +1,14 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { AGENT } from '../../agent/bundled-program.ts';
 import { eventually } from './eventually.ts';
 
 /** The bundled agent in a guest. */
 export const AGENT_PROGRAM = '/run/payload/agent/agent.mjs';
 
+/** Node's arguments, as in the agent's image. */
+const AGENT_COMMAND = [...(AGENT.nodeFlags ?? []), AGENT_PROGRAM];
 const READY = 'agent is ready';
 const START_BUDGET_MS = 600_000;
 const TAIL_LINES = 12;
@@ -37,7 +40,7 @@ export function spawnAgent(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
 ): AgentProcess {
-  const child = spawn(process.execPath, [AGENT_PROGRAM, ...args], {
+  const child = spawn(process.execPath, [...AGENT_COMMAND, ...args], {
     env: { ...process.env, ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -101,7 +104,7 @@ export async function startAgent(
 export async function runAgentCommand(
   args: readonly string[],
 ): Promise<{ exitCode: number | null; stdout: string; stderr: string }> {
-  const child = spawn(process.execPath, [AGENT_PROGRAM, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, [...AGENT_COMMAND, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
   const ended = once(child, 'close') as Promise<[number | null]>;
   const [stdout, stderr] = await Promise.all([textOf(child.stdout), textOf(child.stderr)]);
   const [exitCode] = await ended;
