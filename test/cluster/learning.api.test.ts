@@ -18,6 +18,7 @@ import {
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { agentGrants } from '../node/agent-rules.ts';
 import { eventually } from '../runtime/eventually.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { type ControlPlane, type ServiceAccountClient, startControlPlane } from './control-plane.ts';
 import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources';
 import { installCustomResources } from './custom-resources.ts';
@@ -31,6 +32,9 @@ const DEPLOYMENTS: Resource = { group: 'apps', version: 'v1', plural: 'deploymen
 const REPLICA_SETS: Resource = { ...DEPLOYMENTS, plural: 'replicasets' };
 const SELECTOR = '{"matchLabels":{"learn":"yes"}}';
 const STORM_MS = 10_000;
+const NODES = IS_WHOLE_SUITE ? 20 : 6;
+/** Each round fills a proposal, with one writer for each path. */
+const WRITER_ROUNDS = IS_WHOLE_SUITE ? 10 : 2;
 const GROUP = WORKLOAD_POLICIES.group;
 let plane: ControlPlane;
 let proxy: FaultProxy;
@@ -161,10 +165,10 @@ async function drained(learner: ClusterLearner): Promise<void> {
 }
 
 describe('many agents', () => {
-  it('merge the paths of 20 nodes into one proposal despite failing requests', async () => {
+  it(`merge the paths of ${NODES} nodes into one proposal despite failing requests`, async () => {
     const namespace = await namespaceOf('union');
     const { deployment, replicaSet } = await deploy(namespace, 'web');
-    const nodes = Array.from({ length: 20 }, (_, index) => `node-${index}`);
+    const nodes = Array.from({ length: NODES }, (_, index) => `node-${index}`);
     const pods = await Promise.all(
       nodes.map(
         async (node) => await pod(namespace, `web-${node}`, 'web', controlledBy('ReplicaSet', replicaSet)),
@@ -223,7 +227,7 @@ describe('many agents', () => {
     }
   });
 
-  it('do not grow a proposal beyond its paths, even with 1,000 writers', async () => {
+  it('do not grow a proposal beyond its paths, however many write it', async () => {
     const namespace = await namespaceOf('writers');
     const { deployment } = await deploy(namespace, 'web');
     const workload: OwnedWorkload = {
@@ -253,7 +257,7 @@ describe('many agents', () => {
     };
     // More at once would only wait for each other.
     const lanes = 4;
-    for (let round = 0; round < 10; round++) {
+    for (let round = 0; round < WRITER_ROUNDS; round++) {
       let next = 0;
       const lane = async (): Promise<void> => {
         while (next < MAX_LEARNED_PATHS) await writeOnce(round * MAX_LEARNED_PATHS + next++);
@@ -261,7 +265,7 @@ describe('many agents', () => {
       await Promise.all(Array.from({ length: lanes }, lane));
       const paths = await allowed(namespace, 'deploy-web');
       expect(paths).toHaveLength(MAX_LEARNED_PATHS);
-      if (round === 9) continue;
+      if (round === WRITER_ROUNDS - 1) continue;
       await optimisticUpdate({
         client: plane.admin.client,
         reference: reference(namespace, 'deploy-web'),
@@ -269,7 +273,7 @@ describe('many agents', () => {
         change: (current) => ({ ...current, spec: { rulesByContainer: {} } }),
       });
     }
-    expect(written).toBe(1_000);
+    expect(written).toBe(WRITER_ROUNDS * MAX_LEARNED_PATHS);
     const now = new Date().toISOString();
     await optimisticUpdate({
       client: plane.admin.client,

@@ -4,6 +4,7 @@ import { type Reflector, type ReflectorOptions, createReflector } from '@runtime
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { eventually } from '../runtime/eventually.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { type ControlPlane, type ServiceAccountClient, startControlPlane } from './control-plane.ts';
 import { testedKubernetesMinor } from './kubernetes-binary.ts';
 import { type FaultProxy, startFaultProxy } from './fault-proxy.ts';
@@ -124,7 +125,7 @@ describe.each(['watch', 'list'] as const)('a reflector that syncs by %s', (initi
   });
 
   it('syncs more than one page', async () => {
-    const many = Array.from({ length: 1_100 }, (_, index) => `many-${index}`);
+    const many = Array.from({ length: IS_WHOLE_SUITE ? 1_100 : 550 }, (_, index) => `many-${index}`);
     for (let start = 0; start < many.length; start += 50) {
       await Promise.all(many.slice(start, start + 50).map(async (name) => await put(name, 'x')));
     }

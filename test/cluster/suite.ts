@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { helmBinary } from '../chart/helm-binary.ts';
 import type { RunSuite } from '../suites/report.ts';
+import { SCOPE_VARIABLE } from '../suites/scope.ts';
 import { runVitestSuite } from '../suites/vitest-suite.ts';
 import { printProgress } from '../vm/progress.ts';
 import { etcdBinaries } from './etcd-binary.ts';
@@ -10,10 +11,13 @@ import { kubernetesBinary } from './kubernetes-binary.ts';
 const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
 /** The api suite: everything that talks to Kubernetes, against a real control plane of this machine. */
-export const run: RunSuite = async (report) => {
+export const run: RunSuite = async (report, scope) => {
+  if (scope === 'part') report.note('more agents and writers run by name: npm test -- api');
   // Built here, with progress output and outside the time limit of a test.
   await etcdBinaries(printProgress);
   await helmBinary(printProgress);
   for (const program of PROGRAMS) await kubernetesBinary(program, printProgress);
-  return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')]);
+  return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')], {
+    [SCOPE_VARIABLE]: scope,
+  });
 };

@@ -6,6 +6,7 @@ import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { eventually } from '../runtime/eventually.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { encodedReport, type HostileWatch } from './hostile-agent.ts';
 import {
   greeting,
@@ -210,15 +211,15 @@ describe('an agent that sends', () => {
     for (let round = 0; round < 3; round++) await scene.unharmed(names);
   });
 
-  it('a million violations stays within the limits and does not block other agents', async () => {
-    const MILLION = 1_000_000;
+  it('a flood of violations stays within the limits and does not block other agents', async () => {
+    const FLOOD = IS_WHOLE_SUITE ? 1_000_000 : 100_000;
     const PAGE = 1_000;
     // A slow machine sends fewer.
     const SEND_FOR_MS = 60_000;
     let sent = 0;
     const names = await scene.against(async (watch, mine) => {
       await watch.send(greeting(mine));
-      for (sent = 0; sent < MILLION && watch.isOpen; sent += PAGE) {
+      for (sent = 0; sent < FLOOD && watch.isOpen; sent += PAGE) {
         const paths = Array.from({ length: PAGE }, (_, at) =>
           violation(mine, { executablePath: `/tmp/${sent + at}` }),
         );
@@ -227,10 +228,10 @@ describe('an agent that sends', () => {
     });
     const start = performance.now();
     let rounds = 0;
-    for (; sent < MILLION && performance.now() - start < SEND_FOR_MS; rounds++) {
+    for (; sent < FLOOD && performance.now() - start < SEND_FOR_MS; rounds++) {
       const { violations, violationCount } = await scene.countsOn(names);
       expect(violations.length).toBeLessThanOrEqual(MAX_VIOLATION_RECORDS);
-      expect(violationCount).toBeLessThanOrEqual(MILLION + 1 + rounds);
+      expect(violationCount).toBeLessThanOrEqual(FLOOD + 1 + rounds);
     }
     expect(rounds).toBeGreaterThan(0);
     console.log(

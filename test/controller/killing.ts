@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import type { ControllerProcess } from './controller-process.ts';
 
 /** Number of kills. See CONTRIBUTING.md for longer runs. */
-export const KILLS = Number(process.env['KILLS'] ?? 15);
+export const KILLS = Number(process.env['KILLS'] ?? (IS_WHOLE_SUITE ? 15 : 6));
 export const SEED = Number(process.env['SEED'] ?? Date.now() % 1_000_000);
 /** Time limit for all kills and the remaining work on a busy machine. */
 export const KILLING_BUDGET_MS = KILLS * 20_000 + 120_000;

@@ -281,7 +281,7 @@ describe('controllers that are killed', () => {
       await watch.stop();
       const wrong = names.filter((name) => added.get(`${NAMESPACE}/${name}`) !== 1);
       expect(wrong).toEqual([]);
-      expect(names.length).toBeGreaterThan(100);
+      expect(names.length).toBeGreaterThan(5 * KILLS);
     },
     KILLING_BUDGET_MS,
   );

@@ -33,7 +33,7 @@ const NODES = 3;
 const POLICIES = ['web', 'db'];
 const PATHS = 4;
 /** Kills between which one of the agents is replaced. */
-const AGENT_LIFE = 10;
+const AGENT_LIFE = Math.min(10, KILLS / 2);
 
 let plane: ControlPlane;
 let place: ControllerFixture;

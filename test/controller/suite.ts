@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { etcdBinaries } from '../cluster/etcd-binary.ts';
 import { kubernetesBinary } from '../cluster/kubernetes-binary.ts';
 import type { RunSuite } from '../suites/report.ts';
+import { SCOPE_VARIABLE } from '../suites/scope.ts';
 import { runVitestSuite } from '../suites/vitest-suite.ts';
 import { helmBinary } from '../chart/helm-binary.ts';
 import { printProgress } from '../vm/progress.ts';
@@ -9,10 +10,13 @@ import { printProgress } from '../vm/progress.ts';
 const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
 
 /** The controller suite: the controller's process, webhooks and admission policies against a real control plane. */
-export const run: RunSuite = async (report) => {
+export const run: RunSuite = async (report, scope) => {
+  if (scope === 'part') report.note('more kills and violations run by name: npm test -- controller');
   // Building takes minutes, so it happens here with progress output and outside the tests' time limits.
   await etcdBinaries(printProgress);
   await helmBinary(printProgress);
   for (const program of PROGRAMS) await kubernetesBinary(program, printProgress);
-  return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')]);
+  return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')], {
+    [SCOPE_VARIABLE]: scope,
+  });
 };

@@ -18,6 +18,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../cluster/control-plane.ts';
 import { joinNode, type PretendedKubelets, pretendKubelets } from '../cluster/pretended-kubelets.ts';
 import { eventually } from '../runtime/eventually.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { type DoctorRunner, createDoctorRunner, findingLine } from './doctor-findings.ts';
 import { type PluginRunner, createPluginRunner } from './plugin-runner.ts';
 import { checkSession, createSession } from './recorded-session.ts';
@@ -132,7 +133,7 @@ describe('a cluster without Runtime Enforcer', () => {
 });
 
 describe('a deleted component', () => {
-  it.each([
+  const cases = [
     [
       'crd workloadpolicyproposals.runtimeenforcer.kubewarden.io',
       'workloadpolicyproposals: the custom resource is not installed',
@@ -154,11 +155,16 @@ describe('a deleted component', () => {
       'validatingadmissionpolicy -l app.kubernetes.io/name=runtime-enforcer',
       'ValidatingAdmissionPolicy: not installed, so the policy label',
     ],
-  ])('is reported, and restored by the repair command: %s', async (object, text) => {
-    expect((await shell.command(`kubectl delete ${object}`)).code).toBe(0);
-    await doctor.repaired(await doctor.found(text));
-    await doctor.green();
-  });
+  ] as const;
+
+  it.each(IS_WHOLE_SUITE ? cases : cases.slice(0, 2))(
+    'is reported, and restored by the repair command: %s',
+    async (object, text) => {
+      expect((await shell.command(`kubectl delete ${object}`)).code).toBe(0);
+      await doctor.repaired(await doctor.found(text));
+      await doctor.green();
+    },
+  );
 });
 
 describe('component pods', () => {

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { it } from 'node:test';
 import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
 import { parse } from 'yaml';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { enforcedSuite } from './enforced-suite.ts';
 import { eventually } from './eventually.ts';
 import { mustBeDenied, mustRun } from './expectations.ts';
@@ -75,29 +76,6 @@ enforcedSuite('learning', (suite) => {
     }
   });
 
-  it('a full proposal does not stop learning for other workloads', async () => {
-    const fill =
-      'i=0; while [ $i -lt 130 ]; do f=/tmp/tool-$i; /usr/bin/ln /opt/test/tiny $f; $f; i=$((i+1)); done; exec /opt/test/pause';
-    const pod = await runPod(cri, deploymentPod('random', fill));
-    try {
-      const file = await eventually('the proposal is full', async () => {
-        for (const [path, { metadata, spec }] of await readProposals(suite.enforcer)) {
-          const count = spec.rulesByContainer['main']?.executables.allowed.length ?? 0;
-          if (metadata.name.includes('random') && count >= MAX_LEARNED_PATHS) return path;
-        }
-        return undefined;
-      });
-      const other = await runPod(cri, deploymentPod('beside', 'exec /opt/test/pause'));
-      await waitForProposal(suite.enforcer, 'beside', [PAUSE]);
-      await removePod(cri, other);
-      const full = parse(await readFile(file, 'utf8')) as ProposalFile;
-      assert.equal(full.spec.rulesByContainer['main']?.executables.allowed.length, MAX_LEARNED_PATHS);
-      assert.match(await readFile(file, 'utf8'), /type: Full/);
-    } finally {
-      await removePod(cri, pod);
-    }
-  });
-
   it('memory files and unlinked files are not learned', async () => {
     const pod = await runPod(cri, deploymentPod('hidden', 'exec /opt/test/pause'));
     try {
@@ -127,5 +105,30 @@ enforcedSuite('learning', (suite) => {
       names.filter((name) => name.includes('bound')),
       [],
     );
+  });
+
+  if (!IS_WHOLE_SUITE) return;
+
+  it('a full proposal does not stop learning for other workloads', async () => {
+    const fill =
+      'i=0; while [ $i -lt 130 ]; do f=/tmp/tool-$i; /usr/bin/ln /opt/test/tiny $f; $f; i=$((i+1)); done; exec /opt/test/pause';
+    const pod = await runPod(cri, deploymentPod('random', fill));
+    try {
+      const file = await eventually('the proposal is full', async () => {
+        for (const [path, { metadata, spec }] of await readProposals(suite.enforcer)) {
+          const count = spec.rulesByContainer['main']?.executables.allowed.length ?? 0;
+          if (metadata.name.includes('random') && count >= MAX_LEARNED_PATHS) return path;
+        }
+        return undefined;
+      });
+      const other = await runPod(cri, deploymentPod('beside', 'exec /opt/test/pause'));
+      await waitForProposal(suite.enforcer, 'beside', [PAUSE]);
+      await removePod(cri, other);
+      const full = parse(await readFile(file, 'utf8')) as ProposalFile;
+      assert.equal(full.spec.rulesByContainer['main']?.executables.allowed.length, MAX_LEARNED_PATHS);
+      assert.match(await readFile(file, 'utf8'), /type: Full/);
+    } finally {
+      await removePod(cri, pod);
+    }
   });
 });
