@@ -85,13 +85,14 @@ export function createPolicyApplier(parts: {
           log.error({ ...fields, problem: message }, 'policy failed');
         }
         for (const each of new Set([key, selected ?? key])) await bindAgain(each);
+        if (state !== 'failed') {
+          log.info(fields, 'policy loaded');
+          reportChange(key, policy.spec);
+        }
         // One line per policy, however many paths a tenant lists.
         const [problem] = pathWarnings(policy.spec);
         if (problem !== undefined)
           log.warn({ policy: key, ...origin, problem }, 'an allowed path may name no file');
-        if (state === 'failed') return;
-        reportChange(key, policy.spec);
-        log.info(fields, 'policy loaded');
       });
     },
     refuse: (key, message, origin) =>
