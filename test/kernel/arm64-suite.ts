@@ -27,7 +27,7 @@ const TEST_TIMEOUT_MS = 900_000;
 /** Selects test files by name, separated by commas. */
 const SUITE_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
 /** The files that `npm test` runs. */
-const DEFAULT_FILES = ['decisions'];
+const DEFAULT_FILES = ['decisions', 'outcomes'];
 /** Selects the test of the container images. */
 const IMAGES = 'images';
 
@@ -44,7 +44,6 @@ const BOOTS: readonly Boot[] = [
     directory: 'kernel',
     files: [
       ...DEFAULT_FILES,
-      'outcomes',
       'evasion',
       'cgroups',
       'containers',

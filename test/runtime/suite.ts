@@ -85,7 +85,7 @@ const BOOTS: readonly Boot[] = [
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'agent lifecycle, late binding, gVisor, more cgroup layouts, kernels and containerd 1.7 tests run by name: npm test -- runtime',
+      'agent lifecycle, late binding, gVisor, more cgroup layouts and more kernels run by name: npm test -- runtime',
     );
   const selected = selectSuites(process.env[ONLY_VARIABLE]);
   const payload = await agentPayload();

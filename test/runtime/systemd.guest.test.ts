@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
 import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { runAgentCommand } from './agent-process.ts';
 import { restartContainerdAndReconnect } from './containerd-process.ts';
 import { enforcedSuite } from './enforced-suite.ts';
@@ -25,9 +24,6 @@ const MAIN = { name: 'main', command: [PAUSE] };
 const ALLOWED = { main: [PAUSE, '/bin/sh', '/usr/bin/cat'] };
 const LABELS = { [POLICY_LABEL]: 'web' };
 const OCI_RUNTIMES = ['runc', 'crun'] as const;
-const CONTAINERD_VERSION = process.env['EXPECTED_CONTAINERD_VERSION'];
-/** With containerd 1.7, `npm test` omits crun, user namespaces and restarts. */
-const IS_COMPLETE = IS_WHOLE_SUITE || CONTAINERD_VERSION !== '1.7';
 
 enforcedSuite('containerd with the systemd cgroup driver', (suite) => {
   const { cri } = suite;
@@ -60,7 +56,7 @@ enforcedSuite('containerd with the systemd cgroup driver', (suite) => {
   });
   after(async () => await Promise.all(pods.map((pod) => removePod(cri, pod))));
 
-  for (const runtime of IS_COMPLETE ? OCI_RUNTIMES : (['runc'] as const)) {
+  for (const runtime of OCI_RUNTIMES) {
     describe(runtime, () => {
       it('a pod with a policy starts', async () => {
         const pid = await containerPid(cri, await boundPod(runtime), 'main');
@@ -109,8 +105,6 @@ enforcedSuite('containerd with the systemd cgroup driver', (suite) => {
         await mustBeDenied(cri, pod, 'main', ['/usr/bin/id']);
       });
 
-      if (!IS_COMPLETE) return;
-
       it('a pod with hostUsers: false is enforced', async () => {
         const pod = await run({
           name: `userns-${runtime}`,
@@ -128,21 +122,19 @@ enforcedSuite('containerd with the systemd cgroup driver', (suite) => {
     });
   }
 
-  it('agent check names the version and the cgroup driver', async () => {
-    const { stdout } = await runAgentCommand(['check']);
-    assert.equal(
-      /^ok +runtime +containerd (1\.7|2)\..*, cgroup driver systemd\.$/m.exec(stdout)?.[1],
-      CONTAINERD_VERSION,
-      stdout,
-    );
-  });
-
-  if (!IS_COMPLETE) return;
-
   it('a pod without any labels is unrestricted', async () => {
     await mustRun(cri, await run({ name: 'plain', runtime: 'crun', containers: [MAIN] }), 'main', [
       '/usr/bin/id',
     ]);
+  });
+
+  it('agent check names the version and the cgroup driver', async () => {
+    const { stdout } = await runAgentCommand(['check']);
+    assert.equal(
+      /^ok +runtime +containerd (1\.7|2)\..*, cgroup driver systemd\.$/m.exec(stdout)?.[1],
+      process.env['EXPECTED_CONTAINERD_VERSION'],
+      stdout,
+    );
   });
 
   it('pods stay enforced while the agent is killed and replaced', async () => {
