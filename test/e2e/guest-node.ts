@@ -6,7 +6,7 @@ import { eventually } from '../runtime/eventually.ts';
 import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { bundleForGuest } from '../vm/guest-bundle.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
-import { COARSE_TIMERS, containerGuestCpus, runInGuest } from '../vm/guest.ts';
+import { COARSE_TIMERS, guestCpus, runInGuest } from '../vm/guest.ts';
 import { printProgress } from '../vm/progress.ts';
 import { NODE_ADDRESS, TAP } from './cluster-network.ts';
 import { CONTROL_PORT, NODE_NAME, createNodeFiles, SUPERVISOR } from './node-files.ts';
@@ -147,7 +147,7 @@ function startMachine(
     kernel: '6.12',
     mayReboot: true,
     disk,
-    cpus: containerGuestCpus(IS_WHOLE_SUITE ? 'whole' : 'part'),
+    cpus: guestCpus(IS_WHOLE_SUITE ? 'whole' : 'part'),
     memoryMib: MEMORY_MIB,
     append: `${COARSE_TIMERS} ${append}`,
     network: { tap: TAP },

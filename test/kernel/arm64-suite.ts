@@ -16,7 +16,7 @@ import { diskAsset } from '../vm/assets-disk.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
 import { guestSlots } from '../vm/guest-process.ts';
 import { runGuestSuite } from '../vm/guest-suite.ts';
-import { runInGuest } from '../vm/guest.ts';
+import { guestCpus, runInGuest } from '../vm/guest.ts';
 import { printProgress } from '../vm/progress.ts';
 import { createRunDirectory } from '../vm/run-directory.ts';
 import { programPayload } from './program-payload.ts';
@@ -90,6 +90,7 @@ export const run: RunSuite = async (report, scope) => {
       {
         ...GUEST,
         containerd: directory === 'runtime',
+        cpus: guestCpus(scope),
         env: { [SCOPE_VARIABLE]: scope },
         payload: payloads[directory],
         files: files

@@ -1,6 +1,7 @@
 import { deepStrictEqual, strictEqual } from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { displayExecutable } from '@runtime-enforcer/api/executable-path';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { enforce, createPlace, policyOf, type Place } from './bound-place.ts';
 import { openKernel, type Kernel } from './kernel.ts';
 
@@ -59,7 +60,10 @@ describe('names of executables', () => {
   }
 
   it('of every length that is read differently, before and after every other, are held to the byte', async () => {
-    const pairs = NAME_BYTES.flatMap((directory) => NAME_BYTES.map((file) => [directory, file] as const));
+    // A quarter of the pairs still has every length as a directory and as a file.
+    const pairs = NAME_BYTES.flatMap((directory) =>
+      NAME_BYTES.map((file) => [directory, file] as const),
+    ).filter((_, index) => IS_WHOLE_SUITE || index % 4 === 0);
     const listed = pairs
       .map(([directory, file]) => join(nameOf(directory, file), nameOf(file, directory)))
       .filter(({ length }) => length <= kernel.enforcer.attachment.pathBytesMax);

@@ -5,6 +5,7 @@ import { afterEach, before, describe, it } from 'node:test';
 import { isAtLeast, parseKernelVersion } from '@runtime-enforcer/agent/kernel/kernel-version';
 import { createEnforcementWatch } from '@runtime-enforcer/agent/node/enforcement-watch';
 import { eventually } from '../runtime/eventually.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { enforce, LISTED, createPlace, policyOf } from './bound-place.ts';
 import { attachments, inScope, log, logLines, openKernel, probe, type Kernel } from './kernel.ts';
 import { startStorm } from './storm.ts';
@@ -95,6 +96,8 @@ describe('an attached program that the kernel does not call', () => {
       await kernel.stop();
     }
   });
+
+  if (!IS_WHOLE_SUITE) return;
 
   it('is not confused with one that many execs keep busy', async () => {
     const kernel = await openKernel();

@@ -8,6 +8,7 @@ import { SCOPE_VARIABLE } from '../suites/scope.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
 import { guestSlots } from '../vm/guest-process.ts';
 import { type GuestSuiteOptions, runGuestSuite } from '../vm/guest-suite.ts';
+import { guestCpus } from '../vm/guest.ts';
 import { printProgress } from '../vm/progress.ts';
 import { firstAgentPayload, programPayload } from './program-payload.ts';
 
@@ -55,7 +56,8 @@ const STABLE = '6.12';
 const BOOTS: readonly Boot[] = [
   {
     title: `Linux ${STABLE}`,
-    guest: { kernel: STABLE },
+    // Races need two CPUs, so this guest has them in `npm test` too.
+    guest: { kernel: STABLE, cpus: 2 },
     suites: [...ON_EACH, ...ON_STABLE],
     partly: [...ON_EACH, ...ON_STABLE],
   },
@@ -142,6 +144,7 @@ async function runBoot(
   report.heading(boot.title);
   await runGuestSuite(
     {
+      cpus: guestCpus(scope),
       ...boot.guest,
       payload,
       env: { LD_LIBRARY_PATH: LIBRARIES, [SCOPE_VARIABLE]: scope },

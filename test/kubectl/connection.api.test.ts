@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../cluster/control-plane.ts';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources';
 import { installCustomResources } from '../cluster/custom-resources.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import {
   type ClusterContents,
   createClusterContents,
@@ -335,10 +336,11 @@ describe('with the custom resources', () => {
     });
   });
 
-  it('lists all of 10,000 policies', async () => {
+  it('lists all policies of several pages', async () => {
+    const count = IS_WHOLE_SUITE ? 10_000 : 1_100;
     const path = `/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/many/workloadpolicies`;
     await createClusterContents(plane.admin.client, 'many');
-    const names = Array.from({ length: 10_000 }, (_, index) => `policy-${String(index).padStart(5, '0')}`);
+    const names = Array.from({ length: count }, (_, index) => `policy-${String(index).padStart(5, '0')}`);
     const writer = async (): Promise<void> => {
       for (let name = names.pop(); name !== undefined; name = names.pop()) {
         const body = {
@@ -356,8 +358,8 @@ describe('with the custom resources', () => {
     await Promise.all(Array.from({ length: 16 }, writer));
     const { code, stdout } = await shell.plugin('policy list -n many --no-headers');
     expect(code).toBe(0);
-    expect(stdout.trimEnd().split('\n')).toHaveLength(10_000);
-    expect(stdout).toContain('policy-09999');
+    expect(stdout.trimEnd().split('\n')).toHaveLength(count);
+    expect(stdout).toContain(`policy-0${count - 1}`);
   }, 600_000);
 
   it('logs requests at -v=6 and never colours a pipe', async () => {

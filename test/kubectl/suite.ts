@@ -13,7 +13,8 @@ const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
 
 /** The kubectl suite: the packaged plugin, run by a real kubectl against a real API server. */
 export const run: RunSuite = async (report, scope) => {
-  if (scope === 'part') report.note('doctor repairs more deleted components by name: npm test -- kubectl');
+  if (scope === 'part')
+    report.note('more policies and more repairs by doctor run by name: npm test -- kubectl');
   return await runPluginTests(report, import.meta.dirname, scope);
 };
 

@@ -7,11 +7,12 @@ import { type ControlPlane, startControlPlane } from '../cluster/control-plane.t
 import { installCustomResources } from '../cluster/custom-resources.ts';
 import { type Grants, requestToken } from '../cluster/service-account.ts';
 import type { RunSuite } from '../suites/report.ts';
+import { SCOPE_VARIABLE } from '../suites/scope.ts';
 import { agentPayload } from '../runtime/agent-payload.ts';
 import { collectorCertificates, startCollector, type Collector } from '../telemetry/collector.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
 import { runGuestSuite } from '../vm/guest-suite.ts';
-import { containerGuestCpus } from '../vm/guest.ts';
+import { guestCpus } from '../vm/guest.ts';
 import { createRunDirectory } from '../vm/run-directory.ts';
 import { agentGrants, debuggerGrants } from './agent-rules.ts';
 import {
@@ -39,7 +40,7 @@ const VALID_MS = 3_600_000;
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'the debugger, and a runtime that cannot send its list, run by name: npm test -- cluster-agent',
+      'the debugger, a handover, and a runtime that cannot send its list, run by name: npm test -- cluster-agent',
     );
   const payload = await agentPayload();
   const directory = await createRunDirectory();
@@ -57,8 +58,9 @@ export const run: RunSuite = async (report, scope) => {
       {
         kernel: '6.12',
         containerd: true,
-        cpus: containerGuestCpus(scope),
+        cpus: guestCpus(scope),
         network: 'user',
+        env: { [SCOPE_VARIABLE]: scope },
         payload: [
           ...payload,
           ...(await servicesPayload(plane, collector)),

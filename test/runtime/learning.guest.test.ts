@@ -51,20 +51,6 @@ enforcedSuite('learning', (suite) => {
     await waitForProposal(suite.enforcer, 'brief', ['/bin/sh', '/usr/bin/true', '/usr/bin/env']);
   });
 
-  it('learning continues after the agent is killed', async () => {
-    const pod = await runPod(cri, deploymentPod('interrupted', 'exec /opt/test/pause'));
-    try {
-      await mustRun(cri, pod, 'main', ['/usr/bin/id']);
-      await waitForProposal(suite.enforcer, 'interrupted', ['/usr/bin/id']);
-      await suite.enforcer.agent.signal('SIGKILL');
-      await suite.enforcer.restart();
-      await mustRun(cri, pod, 'main', ['/usr/bin/ls']);
-      await waitForProposal(suite.enforcer, 'interrupted', ['/bin/sh', '/usr/bin/id', '/usr/bin/ls', PAUSE]);
-    } finally {
-      await removePod(cri, pod);
-    }
-  });
-
   it('processes that started before the agent are learned', async () => {
     await suite.enforcer.agent.signal('SIGTERM');
     const pod = await runPod(cri, deploymentPod('early', 'exec /opt/test/pause'));
@@ -108,6 +94,20 @@ enforcedSuite('learning', (suite) => {
   });
 
   if (!IS_WHOLE_SUITE) return;
+
+  it('learning continues after the agent is killed', async () => {
+    const pod = await runPod(cri, deploymentPod('interrupted', 'exec /opt/test/pause'));
+    try {
+      await mustRun(cri, pod, 'main', ['/usr/bin/id']);
+      await waitForProposal(suite.enforcer, 'interrupted', ['/usr/bin/id']);
+      await suite.enforcer.agent.signal('SIGKILL');
+      await suite.enforcer.restart();
+      await mustRun(cri, pod, 'main', ['/usr/bin/ls']);
+      await waitForProposal(suite.enforcer, 'interrupted', ['/bin/sh', '/usr/bin/id', '/usr/bin/ls', PAUSE]);
+    } finally {
+      await removePod(cri, pod);
+    }
+  });
 
   it('a full proposal does not stop learning for other workloads', async () => {
     const fill =

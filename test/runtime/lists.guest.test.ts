@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { SCRIPT, SYMLINK } from '../images/toolbox.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { enforcedSuite } from './enforced-suite.ts';
 import { mustBeDenied, mustRun } from './expectations.ts';
 import { awaitExit, execIn, startContainer } from './pod.ts';
@@ -66,6 +67,9 @@ enforcedSuite('allow-lists', (suite) => {
       assert.equal(relative.started && relative.exitCode, 66);
     });
   });
+
+  // The kernel suite checks the same paths without a runtime.
+  if (!IS_WHOLE_SUITE) return;
 
   it('a listed symbolic link allows nothing', async () => {
     await suite.enforcer.apply({ name: 'link', mode: 'protect', allowed: { main: [PAUSE, SYMLINK] } });

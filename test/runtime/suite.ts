@@ -10,7 +10,7 @@ import { openPrivateApt } from '../vm/debian.ts';
 import type { PayloadItem } from '../vm/guest-initramfs.ts';
 import { guestSlots } from '../vm/guest-process.ts';
 import { type GuestSuiteOptions, runGuestSuite } from '../vm/guest-suite.ts';
-import { containerGuestCpus } from '../vm/guest.ts';
+import { guestCpus } from '../vm/guest.ts';
 import { KERNEL_SERIES } from '../vm/kernel-series.ts';
 import { printProgress } from '../vm/progress.ts';
 import { agentPayload } from './agent-payload.ts';
@@ -85,7 +85,7 @@ const BOOTS: readonly Boot[] = [
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'agent lifecycle, late binding, gVisor, more cgroup layouts and more kernels run by name: npm test -- runtime',
+      'agent lifecycle, late binding, gVisor, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
     );
   const selected = selectSuites(process.env[ONLY_VARIABLE]);
   const payload = await agentPayload();
@@ -100,7 +100,7 @@ export const run: RunSuite = async (report, scope) => {
         ...guest,
         ...(suites.includes('image-only') && { disk: await applicationDisk() }),
         containerd: true,
-        cpus: containerGuestCpus(scope),
+        cpus: guestCpus(scope),
         env: { EXPECTED_CONTAINERD_VERSION: guest.containerdVersion ?? '2', [SCOPE_VARIABLE]: scope },
         payload: [...payload, ...(await runtimePayload(suites))],
         files: suites.map((suite) => join(import.meta.dirname, `${suite}.guest.test.ts`)),

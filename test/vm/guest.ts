@@ -72,8 +72,8 @@ export interface GuestResult {
   readySeconds: number;
 }
 
-/** `npm test` keeps every core busy. A second emulated CPU would then only add a third to the cost of a container. */
-export function containerGuestCpus(scope: SuiteScope): number {
+/** `npm test` keeps every core busy. A second emulated CPU would then only add a third to the cost of a guest. */
+export function guestCpus(scope: SuiteScope): number {
   return scope === 'part' ? 1 : DEFAULT_CPUS;
 }
 
