@@ -97,8 +97,8 @@ describe('policy files and the kernel', () => {
   it('loads a policy with a wildcard in a path, and warns', async () => {
     const { loader, lines } = await loaderOverFake();
     await loader.load([content('a.yaml', yaml('web', 'protect', '/usr/bin/*'))]);
-    expect(lines.map(({ level }) => level)).toEqual(['warn', 'info']);
-    expect(lines[0]?.fields['problem']).toContain('/usr/bin/*');
+    expect(lines.map(({ level }) => level)).toEqual(['info', 'warn']);
+    expect(lines[1]?.fields['problem']).toContain('/usr/bin/*');
   });
 
   it('keeps the policies of a file that cannot be read', async () => {
