@@ -13,6 +13,8 @@ import {
 } from './report.ts';
 import { runStaticSuite } from './static-suite.ts';
 import { runUnitSuite } from './vitest-suite.ts';
+import { inGuestSlot } from '../vm/guest-process.ts';
+import { printProgress } from '../vm/progress.ts';
 import { REPOSITORY } from '../vm/repository.ts';
 
 /** The levels need, in this order: only npm packages, an API server, virtual machines, a whole cluster. */
@@ -26,7 +28,7 @@ interface Suite {
   readonly isByNameOnly?: true;
 }
 
-/** Within a level, suites run in this order. Those with several guests come early: they use the cores while cluster tests wait. */
+/** Within a level, suites run in this order. Short ones come last, so that both cores finish together. */
 const SUITES: readonly Suite[] = [
   { name: 'static', level: 'check', run: runStaticSuite },
   { name: 'unit', level: 'check', run: runUnitSuite },
@@ -72,8 +74,8 @@ const SUITES: readonly Suite[] = [
 ];
 
 /**
- * The groups of one stage run concurrently. Cluster tests mostly wait, and one guest rarely uses two cores. The levels
- * of one group share `kubectl-plugin/dist`, so their suites run in sequence.
+ * The groups of one stage run concurrently. The first takes the place of one guest, and then joins the last, so that
+ * two cores stay busy. The levels of one group share `kubectl-plugin/dist`, so their suites run in sequence.
  */
 const STAGES = [[['check']], [['cluster', 'e2e'], ['node']]] as const;
 /** Runs one suite at a time. */
@@ -148,15 +150,18 @@ async function main(args: readonly string[]): Promise<number> {
     const groups = stage
       .map((levels) => levels.flatMap((level) => chosen.filter((suite) => suite.level === level)))
       .filter((group) => group.length > 0);
-    // A group that has finished takes suites from the last one, so that both cores stay busy.
-    const next = (group: Suite[]): Suite | undefined => group.shift() ?? groups.at(-1)?.shift();
+    const runAll = async (suites: Suite[]): Promise<void> => {
+      for (let suite = suites.shift(); suite !== undefined; suite = suites.shift()) {
+        const scope = names.includes(suite.name) ? 'whole' : 'part';
+        const prefix = groups.length > 1 ? `[${suite.name}] ` : '';
+        ended.push(await runSuite(suite, scope, (line) => console.log(prefix + line)));
+      }
+    };
+    const last = groups.at(-1) ?? [];
     await Promise.all(
       groups.map(async (group) => {
-        for (let suite = next(group); suite !== undefined; suite = next(group)) {
-          const scope = names.includes(suite.name) ? 'whole' : 'part';
-          const prefix = groups.length > 1 ? `[${suite.name}] ` : '';
-          ended.push(await runSuite(suite, scope, (line) => console.log(prefix + line)));
-        }
+        if (group !== last) await inGuestSlot(async () => await runAll(group), printProgress);
+        await runAll(last);
       }),
     );
   }

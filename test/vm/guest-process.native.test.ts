@@ -1,9 +1,9 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { createGuestOutput } from './guest-output.ts';
-import { runGuestProcess } from './guest-process.ts';
+import { inGuestSlot, runGuestProcess } from './guest-process.ts';
 
 describe('runGuestProcess', () => {
   let directory = '';
@@ -16,8 +16,8 @@ describe('runGuestProcess', () => {
     rmSync(directory, { recursive: true });
   });
 
-  /** Runs a script in place of QEMU. The file `$RESTARTED` exists once a restart has been reported. */
-  const run = async (script: string, timeoutMs = 60_000) => {
+  /** Runs a script in place of QEMU. The file `$RESTARTED` holds the last progress message. */
+  const run = async (script: string, { timeoutMs = 60_000, bootTimeoutMs = 200 } = {}) => {
     const restarted = join(directory, 'restarted');
     const output = createGuestOutput('MARK', () => undefined);
     const { timedOut } = await runGuestProcess({
@@ -26,7 +26,7 @@ describe('runGuestProcess', () => {
       directory,
       output,
       timeoutMs,
-      bootTimeoutMs: 200,
+      bootTimeoutMs,
       progress: (line) => writeFileSync(restarted, line),
     });
     return { timedOut, exitCode: output.exitCode };
@@ -44,7 +44,24 @@ describe('runGuestProcess', () => {
     });
   });
 
+  it('waits for the slot that other work has taken', async () => {
+    vi.stubEnv('RUNTIME_ENFORCER_GUESTS', '2');
+    const [first, done] = [join(directory, 'first'), join(directory, 'done')];
+    const guests: ReturnType<typeof run>[] = [];
+    const start = (script: string) =>
+      guests.push(run(`echo MARK ready 1; ${script}; echo MARK exit 0`, { bootTimeoutMs: 60_000 }));
+    const startBoth = async (): Promise<void> => {
+      start(`touch ${first}; until [ -e ${done} ]; do sleep 0.1; done`);
+      await expect.poll(() => existsSync(first)).toBe(true);
+      start(`touch ${done}`);
+      await expect.poll(() => readFileSync(join(directory, 'restarted'), 'utf8')).toMatch(/^waiting/);
+      expect(existsSync(done)).toBe(false);
+    };
+    await inGuestSlot(startBoth, () => undefined);
+    expect((await Promise.all(guests)).map(({ exitCode }) => exitCode)).toEqual([0, 0]);
+  });
+
   it('times out if the guest never boots', async () => {
-    expect(await run('exec sleep 600', 500)).toEqual({ timedOut: true, exitCode: undefined });
+    expect(await run('exec sleep 600', { timeoutMs: 500 })).toEqual({ timedOut: true, exitCode: undefined });
   });
 });

@@ -2,16 +2,19 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cacheDirectory } from './cache.ts';
+import { withFileLock } from './file-lock.ts';
 import type { GuestOutput } from './guest-output.ts';
 import type { Progress } from './progress.ts';
 
 const DEFAULT_SLOTS = 2;
 /** The exit code of flock when the slot is in use. QEMU never returns it. */
 const SLOT_TAKEN = 75;
-const SLOT_RETRY_MS = 300;
+const SLOT_RETRY_MS = 1_000;
+/** A guest's timers run in real time, so one that shares its core does more work in total. */
+const GUEST_NICENESS = -7;
 /** How long a guest may take to power off after reporting its exit code. */
 const POWER_OFF_MS = 10_000;
 const STDERR_TAIL_CHARACTERS = 4_000;
@@ -46,13 +49,12 @@ export async function runGuestProcess(guest: GuestProcess): Promise<GuestEnd> {
 }
 
 async function runInFreeSlot(guest: GuestProcess, bootTimeoutMs: number): Promise<GuestEnd> {
-  const locks = join(cacheDirectory(), 'locks');
-  await mkdir(locks, { recursive: true });
+  await mkdir(dirname(slotFile(0)), { recursive: true });
   const slots = guestSlots();
   let hasReportedWait = false;
   for (;;) {
     for (let slot = 0; slot < slots; slot++) {
-      const end = await runInSlot(guest, join(locks, `guest-${slot}`), bootTimeoutMs);
+      const end = await runInSlot(guest, slotFile(slot), bootTimeoutMs);
       if (end !== undefined) return end;
     }
     if (!hasReportedWait)
@@ -73,6 +75,17 @@ export function guestSlots(): number {
   return slots;
 }
 
+/** Runs work that needs a core, with one guest fewer. If the host has only one slot, it stays free. */
+export async function inGuestSlot(work: () => Promise<void>, progress: Progress): Promise<void> {
+  const last = guestSlots() - 1;
+  if (last === 0) await work();
+  else await withFileLock(slotFile(last), work, () => progress('waiting for a guest to end'));
+}
+
+function slotFile(slot: number): string {
+  return join(cacheDirectory(), 'locks', `guest-${slot}`);
+}
+
 async function runInSlot(
   guest: GuestProcess,
   slot: string,
@@ -82,7 +95,9 @@ async function runInSlot(
   // setpriv makes the kernel kill QEMU when this process exits. flock execs QEMU, which then holds the slot.
   const dieWithParent = ['--pdeathsig', 'KILL'];
   const holdSlot = ['flock', '--nonblock', '--no-fork', '--conflict-exit-code', String(SLOT_TAKEN), slot];
-  const child = spawn('setpriv', [...dieWithParent, ...holdSlot, ...guest.argv], {
+  // Without the permission, nice prints a warning and keeps the priority.
+  const prefer = ['nice', `--adjustment=${GUEST_NICENESS}`];
+  const child = spawn('setpriv', [...dieWithParent, ...holdSlot, ...prefer, ...guest.argv], {
     env: { ...process.env, ...guest.env },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
