@@ -26,6 +26,11 @@ export interface BindResult {
   readonly container: BoundContainer;
 }
 
+/** A container that a policy change has bound to another rule. */
+export interface ReboundContainer extends BoundContainer {
+  readonly previousState: BoundContainer['state'];
+}
+
 export interface ReconcileReport {
   /** Containers that were already running when they were bound. */
   readonly boundLate: readonly BoundContainer[];
@@ -82,7 +87,7 @@ export interface ContainerBinder {
   /** Forgets a container; an unknown one is ignored. */
   unbind(containerId: string): Promise<void>;
   /** Call after a policy is applied or removed. Returns the containers that it binds to the policy. */
-  policyChanged(namespacedName: string): Promise<readonly BoundContainer[]>;
+  policyChanged(namespacedName: string): Promise<readonly ReboundContainer[]>;
   /**
    * Reconciles the BPF maps with the runtime's containers. A container that the runtime omits stays bound until
    * its last process ends. Failures of single containers are in the report.

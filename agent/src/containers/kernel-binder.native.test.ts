@@ -374,7 +374,9 @@ describe('kernel binder', () => {
       expect(inKernel(example)).toMatchObject(REFUSED);
       expect(await binder.verify()).toMatchObject({ repaired: [], strays: 0 });
       await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
-      expect(await binder.policyChanged('shop/web')).toMatchObject([{ state: 'enforced' }]);
+      expect(await binder.policyChanged('shop/web')).toMatchObject([
+        { state: 'enforced', previousState: 'refused' },
+      ]);
       expect(allows(example, '/bin/a')).toBe(true);
       expect(inKernel(example)?.flags).toBe(0);
     });

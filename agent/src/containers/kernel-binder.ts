@@ -9,6 +9,7 @@ import {
   PolicyNotReadyError,
   type BindResult,
   type ContainerBinder,
+  type ReboundContainer,
   type ReconcileReport,
 } from './container-binder.ts';
 import { createContainerEntries, type Entry } from './container-entries.ts';
@@ -118,7 +119,7 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
   };
 
   /** Follows a change of policies. Returns the container if it is now bound to another rule. Never rejects. */
-  const rebind = async (containerId: string): Promise<BoundContainer | undefined> => {
+  const rebind = async (containerId: string): Promise<ReboundContainer | undefined> => {
     const { container, slot, use } = entries.get(containerId) ?? {};
     if (container === undefined) return undefined;
     try {
@@ -134,7 +135,7 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
         return undefined;
       }
       const after = applyChoice({ found, answer });
-      return after.use && after.container;
+      return after.use && { ...after.container, previousState: container.state };
     } catch (error) {
       if (error instanceof PolicyNotReadyError) return undefined;
       countFailure('container_unbind');
@@ -373,7 +374,7 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
           container.policy === namespacedName && (container.cgroupId !== 0n || container.state === 'refused')
         );
       };
-      const bound: BoundContainer[] = [];
+      const bound: ReboundContainer[] = [];
       for (const {
         container: { containerId },
       } of Array.from(entries.values()).filter(isConcerned)) {

@@ -50,14 +50,9 @@ export function createPolicyApplier(parts: {
   };
 
   const bindAgain = async (key: string): Promise<void> => {
-    const [ofNamespace] = key.split('/', 1);
-    const before = new Map<string, BoundContainer['state']>();
-    for (const { namespace, containerId, state } of binder.containers())
-      if (state !== 'enforced' && namespace === ofNamespace) before.set(containerId, state);
-    for (const container of await binder.policyChanged(key)) {
-      const previous = before.get(container.containerId);
-      const wasUnchecked = previous === 'learning' || previous === 'unbound';
-      if (previous !== 'waiting' && !(wasUnchecked && container.byDefault === true)) continue;
+    for (const { previousState, ...container } of await binder.policyChanged(key)) {
+      const wasUnchecked = previousState === 'learning' || previousState === 'unbound';
+      if (previousState !== 'waiting' && !(wasUnchecked && container.byDefault === true)) continue;
       const { namespace, podName, containerName, state } = container;
       log.info({ policy: key, namespace, podName, containerName, state }, 'waiting container bound');
       onBoundLate(container);

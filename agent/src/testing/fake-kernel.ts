@@ -2,7 +2,11 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
 import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
 import { workloadFromPod } from '@runtime-enforcer/api/workload';
 import type { BoundContainer, ContainerState } from '../containers/bound-container.ts';
-import { PolicyNotReadyError, type ContainerBinder } from '../containers/container-binder.ts';
+import {
+  PolicyNotReadyError,
+  type ContainerBinder,
+  type ReboundContainer,
+} from '../containers/container-binder.ts';
 import { OwnKernelError } from '../containers/own-kernel.ts';
 import { createNamespaceDefaults } from '../containers/policy-choice.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
@@ -162,13 +166,13 @@ export function createFakeKernel(): FakeKernel {
         return Promise.resolve();
       },
       policyChanged(key) {
-        const changed: BoundContainer[] = [];
+        const changed: ReboundContainer[] = [];
         for (const container of containers.values()) {
           const isHeld = container.state !== 'waiting' && container.state !== 'refused';
           if (container.policy !== key || isHeld) continue;
           const bound = { ...container, state: stateOf(key) };
           containers.set(container.containerId, bound);
-          changed.push(bound);
+          changed.push({ ...bound, previousState: container.state });
         }
         return Promise.resolve(changed);
       },
