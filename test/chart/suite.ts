@@ -9,7 +9,8 @@ import { foreignResources } from './foreign-resources.ts';
 import { helmBinary } from './helm-binary.ts';
 
 /** Checks the rendered chart against the programs, a real API server and promtool. */
-export const run: RunSuite = async (report) => {
+export const run: RunSuite = async (report, scope) => {
+  if (scope === 'part') report.note('the documented commands run by name: npm test -- chart');
   // Build the tools first, with progress output and outside the test timeouts.
   await helmBinary(printProgress);
   await promtoolBinary(printProgress);
@@ -17,5 +18,10 @@ export const run: RunSuite = async (report) => {
   for (const program of ['kube-apiserver', 'kubectl'] as const)
     await kubernetesBinary(program, printProgress);
   await foreignResources(printProgress);
-  return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')]);
+  const omitted = scope === 'part' ? ['--exclude', '**/documents.chart.test.ts'] : [];
+  return await runVitestSuite(report, [
+    '--config',
+    join(import.meta.dirname, 'vitest.config.ts'),
+    ...omitted,
+  ]);
 };

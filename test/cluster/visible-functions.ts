@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { eventually } from '../runtime/eventually.ts';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { gives, type RevocableRights, rightOf } from './revocable-rights.ts';
 
 /** After a denied request, a feature has this long to succeed by another request. */
@@ -10,11 +11,17 @@ let reduced: RevocableRights | undefined;
 /** A feature, the permission that it needs (see `rightOf`), and a check whether it works. */
 export type VisibleFunction = readonly [what: string, right: string, works: () => Promise<boolean>];
 
-/** A test for each function: it fails without its right, and works again with it. */
+/** Tests that each function fails without its right, and works with it. `npm test` checks only the latter. */
 export function testsWithoutOneRight(
   functions: readonly VisibleFunction[],
   rights: () => RevocableRights,
 ): void {
+  if (!IS_WHOLE_SUITE) {
+    it.each(functions)('works with all permissions: %s (%s)', async (_name, _right, works) => {
+      expect(await works()).toBe(true);
+    });
+    return;
+  }
   it.each(functions)('fails without the permission: %s (%s)', async (_, text, works) => {
     const right = rightOf(text);
     expect(rights().rules.some((rule) => gives(rule, right))).toBe(true);

@@ -11,7 +11,8 @@ const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
 
 /** The controller suite: the controller's process, webhooks and admission policies against a real control plane. */
 export const run: RunSuite = async (report, scope) => {
-  if (scope === 'part') report.note('more kills and violations run by name: npm test -- controller');
+  if (scope === 'part')
+    report.note('more kills and violations, and revoked permissions, run by name: npm test -- controller');
   // Building takes minutes, so it happens here with progress output and outside the tests' time limits.
   await etcdBinaries(printProgress);
   await helmBinary(printProgress);

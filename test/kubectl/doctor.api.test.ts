@@ -333,6 +333,8 @@ describe('the webhook CA', () => {
     await doctor.green();
   });
 
+  if (!IS_WHOLE_SUITE) return;
+
   it.each([
     [3, 'warning', 'the certificate expires in 2 days'],
     [-1, 'error', 'the certificate has expired'],

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { IS_WHOLE_SUITE } from '../suites/scope.ts';
 import { enforcedSuite } from './enforced-suite.ts';
 import { mustBeDenied, mustRun } from './expectations.ts';
 import { containerOf, runPod } from './pod.ts';
@@ -33,19 +34,6 @@ enforcedSuite('policy changes', (suite) => {
     });
   });
 
-  it('an invalid edit keeps the previous policy and reports file, line and field', async () => {
-    await suite.enforcer.apply({ name: 'broken', mode: 'protect', allowed: { main: [PAUSE] } });
-    await withPod('broken', { name: 'broken', runtime, containers: [MAIN] }, async (pod) => {
-      const from = suite.enforcer.agent.log.length;
-      await suite.enforcer.write(
-        'broken',
-        'apiVersion: runtimeenforcer.kubewarden.io/v1alpha1\nkind: WorkloadPolicy\nmetadata:\n  name: broken\nspec:\n  mode: enforce\n',
-      );
-      await suite.enforcer.agent.waitForText(['broken.yaml:6', 'spec.mode'], from);
-      await mustBeDenied(cri, pod, 'main', ['/usr/bin/id']);
-    });
-  });
-
   it('a removed policy still applies to running pods, and new pods are refused', async () => {
     await suite.enforcer.apply({
       name: 'removed',
@@ -62,6 +50,21 @@ enforcedSuite('policy changes', (suite) => {
         runPod(cri, { name: 'removed-too', labels, runtime, containers: [MAIN] }),
         /the policy does not exist/,
       );
+    });
+  });
+
+  if (!IS_WHOLE_SUITE) return;
+
+  it('an invalid edit keeps the previous policy and reports file, line and field', async () => {
+    await suite.enforcer.apply({ name: 'broken', mode: 'protect', allowed: { main: [PAUSE] } });
+    await withPod('broken', { name: 'broken', runtime, containers: [MAIN] }, async (pod) => {
+      const from = suite.enforcer.agent.log.length;
+      await suite.enforcer.write(
+        'broken',
+        'apiVersion: runtimeenforcer.kubewarden.io/v1alpha1\nkind: WorkloadPolicy\nmetadata:\n  name: broken\nspec:\n  mode: enforce\n',
+      );
+      await suite.enforcer.agent.waitForText(['broken.yaml:6', 'spec.mode'], from);
+      await mustBeDenied(cri, pod, 'main', ['/usr/bin/id']);
     });
   });
 
