@@ -10,6 +10,7 @@ export default defineConfig({
     hookTimeout: 300_000,
     // Files that wait for a control plane can overlap with those that run helm.
     maxWorkers: 2,
+    // Saves loading the modules again for each file.
     isolate: false,
   },
 });

@@ -10,6 +10,7 @@ export default defineConfig({
     // A control plane each, which waits most of the time.
     maxWorkers: 3,
     hookTimeout: 300_000,
+    // Saves loading the modules again for each file.
     isolate: false,
   },
 });

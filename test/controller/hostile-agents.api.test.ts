@@ -228,12 +228,12 @@ describe('an agent that sends', () => {
     });
     const start = performance.now();
     let rounds = 0;
-    for (; sent < FLOOD && performance.now() - start < SEND_FOR_MS; rounds++) {
+    do {
       const { violations, violationCount } = await scene.countsOn(names);
       expect(violations.length).toBeLessThanOrEqual(MAX_VIOLATION_RECORDS);
       expect(violationCount).toBeLessThanOrEqual(FLOOD + 1 + rounds);
-    }
-    expect(rounds).toBeGreaterThan(0);
+      rounds++;
+    } while (sent < FLOOD && performance.now() - start < SEND_FOR_MS);
     console.log(
       `${sent} violations in ${((performance.now() - start) / 1_000).toFixed(0)} s, ${(await scene.rssMib()).toFixed(0)} MiB`,
     );

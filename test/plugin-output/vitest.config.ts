@@ -12,6 +12,7 @@ export default defineConfig({
     hookTimeout: 300_000,
     // Each worker has its own, mostly idle, control plane.
     maxWorkers: 3,
+    // Saves loading the modules again for each file.
     isolate: false,
   },
 });
