@@ -281,7 +281,7 @@ describe('controllers that are killed', () => {
       await watch.stop();
       const wrong = names.filter((name) => added.get(`${NAMESPACE}/${name}`) !== 1);
       expect(wrong).toEqual([]);
-      expect(names.length).toBeGreaterThan(5 * KILLS);
+      expect(names.length).toBeGreaterThan(Math.min(100, 7 * KILLS));
     },
     KILLING_BUDGET_MS,
   );
