@@ -219,20 +219,21 @@ describe('an agent that sends', () => {
     let sent = 0;
     const names = await scene.against(async (watch, mine) => {
       await watch.send(greeting(mine));
-      for (sent = 0; sent < FLOOD && watch.isOpen; sent += PAGE) {
+      // The flood lasts until the test ends, so that every check runs during it.
+      await endless(watch, (count) => {
+        const first = (count - 1) * PAGE;
+        sent = Math.max(sent, first + PAGE);
         const paths = Array.from({ length: PAGE }, (_, at) =>
-          violation(mine, { executablePath: `/tmp/${sent + at}` }),
+          violation(mine, { executablePath: `/tmp/${first + at}` }),
         );
-        await watch.send(encodedReport({ violations: page(paths, 1 + sent) }));
-      }
+        return encodedReport({ violations: page(paths, 1 + first) });
+      });
     });
     const start = performance.now();
-    let rounds = 0;
     do {
       const { violations, violationCount } = await scene.countsOn(names);
       expect(violations.length).toBeLessThanOrEqual(MAX_VIOLATION_RECORDS);
-      expect(violationCount).toBeLessThanOrEqual(FLOOD + 1 + rounds);
-      rounds++;
+      expect(violationCount).toBeLessThanOrEqual(sent);
     } while (sent < FLOOD && performance.now() - start < SEND_FOR_MS);
     console.log(
       `${sent} violations in ${((performance.now() - start) / 1_000).toFixed(0)} s, ${(await scene.rssMib()).toFixed(0)} MiB`,
