@@ -1,4 +1,4 @@
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import type { RequestOptions } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -82,5 +82,14 @@ describe('createCredentialProgram', () => {
     expect(printed).toContain("the kubeconfig's credential program ");
     expect(printed).toContain(text);
     expect(printed).toContain(remedy);
+  });
+
+  it('is not installed if the search in PATH is denied, and cannot be run if its path is given', async () => {
+    // Unlike a closed directory, a file without execute permission also gives root EACCES.
+    const file = join(directory, 'login');
+    await writeFile(file, '', { mode: 0o644 });
+    const searched = program('', { command: 'login', env: [{ name: 'PATH', value: directory }] });
+    expect(await failure(searched)).toContain('is not installed');
+    expect(await failure(program('', { command: file }))).toContain('cannot be run (EACCES)');
   });
 });

@@ -99,7 +99,9 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
   child.stdout.setEncoding('utf8').on('data', (text: string) => (answer += text));
   child.on('error', (cause: NodeJS.ErrnoException) => {
     const hint = textAt(exec, 'installHint') || 'install it, or select another user with --user';
-    fail(cause.code === 'ENOENT' ? 'is not installed' : `cannot be run (${cause.code ?? ''})`, hint, cause);
+    // The search for a name ends with EACCES if PATH has a directory that the user may not enter.
+    const isMissing = cause.code === 'ENOENT' || (cause.code === 'EACCES' && !command.includes('/'));
+    fail(isMissing ? 'is not installed' : `cannot be run (${cause.code ?? ''})`, hint, cause);
   });
   child.on('close', (code, signal) => {
     const credential = code === 0 ? parseCredential(answer) : undefined;
