@@ -6,6 +6,7 @@ import { loadPolicies } from './policy-loading.ts';
 import { workloadPolicies } from './workload.ts';
 
 /** The number of 50-path policies that fit the default capacity. */
+const WARM_UP_POLICIES = 100;
 const POLICIES = 1_000;
 const MANY_POLICIES = 10_000;
 const MANY_CAPACITY = 1_048_576;
@@ -71,8 +72,8 @@ async function measure(
 
 async function main(): Promise<void> {
   enterCgroup();
-  // Excludes one-time costs, such as the addon's file.
-  await measure(1);
+  // Excludes one-time costs, such as the addon's file. A single policy may fit into the kernel's caches.
+  await measure(WARM_UP_POLICIES);
   const small = await measure(POLICIES);
   report('memory.fixed_bytes', small.fixed);
   report('memory.per_policy_bytes', small.policies / POLICIES);
