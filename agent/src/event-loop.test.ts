@@ -1,6 +1,9 @@
 import { setImmediate as immediate } from 'node:timers/promises';
-import { describe, expect, it } from 'vitest';
-import { nextTurn, urgently } from './event-loop.ts';
+import { describe, expect, it, vi } from 'vitest';
+
+// Test files share modules, and an earlier file may have left an urgent call pending.
+vi.resetModules();
+const { nextTurn, urgently } = await import('./event-loop.ts');
 
 describe('nextTurn', () => {
   it('yields to due timers and I/O', async () => {
