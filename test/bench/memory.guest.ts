@@ -5,8 +5,9 @@ import { openKernel } from './guest-kernel.ts';
 import { loadPolicies } from './policy-loading.ts';
 import { workloadPolicies } from './workload.ts';
 
-/** The number of 50-path policies that fit the default capacity. */
+/** A single policy may not raise the kernel memory measurably. */
 const WARM_UP_POLICIES = 100;
+/** The number of 50-path policies that fit the default capacity. */
 const POLICIES = 1_000;
 const MANY_POLICIES = 10_000;
 const MANY_CAPACITY = 1_048_576;
@@ -72,7 +73,7 @@ async function measure(
 
 async function main(): Promise<void> {
   enterCgroup();
-  // Excludes one-time costs, such as the addon's file. A single policy may fit into the kernel's caches.
+  // Excludes one-time costs, such as the addon's file.
   await measure(WARM_UP_POLICIES);
   const small = await measure(POLICIES);
   report('memory.fixed_bytes', small.fixed);

@@ -85,7 +85,7 @@ describe('createCredentialProgram', () => {
   });
 
   it('is not installed if the search in PATH is denied, and cannot be run if its path is given', async () => {
-    // Unlike a closed directory, a file without execute permission also gives root EACCES.
+    // Root can enter every directory, so a file without execute permission causes the EACCES.
     const file = join(directory, 'login');
     await writeFile(file, '', { mode: 0o644 });
     const searched = program('', { command: 'login', env: [{ name: 'PATH', value: directory }] });
