@@ -2,7 +2,7 @@ import { defineConfig } from 'vitest/config';
 
 export default defineConfig({
   test: {
-    include: ['{lib,agent,controller,debugger,kubectl-plugin,images,test}/**/*.test.ts'],
+    include: ['{lib,agent,controller,debugger,kubectl-plugin,test,tools}/**/*.test.ts'],
     exclude: [
       '**/node_modules/**',
       '**/build/**',

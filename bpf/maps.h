@@ -2,7 +2,7 @@
 /*
  * The maps, and what is fixed before the program is loaded. Capacities and flags may be changed at load.
  *
- * Agents carry bound containers over from the maps of any ABI (agent/src/kernel/carry-over.ts). So the names
+ * Agents carry bound containers over from the maps of any ABI (agent/src/kernel/load/carry-over.ts). So the names
  * of settings, cgroups, mount_namespaces, containers, container_counters, policies and allowed_*, their keys,
  * and the fields that their values have, stay as they are. New fields are added at the end; 0 means not
  * known.

@@ -1,7 +1,7 @@
-import { UsageError } from '@runtime-enforcer/telemetry/command-line';
+import { UsageError } from '@runtime-enforcer/flags/command-line';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import { helpText, readCommand, type Command } from './commands/command.ts';
-import { AGENT_VERSION } from './version.ts';
+import { AGENT_VERSION } from './base/version.ts';
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;

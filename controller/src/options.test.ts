@@ -1,4 +1,4 @@
-import { UsageError } from '@runtime-enforcer/telemetry/command-line';
+import { UsageError } from '@runtime-enforcer/flags/command-line';
 import { describe, expect, it } from 'vitest';
 import { readControllerOptions } from './options.ts';
 

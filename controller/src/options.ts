@@ -2,7 +2,7 @@ import {
   parseWorkloadTypes,
   WORKLOAD_KINDS_FLAG,
   type WorkloadType,
-} from '@runtime-enforcer/api/workload-type';
+} from '@runtime-enforcer/api/resources/workload-type';
 import {
   CERTIFICATE_FILE_NAMES,
   type CertificateFileNames,
@@ -24,7 +24,7 @@ import {
   parsePort,
   UsageError,
   withUsageError,
-} from '@runtime-enforcer/telemetry/command-line';
+} from '@runtime-enforcer/flags/command-line';
 import { UNKNOWN_POLICY_ACTIONS, type UnknownPolicyAction } from './admission/policy-label.ts';
 
 /** The authority must outlive the last certificate that it issues. */

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { BUILT_IN_TYPES, type WorkloadType } from '@runtime-enforcer/api/workload-type';
+import { BUILT_IN_TYPES, type WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import { CERTIFICATE_FILE_NAMES } from '@runtime-enforcer/certs/certificate-directory';
 import { type CertificateStore, createCertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';

@@ -1,4 +1,4 @@
-import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/keys';
+import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { expect, it } from 'vitest';
 import { toClusterPod, withDefaultPolicies } from './cluster-pod.ts';

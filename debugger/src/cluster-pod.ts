@@ -1,6 +1,6 @@
-import { findNamespaceDefaults, isBoundByDefault } from '@runtime-enforcer/api/binding';
-import { POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/keys';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { findNamespaceDefaults, isBoundByDefault } from '@runtime-enforcer/api/policy/binding';
+import { POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 
 /** A container in the status of a pod. */

@@ -1,4 +1,4 @@
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ReportedBinding, ReportedContainer, ReportedPod } from '@runtime-enforcer/rpc/reported';
 import { containerLabel, type Difference, podLabel } from './difference.ts';
 

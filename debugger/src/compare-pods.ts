@@ -1,6 +1,6 @@
-import { readPolicyBinding } from '@runtime-enforcer/api/binding';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { workloadFromPod } from '@runtime-enforcer/api/workload';
+import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { ReportedPod } from '@runtime-enforcer/rpc/reported';
 import type { ClusterPod } from './cluster-pod.ts';
 import { containerLabel, type Difference, podLabel } from './difference.ts';

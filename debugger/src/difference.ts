@@ -1,5 +1,5 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 
 /** A difference between the cluster, the cache of an agent and the kernel of its node. */
 export type DifferenceKind =

@@ -1,5 +1,5 @@
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { formatFlags, UsageError } from '@runtime-enforcer/telemetry/command-line';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { formatFlags, UsageError } from '@runtime-enforcer/flags/command-line';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import { FLAGS, readDebuggerOptions } from './options.ts';
 import { runDebugger } from './program.ts';

@@ -6,7 +6,7 @@ import {
   parseDurationMs,
   parseFlags,
   parsePort,
-} from '@runtime-enforcer/telemetry/command-line';
+} from '@runtime-enforcer/flags/command-line';
 
 const OUTPUTS = ['text', 'json'] as const;
 

@@ -1,4 +1,4 @@
-import { escapeInQuotes } from '@runtime-enforcer/api/printable-text';
+import { escapeInQuotes } from '@runtime-enforcer/api/schema/printable-text';
 import { bindingLabel } from './compare-bindings.ts';
 import type { AgentCache } from './agent-cache.ts';
 import { containerLabel, type Difference, differenceText, podLabel, toPrintable } from './difference.ts';

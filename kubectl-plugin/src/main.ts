@@ -1,11 +1,11 @@
 import type { Connection } from './cluster/connection.ts';
 import type { KubeFlags } from './cluster/kube-flags.ts';
-import type { CommandContext } from './command-context.ts';
-import { reportError } from './error-text.ts';
-import { EXIT_OK, type ExitCode } from './exit-code.ts';
-import { runProgram } from './program.ts';
-import { createTerminal, type Terminal } from './terminal.ts';
-import { ROOT } from './tree/root.ts';
+import type { CommandContext } from './cluster/command-context.ts';
+import { reportError } from './base/error-text.ts';
+import { EXIT_OK, type ExitCode } from './base/exit-code.ts';
+import { runProgram } from './cli/program.ts';
+import { createTerminal, type Terminal } from './base/terminal.ts';
+import { ROOT } from './cli/root-command.ts';
 
 const COMPLETE = '__complete';
 /** A link to the executable, a copy of it, or a script that loads the bundle. */
@@ -23,7 +23,7 @@ async function main(args: readonly string[]): Promise<ExitCode> {
       return await (await import('./wpgen/program.ts')).runWpgen(args, terminal);
     }
     if (args[0] === COMPLETE) {
-      const { complete } = await import('./completion/complete.ts');
+      const { complete } = await import('./cli/completion/complete.ts');
       terminal.write(await complete(args.slice(1), ROOT, open));
       return EXIT_OK;
     }

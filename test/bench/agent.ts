@@ -1,14 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { printProgress } from '../vm/progress.ts';
-import { type BenchCluster } from './bench-cluster.ts';
+import { printProgress } from '../../tools/host/progress.ts';
+import { type BenchCluster } from '../harness/host-agent/bench-cluster.ts';
 import { type Bench, withBench, withCharged, withContainers } from './charged-agent.ts';
 import { startClusterHostAgent } from './cluster-host-agent.ts';
 import { EVENTS_PER_SECOND, measureStarts, warnIfBusy } from './container-starts.ts';
 import { startEchoControl } from './echo-control.ts';
 import { createReport, median, percentile, type Measured } from './figure.ts';
-import { inTemporaryDirectory } from './host-agent.ts';
-import { type HostContainer } from './host-containers.ts';
-import { EVENTS_VARIABLE } from './host-kernel-side.ts';
+import { inTemporaryDirectory } from '../harness/host-agent/host-agent.ts';
+import { type HostContainer } from '../harness/host-agent/host-containers.ts';
+import { EVENTS_VARIABLE } from '../harness/host-agent/host-kernel-side.ts';
 import { followLoadedVersions, measureEdits } from './policy-edits.ts';
 
 const SOME_POLICIES = 1_000;
@@ -27,7 +27,7 @@ const COUNTED_MS = 60_000;
 /** Method and plural of a request such as `GET /api/v1/namespaces/shop/pods/web?watch=true`. */
 const RESOURCE = /^(\S+) \/(?:api|apis\/[^/]+)\/[^/]+\/(?:namespaces\/[^/]+\/)?([^/?]+)/;
 
-/** The agent as it is deployed, beside a real API server; see docs/performance.md. */
+/** The agent as it is deployed, beside a real API server; see docs/reference/performance.md. */
 export async function benchAgent(report: (measured: Measured) => void): Promise<void> {
   await withBench(createReport('agent', report), async (bench) => {
     const { cluster } = bench;

@@ -1,11 +1,11 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runHostCommand } from '../vm/host-command.ts';
-import { startBenchCluster, type BenchCluster } from './bench-cluster.ts';
+import { runHostCommand } from '../../tools/host/host-command.ts';
+import { startBenchCluster, type BenchCluster } from '../harness/host-agent/bench-cluster.ts';
 import { startClusterHostAgent, type ClusterHostAgent } from './cluster-host-agent.ts';
 import { type Report } from './figure.ts';
-import { bundleHostAgent, inTemporaryDirectory } from './host-agent.ts';
-import { createHostContainers, type HostContainer } from './host-containers.ts';
+import { bundleHostAgent, inTemporaryDirectory } from '../harness/host-agent/host-agent.ts';
+import { createHostContainers, type HostContainer } from '../harness/host-agent/host-containers.ts';
 import { createMemoryCgroup } from './memory-cgroup.ts';
 
 const BYTES_PER_MIB = 1024 * 1024;

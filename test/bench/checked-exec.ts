@@ -1,16 +1,16 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { builtFiles } from '@runtime-enforcer/agent/built-files';
-import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/attachment';
+import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
+import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
 import type { KernelProgram, Native } from '@runtime-enforcer/agent/kernel/native';
-import { DEFAULT_PIN_ROOT, pinDirectory } from '@runtime-enforcer/agent/kernel/pins';
+import { DEFAULT_PIN_ROOT, pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
 import type { OpenKernelSide } from '@runtime-enforcer/agent/node/kernel-side';
-import { withExecutables, type ExecutableRules } from '@runtime-enforcer/api/container-rules';
-import type { PathPattern } from '@runtime-enforcer/api/path-pattern';
-import { STORM, createPlace, type ContainerPlace } from './container-place.ts';
+import { withExecutables, type ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { STORM, createPlace, type ContainerPlace } from '../harness/host-agent/container-place.ts';
 import { parseStorm, type Storm, costPerExec } from './exec-cost.ts';
-import { PATHS_PER_POLICY, policyOf, workloadPaths } from './workload.ts';
+import { PATHS_PER_POLICY, policyOf, workloadPaths } from '../harness/host-agent/workload.ts';
 
 /** A path of three components, and one of eight. */
 export const PATHS = {

@@ -5,13 +5,19 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { IncomingMessage } from 'node:http';
 import { startFakeRuntime } from '@runtime-enforcer/agent/testing/fake-runtime';
-import { freePorts } from '../cluster/port.ts';
-import { AGENT_NAMESPACE, AGENT_POD, type AgentAccess } from './bench-cluster.ts';
+import { freePorts } from '../harness/control-plane/port.ts';
+import { AGENT_NAMESPACE, AGENT_POD, type AgentAccess } from '../harness/host-agent/bench-cluster.ts';
 import { startAgentReader } from './agent-reader.ts';
-import { serveAgent, type HostAgent } from './host-agent.ts';
-import type { HostContainer } from './host-containers.ts';
-import { sampleOf, startHostProcess, type LogLine, cpuSeconds, startCpuClock } from './host-process.ts';
-import { WORKLOAD_NAMESPACE } from './workload.ts';
+import { serveAgent, type HostAgent } from '../harness/host-agent/host-agent.ts';
+import type { HostContainer } from '../harness/host-agent/host-containers.ts';
+import {
+  sampleOf,
+  startHostProcess,
+  type LogLine,
+  cpuSeconds,
+  startCpuClock,
+} from '../harness/host-agent/host-process.ts';
+import { WORKLOAD_NAMESPACE } from '../harness/host-agent/workload.ts';
 
 const READY_POLL_MS = 20;
 const READY_TIMEOUT_MS = 120_000;

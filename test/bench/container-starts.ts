@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { printProgress } from '../vm/progress.ts';
+import { printProgress } from '../../tools/host/progress.ts';
 import type { EchoControl } from './echo-control.ts';
 import { median, percentile } from './figure.ts';
-import type { HostAgent } from './host-agent.ts';
-import type { HostContainer } from './host-containers.ts';
+import type { HostAgent } from '../harness/host-agent/host-agent.ts';
+import type { HostContainer } from '../harness/host-agent/host-containers.ts';
 
 /** The rate of replayed kernel records. */
 export const EVENTS_PER_SECOND = 5_000;

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { CertifiedKey } from '@runtime-enforcer/certs/authority';
 import type { PolicyState } from '@runtime-enforcer/agent/policies/policy-state';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
-import { type SimulatedAgent, createSimulatedAgent } from '../controller/simulated-agents.ts';
+import { type SimulatedAgent, createSimulatedAgent } from '../harness/controller/simulated-agents.ts';
 
 /** Commands to a process of simulated agents, which replies with `done`. */
 export type AgentsOrder =

@@ -2,27 +2,27 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { policyDigest } from '@runtime-enforcer/api/policy-digest';
+import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import { statusOf } from '@runtime-enforcer/controller/status/known-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
-import { type ControlPlane, startControlPlane } from '../cluster/control-plane.ts';
-import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources';
-import { installCustomResources } from '../cluster/custom-resources.ts';
-import { freePorts } from '../cluster/port.ts';
+import { type ControlPlane, startControlPlane } from '../harness/control-plane/control-plane.ts';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { installCustomResources } from '../harness/control-plane/custom-resources.ts';
+import { freePorts } from '../harness/control-plane/port.ts';
 import {
   CONTROLLER_NAMESPACE,
   createControllerFixture,
   type ControllerFixture,
   type ControllerProcess,
-} from '../controller/controller-process.ts';
-import { agentAddress, createBoundPod, createPodOnNode } from '../controller/simulated-agents.ts';
-import { printProgress } from '../vm/progress.ts';
-import { eventually } from '../runtime/eventually.ts';
+} from '../harness/controller/controller-process.ts';
+import { agentAddress, createBoundPod, createPodOnNode } from '../harness/controller/simulated-agents.ts';
+import { printProgress } from '../../tools/host/progress.ts';
+import { eventually } from '../harness/runner/eventually.ts';
 import { type AgentsOrder, boundPodOf } from './controller-agents.ts';
-import { startCpuClock } from './host-process.ts';
+import { startCpuClock } from '../harness/host-agent/host-process.ts';
 import type { Report } from './figure.ts';
 
 export const NAMESPACE = 'shop';

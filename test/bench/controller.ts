@@ -2,11 +2,11 @@ import { type ChildProcess } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
-import { type ControlPlane } from '../cluster/control-plane.ts';
-import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources';
-import { markForPromotion, propose } from '../controller/proposals.ts';
-import { printProgress } from '../vm/progress.ts';
-import { eventually } from '../runtime/eventually.ts';
+import { type ControlPlane } from '../harness/control-plane/control-plane.ts';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { markForPromotion, propose } from '../harness/controller/proposals.ts';
+import { printProgress } from '../../tools/host/progress.ts';
+import { eventually } from '../harness/runner/eventually.ts';
 import { boundPodOf } from './controller-agents.ts';
 import {
   BUDGET_MS,

@@ -1,6 +1,6 @@
 import { release } from 'node:os';
-import { builtFiles } from '@runtime-enforcer/agent/built-files';
-import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/attachment';
+import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
+import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
 import type { Native } from '@runtime-enforcer/agent/kernel/native';
 import type { OpenKernelSide } from '@runtime-enforcer/agent/node/kernel-side';
 import {
@@ -18,7 +18,7 @@ import {
   costOfEmptyProgram,
   SERVICE,
 } from './checked-exec.ts';
-import { STORM } from './container-place.ts';
+import { STORM } from '../harness/host-agent/container-place.ts';
 import { costPerExec, type Storm } from './exec-cost.ts';
 import { openKernel } from './guest-kernel.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';

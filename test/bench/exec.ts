@@ -1,8 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { debianRoot } from '../vm/debian-root.ts';
-import type { PayloadItem } from '../vm/guest-initramfs.ts';
-import { KERNEL_SERIES } from '../vm/kernel-series.ts';
-import { printProgress } from '../vm/progress.ts';
+import { debianRoot } from '../../tools/host/debian-root.ts';
+import type { PayloadItem } from '../harness/vm/guest-initramfs.ts';
+import { KERNEL_SERIES } from '../harness/vm/kernel-series.ts';
+import { printProgress } from '../../tools/host/progress.ts';
 import type { Measured } from './figure.ts';
 import { measureInGuest } from './guest-run.ts';
 

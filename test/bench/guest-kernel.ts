@@ -1,4 +1,4 @@
-import type { RunOptions } from '@runtime-enforcer/agent/commands/run-options';
+import type { RunOptions } from '@runtime-enforcer/agent/options/run-options';
 import { probeSupportedNode, type OpenKernelSide } from '@runtime-enforcer/agent/node/kernel-side';
 
 /** Opens the kernel side as the agent does at startup. */

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { buildGuestPrograms } from '../guest-programs/build.ts';
-import { bundleForGuest } from '../vm/guest-bundle.ts';
-import type { PayloadItem } from '../vm/guest-initramfs.ts';
-import { runInGuest, type GuestOptions } from '../vm/guest.ts';
-import { printProgress } from '../vm/progress.ts';
-import { REPOSITORY } from '../vm/repository.ts';
+import { buildGuestPrograms } from '../harness/guest-programs/build.ts';
+import { bundleForGuest } from '../harness/vm/guest-bundle.ts';
+import type { PayloadItem } from '../harness/vm/guest-initramfs.ts';
+import { runInGuest, type GuestOptions } from '../harness/vm/guest.ts';
+import { printProgress } from '../../tools/host/progress.ts';
+import { REPOSITORY } from '../../tools/host/repository.ts';
 import type { Measured } from './figure.ts';
 
 /** The location of the benchmark's files in the guest. */

@@ -3,7 +3,7 @@ import { openExampleMaps } from '@runtime-enforcer/agent/testing/kernel-maps-exa
 import { createPolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
 import { median, type Measured } from './figure.ts';
 import { loadPolicies } from './policy-loading.ts';
-import { workloadPolicies } from './workload.ts';
+import { workloadPolicies } from '../harness/host-agent/workload.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 
 const POLICIES = 10_000;

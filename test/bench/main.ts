@@ -1,6 +1,6 @@
-import { printProgress } from '../vm/progress.ts';
-import { runHostCommand } from '../vm/host-command.ts';
-import { REPOSITORY } from '../vm/repository.ts';
+import { printProgress } from '../../tools/host/progress.ts';
+import { runHostCommand } from '../../tools/host/host-command.ts';
+import { REPOSITORY } from '../../tools/host/repository.ts';
 import { figureLine, judge, type Measured } from './figure.ts';
 
 const USAGE_EXIT_CODE = 2;

@@ -1,13 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync, readFileSync } from 'node:fs';
 import { release } from 'node:os';
-import { builtFiles } from '@runtime-enforcer/agent/built-files';
+import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 import { isFileHook, type FileHook } from '@runtime-enforcer/agent/kernel/file-checks';
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
-import { DEFAULT_PIN_ROOT, listPins, pinDirectory } from '@runtime-enforcer/agent/kernel/pins';
+import { DEFAULT_PIN_ROOT, listPins, pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
 import { applyRules, costOfEmptyProgram, countInstructions, PATHS } from './checked-exec.ts';
-import { createPlace, STORM, type ContainerPlace } from './container-place.ts';
+import { createPlace, STORM, type ContainerPlace } from '../harness/host-agent/container-place.ts';
 import { costPerOperation } from './exec-cost.ts';
 import { openKernel } from './guest-kernel.ts';
 

@@ -3,7 +3,7 @@ import { release } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { openKernel } from './guest-kernel.ts';
 import { loadPolicies } from './policy-loading.ts';
-import { workloadPolicies } from './workload.ts';
+import { workloadPolicies } from '../harness/host-agent/workload.ts';
 
 /** A single policy may not raise the kernel memory measurably. */
 const WARM_UP_POLICIES = 100;

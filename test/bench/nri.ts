@@ -3,9 +3,9 @@ import { release } from 'node:os';
 import { EVENTS_PER_SECOND, measureStarts, warnIfBusy } from './container-starts.ts';
 import { startEchoControl } from './echo-control.ts';
 import type { Measured } from './figure.ts';
-import { inTemporaryDirectory, startHostAgent } from './host-agent.ts';
-import { createHostContainers } from './host-containers.ts';
-import { EVENTS_VARIABLE } from './host-kernel-side.ts';
+import { inTemporaryDirectory, startHostAgent } from '../harness/host-agent/host-agent.ts';
+import { createHostContainers } from '../harness/host-agent/host-containers.ts';
+import { EVENTS_VARIABLE } from '../harness/host-agent/host-kernel-side.ts';
 import { writePolicyFiles } from './policy-files.ts';
 
 const POLICIES = 100;

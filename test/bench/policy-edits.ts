@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
-import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources';
-import type { BenchCluster } from './bench-cluster.ts';
-import type { LogLine } from './host-process.ts';
-import { WORKLOAD_CONTAINER, WORKLOAD_NAMESPACE, workloadLists } from './workload.ts';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import type { BenchCluster } from '../harness/host-agent/bench-cluster.ts';
+import type { LogLine } from '../harness/host-agent/host-process.ts';
+import { WORKLOAD_CONTAINER, WORKLOAD_NAMESPACE, workloadLists } from '../harness/host-agent/workload.ts';
 
 const EDITS = 300;
 /** Coprime with the policy counts, so that edits are spread out. */

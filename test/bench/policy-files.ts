@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
-import { policyResource, workloadLists } from './workload.ts';
+import { policyResource, workloadLists } from '../harness/host-agent/workload.ts';
 
 /** Writes policies of the workload into a directory, one per file. */
 export async function writePolicyFiles(directory: string, count: number): Promise<void> {

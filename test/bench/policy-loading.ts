@@ -1,4 +1,4 @@
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { PolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
 
 const PROGRESS_EVERY = 1_000;

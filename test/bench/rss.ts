@@ -1,9 +1,9 @@
 import { release } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { printProgress } from '../vm/progress.ts';
+import { printProgress } from '../../tools/host/progress.ts';
 import type { Measured } from './figure.ts';
-import { inTemporaryDirectory, startHostAgent } from './host-agent.ts';
+import { inTemporaryDirectory, startHostAgent } from '../harness/host-agent/host-agent.ts';
 import { writePolicyFiles } from './policy-files.ts';
 
 const POLICIES = 10_000;

@@ -1,10 +1,10 @@
 import { release } from 'node:os';
-import { builtFiles } from '@runtime-enforcer/agent/built-files';
+import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
 import { attachedPrograms, countInstructions, enforcedPlace, PATHS, stormIn } from './checked-exec.ts';
 import { costPerExec } from './exec-cost.ts';
 import { openKernel } from './guest-kernel.ts';
 import { loadPolicies } from './policy-loading.ts';
-import { workloadPolicies } from './workload.ts';
+import { workloadPolicies } from '../harness/host-agent/workload.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 
 const POLICIES = 10_000;

@@ -1,14 +1,14 @@
 import { release } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import type { Frame } from '../../kubectl-plugin/src/ui/protocol.ts';
-import { startControlPlane } from '../cluster/control-plane.ts';
-import { installCustomResources } from '../cluster/custom-resources.ts';
-import { createClusterContents, violation, violationStatus } from '../kubectl/cluster-contents.ts';
-import { setup } from '../kubectl/package-plugin.ts';
-import { installChromium, launchChromium } from '../ui/chromium.ts';
-import { createUser, startUi, VIEWER } from '../ui/ui-process.ts';
+import type { Frame } from '../../kubectl-plugin/src/ui/server/protocol.ts';
+import { startControlPlane } from '../harness/control-plane/control-plane.ts';
+import { installCustomResources } from '../harness/control-plane/custom-resources.ts';
+import { createClusterContents, violation, violationStatus } from '../harness/plugin/cluster-contents.ts';
+import { setup } from '../harness/plugin/package-plugin.ts';
+import { installChromium, launchChromium } from '../harness/plugin/chromium.ts';
+import { createUser, startUi, VIEWER } from '../harness/plugin/ui-process.ts';
 import { type Measured, median } from './figure.ts';
 
 const NAMESPACES = 20;

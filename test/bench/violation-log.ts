@@ -1,13 +1,13 @@
 import { release } from 'node:os';
 import { setImmediate as turn } from 'node:timers/promises';
-import { type LogStore, openLogStore } from '@runtime-enforcer/agent/cumulative-log/log-store';
+import { type LogStore, openLogStore } from '@runtime-enforcer/agent/violations/log/log-store';
 import {
   parseNodeViolation,
   nodeViolationKey,
   type NodeViolation,
 } from '@runtime-enforcer/agent/violations/node-violation';
-import { printProgress } from '../vm/progress.ts';
-import { inTemporaryDirectory } from './host-agent.ts';
+import { printProgress } from '../../tools/host/progress.ts';
+import { inTemporaryDirectory } from '../harness/host-agent/host-agent.ts';
 import type { Measured } from './figure.ts';
 
 const RECORDS = 1_000_000;

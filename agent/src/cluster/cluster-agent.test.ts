@@ -1,20 +1,20 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   fakeStatus,
   startFakeApiServer,
   type FakeApiServer,
 } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { readRunOptions } from '../commands/run-options.ts';
-import { startMetrics, type AgentMetrics } from '../metrics.ts';
+import { readRunOptions } from '../options/run-options.ts';
+import { startMetrics, type AgentMetrics } from '../base/metrics.ts';
 import { createFakeKernel, fakeEvent, fakeReporting, type FakeKernel } from '../testing/fake-kernel.ts';
 import { startFakeRuntime, type FakeRuntime } from '../testing/fake-runtime.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { toReportedPolicy } from '../server/policy-report.ts';
-import { createCumulativeLog, type KeptLog } from '../cumulative-log/cumulative-log.ts';
+import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { createClusterAgent, type ClusterAgent } from './cluster-agent.ts';
 import { createFakePolicyApi, policySpec, type FakePolicyApi } from '../testing/fake-policy-api.ts';

@@ -1,7 +1,7 @@
 import { mkdtemp, rm, readdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   fakeStatus,
   startFakeApiServer,
@@ -10,12 +10,12 @@ import {
 } from '@runtime-enforcer/kube/testing/fake-api-server';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { readRunOptions } from '../commands/run-options.ts';
-import { startMetrics, type AgentMetrics } from '../metrics.ts';
+import { readRunOptions } from '../options/run-options.ts';
+import { startMetrics, type AgentMetrics } from '../base/metrics.ts';
 import { createFakeKernel, fakeReporting, type FakeKernel } from '../testing/fake-kernel.ts';
 import { startFakeRuntime, type FakeRuntime } from '../testing/fake-runtime.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { createCumulativeLog } from '../cumulative-log/cumulative-log.ts';
+import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { createClusterAgent, type ClusterAgent } from './cluster-agent.ts';
 import { createFakePolicyApi, policySpec, type FakePolicyApi } from '../testing/fake-policy-api.ts';

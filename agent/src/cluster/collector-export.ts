@@ -5,10 +5,10 @@ import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import { createLogExport, type LogExport } from '@runtime-enforcer/telemetry/log-export';
 import type { OtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
 import { createTlsFromStore, type TlsSource } from '@runtime-enforcer/telemetry/tls-source';
-import type { ClusterOptions } from '../commands/cluster-options.ts';
-import { CommandError } from '../commands/command-error.ts';
-import type { RunContext } from '../commands/run-context.ts';
-import { AGENT_VERSION } from '../version.ts';
+import type { ClusterOptions } from '../options/cluster-options.ts';
+import { CommandError } from '../base/command-error.ts';
+import type { RunContext } from '../node/run-context.ts';
+import { AGENT_VERSION } from '../base/version.ts';
 import { VIOLATION_SCOPE } from '../violations/violation-export.ts';
 
 const EXPORT_STOP_MS = 700;

@@ -6,7 +6,7 @@ import { createReflector, type Reflector, type ReflectorTimings } from '@runtime
 import { objectPath, PODS, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { OwnPod } from '../commands/cluster-options.ts';
+import type { OwnPod } from '../options/cluster-options.ts';
 
 const DAEMON_SETS: Resource = { group: 'apps', version: 'v1', plural: 'daemonsets' };
 const RETRY_MS = 10_000;

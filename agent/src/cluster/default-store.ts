@@ -1,13 +1,13 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatFieldError } from '@runtime-enforcer/api/field-error';
-import { workloadPolicyObject } from '@runtime-enforcer/api/resource-object';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { NamespaceDefaults } from '../containers/policy-choice.ts';
-import { writeFileAtomically } from '../node/atomic-file.ts';
-import { readBoundedFile } from '../node/bounded-file.ts';
+import { writeFileAtomically } from '../base/atomic-file.ts';
+import { readBoundedFile } from '../base/bounded-file.ts';
 
 const SUFFIX = '.json';
 /** The API server's limit for a request. */

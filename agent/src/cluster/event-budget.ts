@@ -1,4 +1,4 @@
-import { setNewest } from '../node/bounded-map.ts';
+import { setNewest } from '../base/bounded-map.ts';
 
 /** A token bucket that gains one token every `refillMs`. */
 export interface Budget {

@@ -5,7 +5,7 @@ import { access, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   fakeStatus,
   startFakeApiServer,

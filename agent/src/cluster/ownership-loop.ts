@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { RunContext } from '../commands/run-context.ts';
-import { createStopStack, type StopStack } from '../commands/stop-stack.ts';
+import type { RunContext } from '../node/run-context.ts';
+import { createStopStack, type StopStack } from '../base/stop-stack.ts';
 import type { Ownership } from '../kernel/owner-lock.ts';
 import {
   describeAgent,

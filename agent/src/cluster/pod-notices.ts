@@ -1,13 +1,17 @@
-import { AGENT_COMPONENT, CONTAINER_EVENT, containerFieldPath } from '@runtime-enforcer/api/container-event';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { describeFileViolation } from '@runtime-enforcer/api/file-state';
-import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/kubernetes-name';
+import {
+  AGENT_COMPONENT,
+  CONTAINER_EVENT,
+  containerFieldPath,
+} from '@runtime-enforcer/api/resources/container-event';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
+import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { ContainerNotices } from '../node/runtime-handlers.ts';
-import { shownName } from '../node/shown-name.ts';
+import { shownName } from '../base/shown-name.ts';
 import type { NriPodSandbox } from '../nri/messages.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { createEventBudget } from './event-budget.ts';

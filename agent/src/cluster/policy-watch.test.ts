@@ -1,4 +1,4 @@
-import { POLICY_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { startFakeApiServer, type FakeApiServer } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { BoundContainer } from '../containers/bound-container.ts';

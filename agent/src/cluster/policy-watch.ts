@@ -1,8 +1,12 @@
-import { formatFieldError } from '@runtime-enforcer/api/field-error';
-import { API_VERSION, PROMOTED_FROM_LABEL, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/keys';
-import { shortName } from '@runtime-enforcer/api/promotion';
-import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources';
-import { type WorkloadPolicy, parseWorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import {
+  API_VERSION,
+  PROMOTED_FROM_LABEL,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { shortName } from '@runtime-enforcer/api/learning/promotion';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { type WorkloadPolicy, parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { objectKey, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
@@ -10,7 +14,7 @@ import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/r
 import type { ReflectorCounters } from '@runtime-enforcer/kube/reflector-counters';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { createPeriodicTask, type PeriodicTask } from '../node/periodic-task.ts';
+import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import type { PolicyExistence } from '../node/refusals.ts';
 import { createPacer } from '../policies/pacer.ts';

@@ -1,9 +1,9 @@
 import { createAgentClient } from '@runtime-enforcer/rpc/agent-client';
 import { testAuthority, testPair, testStore } from '@runtime-enforcer/rpc/testing/rpc-fixture';
 import { afterEach, expect, it } from 'vitest';
-import { readRunOptions } from '../commands/run-options.ts';
-import { createStopStack, type StopStack } from '../commands/stop-stack.ts';
-import { startMetrics, type AgentMetrics } from '../metrics.ts';
+import { readRunOptions } from '../options/run-options.ts';
+import { createStopStack, type StopStack } from '../base/stop-stack.ts';
+import { startMetrics, type AgentMetrics } from '../base/metrics.ts';
 import { fakeContainer, fakeReporting } from '../testing/fake-kernel.ts';
 import { exampleSources } from '../testing/observer-example.ts';
 import { serveObservers } from './serve-observers.ts';

@@ -1,10 +1,10 @@
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { ClusterOptions } from '../commands/cluster-options.ts';
-import { CommandError } from '../commands/command-error.ts';
-import type { StopStack } from '../commands/stop-stack.ts';
-import type { AgentMetrics } from '../metrics.ts';
+import type { ClusterOptions } from '../options/cluster-options.ts';
+import { CommandError } from '../base/command-error.ts';
+import type { StopStack } from '../base/stop-stack.ts';
+import type { AgentMetrics } from '../base/metrics.ts';
 import {
   createObserverServer,
   type ObserverServer,

@@ -1,9 +1,9 @@
-import { builtFiles } from '../built-files.ts';
-import { inspectRuntime } from '../container-runtime/inspect-runtime.ts';
-import type { RuntimeFinding } from '../container-runtime/runtime-findings.ts';
-import { describeUnreportedContainers } from '../container-runtime/unreported-containers.ts';
+import { builtFiles } from '../base/built-files.ts';
+import { inspectRuntime } from '../runtime-check/inspect-runtime.ts';
+import type { RuntimeFinding } from '../runtime-check/runtime-findings.ts';
+import { describeUnreportedContainers } from '../runtime-check/unreported-containers.ts';
 import { loadNative } from '../kernel/addon.ts';
-import { probeNode, type Finding } from '../kernel/probe.ts';
+import { probeNode, type Finding } from '../kernel/load/probe.ts';
 
 interface Line {
   readonly name: string;

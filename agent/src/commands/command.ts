@@ -1,7 +1,7 @@
-import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/container-rules';
-import { formatFlags, parseFlags, UsageError } from '@runtime-enforcer/telemetry/command-line';
-import { CLUSTER_FLAGS } from './cluster-options.ts';
-import { NODE_FLAGS, readRunOptions, type RunOptions, STANDALONE_FLAGS } from './run-options.ts';
+import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { formatFlags, parseFlags, UsageError } from '@runtime-enforcer/flags/command-line';
+import { CLUSTER_FLAGS } from '../options/cluster-options.ts';
+import { NODE_FLAGS, readRunOptions, type RunOptions, STANDALONE_FLAGS } from '../options/run-options.ts';
 
 const OVERRIDES = ['monitor', 'off', 'clear'] as const;
 const STATE_FLAG = { 'state-dir': NODE_FLAGS['state-dir'] };

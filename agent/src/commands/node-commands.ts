@@ -1,7 +1,7 @@
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
-import { builtFiles } from '../built-files.ts';
+import { builtFiles } from '../base/built-files.ts';
 import { loadNative } from '../kernel/addon.ts';
-import { releaseNode, setOverrideOnNode } from '../kernel/node-control.ts';
+import { releaseNode, setOverrideOnNode } from '../kernel/load/node-control.ts';
 import { removeReleaseMark, writeReleaseMark } from '../node/release-mark.ts';
 import { requestStatus } from '../node/status-socket.ts';
 

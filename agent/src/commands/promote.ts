@@ -1,14 +1,14 @@
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import { formatFieldError } from '@runtime-enforcer/api/field-error';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import {
   formatDocumentError,
   formatPolicy,
   parseProposalDocuments,
-} from '@runtime-enforcer/api/policy-document';
-import { promote } from '@runtime-enforcer/api/promotion';
-import { CommandError } from './command-error.ts';
-import { readBoundedFile } from '../node/bounded-file.ts';
-import { writeFileAtomically } from '../node/atomic-file.ts';
+} from '@runtime-enforcer/api/resources/policy-document';
+import { promote } from '@runtime-enforcer/api/learning/promotion';
+import { CommandError } from '../base/command-error.ts';
+import { readBoundedFile } from '../base/bounded-file.ts';
+import { writeFileAtomically } from '../base/atomic-file.ts';
 
 /** Converts the proposals in a file to policies, and writes them atomically to `output` (`-`: returns them). */
 export async function promoteFile(file: string, mode: PolicyMode, output: string): Promise<string> {

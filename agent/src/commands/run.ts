@@ -1,14 +1,14 @@
 import { execFile } from 'node:child_process';
 import { setFlagsFromString } from 'node:v8';
 import { createLogger, type Logger } from '@runtime-enforcer/telemetry/logger';
-import { createBoundedOutput } from '../bounded-output.ts';
-import { startMetrics } from '../metrics.ts';
+import { createBoundedOutput } from '../base/bounded-output.ts';
+import { startMetrics } from '../base/metrics.ts';
 import { probeSupportedNode } from '../node/kernel-side.ts';
-import { ensureDirectory } from '../node/writable-directory.ts';
-import { AGENT_VERSION } from '../version.ts';
-import type { RunOptions } from './run-options.ts';
-import type { RunContext } from './run-context.ts';
-import { createStopStack } from './stop-stack.ts';
+import { ensureDirectory } from '../base/writable-directory.ts';
+import { AGENT_VERSION } from '../base/version.ts';
+import type { RunOptions } from '../options/run-options.ts';
+import type { RunContext } from '../node/run-context.ts';
+import { createStopStack } from '../base/stop-stack.ts';
 
 /** Buffer limit for each of standard output and standard error. */
 const MAX_WAITING_OUTPUT_BYTES = 4 * 1024 * 1024;

@@ -2,9 +2,9 @@ import { loadNative } from '../kernel/addon.ts';
 import { formatStatus, type AgentStatus } from '../node/agent-status.ts';
 import { readReleaseMark, describeRelease } from '../node/release-mark.ts';
 import { requestStatus } from '../node/status-socket.ts';
-import { builtFiles } from '../built-files.ts';
-import { inspectNode } from '../kernel/node-control.ts';
-import { CommandError } from './command-error.ts';
+import { builtFiles } from '../base/built-files.ts';
+import { inspectNode } from '../kernel/load/node-control.ts';
+import { CommandError } from '../base/command-error.ts';
 
 /** The status of the running agent. @throws CommandError with what the kernel still enforces, if no agent runs */
 export async function agentStatus(stateDirectory: string, format: 'text' | 'json'): Promise<string> {

@@ -1,4 +1,4 @@
-import type { Workload } from '@runtime-enforcer/api/workload';
+import type { Workload } from '@runtime-enforcer/api/resources/workload';
 
 /**
  * - `enforced`: execs are checked against the allow-list.

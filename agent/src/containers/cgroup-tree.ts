@@ -1,4 +1,4 @@
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { readFile } from 'node:fs/promises';
 import { isNativeError, type Native } from '../kernel/native.ts';
 import { CgroupPathError, resolveCgroupPath } from './cgroup-path.ts';

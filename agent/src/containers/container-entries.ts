@@ -1,5 +1,5 @@
-import { isCanary } from '@runtime-enforcer/api/binding';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { isCanary } from '@runtime-enforcer/api/policy/binding';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyUse } from '../policies/policy-table.ts';
 import type { BoundContainer, ContainerState } from './bound-container.ts';
 import type { LocatedContainer, LocatorParts } from './container-locator.ts';

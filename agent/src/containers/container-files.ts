@@ -2,10 +2,10 @@ import { constants } from 'node:fs';
 import { lstat, open, readlink } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { lookedUpInVolume } from '@runtime-enforcer/api/dated-directory';
-import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import { MAX_HOOK_COMMAND_CHARACTERS } from '@runtime-enforcer/api/limits';
-import type { HookCommand } from '@runtime-enforcer/api/workload-policy-proposal';
+import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
+import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { MAX_HOOK_COMMAND_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
+import type { HookCommand } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { COMMAND_BYTES } from '../kernel/gen/abi.ts';
 import type { BoundContainer } from './bound-container.ts';
 

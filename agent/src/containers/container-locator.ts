@@ -1,5 +1,5 @@
-import { readPolicyBinding } from '@runtime-enforcer/api/binding';
-import { workloadFromPod } from '@runtime-enforcer/api/workload';
+import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { Native } from '../kernel/native.ts';
 import type { NodeSettings } from '../kernel/node-settings.ts';

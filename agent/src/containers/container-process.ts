@@ -1,4 +1,4 @@
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import type { Slot } from './container-slots.ts';
 import { isProcessPresent } from './own-kernel.ts';

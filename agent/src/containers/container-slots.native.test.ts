@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
-import { carryOverBindings } from '../kernel/carry-over.ts';
+import { carryOverBindings } from '../kernel/load/carry-over.ts';
 import { CONTAINER_LAYOUT, ContainerFlag } from '../kernel/gen/abi.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
 import { EXAMPLE_FACTS, openExampleMaps } from '../testing/kernel-maps-example.ts';

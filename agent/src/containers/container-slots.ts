@@ -10,7 +10,7 @@ import {
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { MapEntries } from '../kernel/native.ts';
-import type { ProcessProbe } from '../kernel/process-probe.ts';
+import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 
 /** Policy id of refused containers. It is outside the `policies` map, so the program denies every exec. */
 export const REFUSED_POLICY_ID = 0xffff_ffff;

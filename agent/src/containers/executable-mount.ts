@@ -1,5 +1,5 @@
 import { open, readFile, readlink, type FileHandle } from 'node:fs/promises';
-import { O_PATH } from '../kernel/process-probe.ts';
+import { O_PATH } from '../kernel/load/process-probe.ts';
 
 /** The agent runs in the host PID namespace, so this process has the host mount namespace. */
 export const HOST_PID = 1;

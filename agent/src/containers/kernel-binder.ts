@@ -1,6 +1,6 @@
-import { isCanary } from '@runtime-enforcer/api/binding';
+import { isCanary } from '@runtime-enforcer/api/policy/binding';
 import type { EarlierBinding } from '../kernel/bound-cgroups.ts';
-import type { ProcessProbe } from '../kernel/process-probe.ts';
+import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { policyKey } from '../policies/policy-state.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';

@@ -1,6 +1,6 @@
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';

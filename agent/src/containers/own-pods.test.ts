@@ -1,4 +1,4 @@
-import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/keys';
+import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { isOwnPod, readAgentPod } from './own-pods.ts';
 

@@ -1,4 +1,4 @@
-import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/keys';
+import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { BoundContainer } from './bound-container.ts';
 
 /** The agent's own pod; undefined outside Kubernetes. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';

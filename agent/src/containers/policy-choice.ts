@@ -1,5 +1,5 @@
-import { findNamespaceDefault, readPolicyBinding } from '@runtime-enforcer/api/binding';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { findNamespaceDefault, readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { policyKey } from '../policies/policy-state.ts';
 import type { PolicyAnswer, PolicyTable } from '../policies/policy-table.ts';
 import type { LocatedContainer } from './container-locator.ts';

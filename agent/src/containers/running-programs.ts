@@ -1,6 +1,6 @@
-import { type ExecutableKind, executablePathBytes } from '@runtime-enforcer/api/executable-path';
+import { type ExecutableKind, executablePathBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { opendir, readFile, readlink, stat } from 'node:fs/promises';
-import { type FileState, isChanged } from '@runtime-enforcer/api/file-state';
+import { type FileState, isChanged } from '@runtime-enforcer/api/resources/file-state';
 import { findScript } from './container-files.ts';
 import { readExecutableMount, type ExecutableMount, HOST_PID, isOnHostMount } from './executable-mount.ts';
 

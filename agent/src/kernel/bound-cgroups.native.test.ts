@@ -8,7 +8,7 @@ import { ABI_VERSION } from './gen/abi.ts';
 import { createGracePeriod } from './grace-period.ts';
 import { openExampleMaps } from '../testing/kernel-maps-example.ts';
 import { mountBpfFs } from '../testing/native-test-objects.ts';
-import { removeAllPins } from './pins.ts';
+import { removeAllPins } from './load/pins.ts';
 
 const native = loadNative();
 let bpfFs: ReturnType<typeof mountBpfFs>;

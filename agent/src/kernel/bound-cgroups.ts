@@ -1,7 +1,7 @@
 import { pairsOf, readU64, viewOf } from './bytes.ts';
 import { ABI_VERSION, CONTAINER_LAYOUT, ContainerFlag } from './gen/abi.ts';
 import type { Native } from './native.ts';
-import { listPins, pinDirectory, pinnedAbis, type PinDirectory } from './pins.ts';
+import { listPins, pinDirectory, pinnedAbis, type PinDirectory } from './load/pins.ts';
 
 /** Its key is a container's cgroup id in every ABI, see bpf/maps.h. */
 const MAP = 'cgroups';

@@ -1,5 +1,5 @@
-import type { FileFacts } from '@runtime-enforcer/api/file-state';
-import type { ViolationReason } from '@runtime-enforcer/api/violation';
+import type { FileFacts } from '@runtime-enforcer/api/resources/file-state';
+import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { FileChecks } from './file-checks.ts';
 import type { KernelMaps } from './maps.ts';

@@ -1,6 +1,11 @@
-import { displayExecutable } from '@runtime-enforcer/api/executable-path';
-import { FILE_STATES, FILE_USES, toFileFacts, type FileState } from '@runtime-enforcer/api/file-state';
-import type { ViolationReason } from '@runtime-enforcer/api/violation';
+import { displayExecutable } from '@runtime-enforcer/api/paths/executable-path';
+import {
+  FILE_STATES,
+  FILE_USES,
+  toFileFacts,
+  type FileState,
+} from '@runtime-enforcer/api/resources/file-state';
+import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { BootClock } from './boot-clock.ts';

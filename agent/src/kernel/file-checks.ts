@@ -1,10 +1,10 @@
 import { rename, rm } from 'node:fs/promises';
-import type { ImageCheck } from '@runtime-enforcer/api/policy-digest';
+import type { ImageCheck } from '@runtime-enforcer/api/policy/policy-digest';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { AttachmentKind } from './attachment.ts';
+import type { AttachmentKind } from './load/attachment.ts';
 import type { CountFailure } from './failures.ts';
 import type { NativeObject } from './native.ts';
-import { listPins, type PinDirectory } from './pins.ts';
+import { listPins, type PinDirectory } from './load/pins.ts';
 
 /** The hooks of bpf/file_checks.h. They also name the pins. */
 export const FILE_HOOKS = ['interpreter', 'mmap', 'mprotect', 'open'] as const;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { openExampleMaps } from '../testing/kernel-maps-example.ts';
 import { loadNative } from './addon.ts';
-import { DEFAULT_CAPACITY } from './load-plan.ts';
+import { DEFAULT_CAPACITY } from './load/load-plan.ts';
 import { readOutcomes, OUTCOME_NAMES } from './outcomes.ts';
 
 describe('kernel maps', () => {

@@ -1,6 +1,6 @@
 import { LIST_ID_BYTES } from './gen/abi.ts';
 import type { NativeMap, NativeObject } from './native.ts';
-import { allowedTableName, type LoadPlan } from './load-plan.ts';
+import { allowedTableName, type LoadPlan } from './load/load-plan.ts';
 
 /** One table of allowed paths: all entries of one key size. */
 export interface AllowedTable {

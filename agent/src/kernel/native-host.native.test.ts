@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { afterAll, describe, expect, test } from 'vitest';
 
 import { loadNative } from './addon.ts';
-import { isCgroup2 } from './node-facts.ts';
+import { isCgroup2 } from './load/node-facts.ts';
 import { mountBpfFs, thrownBy } from '../testing/native-test-objects.ts';
 
 const native = loadNative();

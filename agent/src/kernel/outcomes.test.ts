@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { OUTCOME_NAMES } from './outcomes.ts';
 
-const GUIDE = readFileSync(new URL('../../../docs/kernel.md', import.meta.url), 'utf8');
+const GUIDE = readFileSync(new URL('../../../docs/development/kernel.md', import.meta.url), 'utf8');
 
 /** Names in the first column of the tables of one section, in order. */
 function namesIn(section: string): string[] {
@@ -15,6 +15,6 @@ function namesIn(section: string): string[] {
     );
 }
 
-test('docs/kernel.md describes exactly the existing outcomes, once each', () => {
+test('docs/development/kernel.md describes exactly the existing outcomes, once each', () => {
   expect(namesIn('What it counts').sort()).toEqual([...OUTCOME_NAMES].sort());
 });

@@ -1,4 +1,4 @@
-import { nextTurn } from '../event-loop.ts';
+import { nextTurn } from '../base/event-loop.ts';
 import type { BootClock } from './boot-clock.ts';
 import { viewOf } from './bytes.ts';
 import type { ContainerLookup, SeenEntry } from './enforcer.ts';

@@ -1,5 +1,5 @@
-import { withoutDatedDirectory } from '@runtime-enforcer/api/dated-directory';
-import { executablePathBytes, executablePathFromBytes } from '@runtime-enforcer/api/executable-path';
+import { withoutDatedDirectory } from '@runtime-enforcer/api/paths/dated-directory';
+import { executablePathBytes, executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { readU32, u32 } from './bytes.ts';
 import { AllowedFlag, LIST_ID_BYTES } from './gen/abi.ts';
 import { type AllowedTable, entryText } from './maps.ts';

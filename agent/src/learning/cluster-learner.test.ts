@@ -1,17 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
-import { workloadFromPod } from '@runtime-enforcer/api/workload';
+import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
+import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
-import { createCumulativeLog, type KeptLog } from '../cumulative-log/cumulative-log.ts';
+import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
 import { type ClusterLearner, createClusterLearner } from './cluster-learner.ts';
 import { type FakeCluster, putDeployment, startFakeCluster } from '../testing/fake-cluster.ts';
-import { parseLearningSelector } from './learning-selector.ts';
+import { parseLearningSelector } from '../options/learning-selector.ts';
 
 const PROPOSALS = '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/workloadpolicyproposals';
 const POLICY = '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/workloadpolicies/deploy-web';

@@ -1,4 +1,4 @@
-import type { ExecutablePath } from '@runtime-enforcer/api/executable-path';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { describe, expect, it } from 'vitest';
 import { fakeContainer, fakeReporting } from '../testing/fake-kernel.ts';
 import { type ContainerTracks, createContainerTracks, type Track } from './container-tracks.ts';

@@ -1,22 +1,22 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { RulesByContainer } from '@runtime-enforcer/api/container-rules';
-import { executablePathBytes } from '@runtime-enforcer/api/executable-path';
-import { formatFieldError } from '@runtime-enforcer/api/field-error';
-import { PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
+import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
+import { executablePathBytes } from '@runtime-enforcer/api/paths/executable-path';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   createEmptyProposal,
   learn,
   type LearnedExec,
   mergeTraits,
-} from '@runtime-enforcer/api/learned-paths';
-import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/limits';
-import { isCovered } from '@runtime-enforcer/api/matcher';
-import { proposalName, type Workload } from '@runtime-enforcer/api/workload';
+} from '@runtime-enforcer/api/learning/learned-paths';
+import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
+import { isCovered } from '@runtime-enforcer/api/policy/matcher';
+import { proposalName, type Workload } from '@runtime-enforcer/api/resources/workload';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../containers/bound-container.ts';
-import type { AgentCounters } from '../metrics.ts';
+import type { AgentCounters } from '../base/metrics.ts';
 import { isMarkedForPromotion, type LearningOutput } from './learning-output.ts';
 import {
   PROPOSAL_EXTENSION,

@@ -1,13 +1,13 @@
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting } from '../testing/fake-kernel.ts';
-import { createCumulativeLog, type KeptLog } from '../cumulative-log/cumulative-log.ts';
+import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
 import { type ClusterLearner, createClusterLearner } from './cluster-learner.ts';
 import { type FakeCluster, putDeployment, startFakeCluster } from '../testing/fake-cluster.ts';
-import { parseLearningSelector } from './learning-selector.ts';
+import { parseLearningSelector } from '../options/learning-selector.ts';
 
 const PROPOSALS = '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/workloadpolicyproposals';
 const ODD_NAMES = [

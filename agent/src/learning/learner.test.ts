@@ -2,10 +2,10 @@ import { chmod, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { parseProposalDocuments } from '@runtime-enforcer/api/policy-document';
-import { workloadFromPod } from '@runtime-enforcer/api/workload';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { parseProposalDocuments } from '@runtime-enforcer/api/resources/policy-document';
+import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';

@@ -1,7 +1,7 @@
-import type { ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { describe, expect, it } from 'vitest';
-import { createCumulativeLog } from '../cumulative-log/cumulative-log.ts';
+import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
 import { createObservationRecorder, type ObservedExecs } from './observation-recorder.ts';
 
 const WEB = { namespace: 'shop', name: 'deploy-web' };

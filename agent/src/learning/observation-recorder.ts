@@ -1,8 +1,12 @@
-import type { ExecOrigin } from '@runtime-enforcer/api/exec-origin';
-import { type LearnedPath, mergeObservation, type ExecTraits } from '@runtime-enforcer/api/learned-paths';
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
-import type { HookCommand } from '@runtime-enforcer/api/workload-policy-proposal';
-import type { CumulativeLog } from '../cumulative-log/cumulative-log.ts';
+import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
+import {
+  type LearnedPath,
+  mergeObservation,
+  type ExecTraits,
+} from '@runtime-enforcer/api/learning/learned-paths';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
+import type { HookCommand } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 
 /** Different executables of all workloads of a node. */
 const MAX_ENTRIES = 20_000;

@@ -1,4 +1,8 @@
-import { builtInType, findWorkloadType, type WorkloadType } from '@runtime-enforcer/api/workload-type';
+import {
+  builtInType,
+  findWorkloadType,
+  type WorkloadType,
+} from '@runtime-enforcer/api/resources/workload-type';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { toLabelSelector, LabelSelectorError, matchesLabels } from '@runtime-enforcer/kube/label-selector';
 

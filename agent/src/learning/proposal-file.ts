@@ -1,14 +1,14 @@
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/kubernetes-name';
+import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import {
   formatDocumentError,
   formatProposal,
   parseProposalDocuments,
-} from '@runtime-enforcer/api/policy-document';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
-import { writeFileAtomically } from '../node/atomic-file.ts';
-import { readBoundedFile } from '../node/bounded-file.ts';
+} from '@runtime-enforcer/api/resources/policy-document';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { writeFileAtomically } from '../base/atomic-file.ts';
+import { readBoundedFile } from '../base/bounded-file.ts';
 
 /** `NAME_MAX` of Linux file systems. */
 const MAX_FILE_NAME_BYTES = 255;

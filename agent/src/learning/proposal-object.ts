@@ -1,11 +1,15 @@
-import type { RulesByContainer } from '@runtime-enforcer/api/container-rules';
-import { formatFieldError } from '@runtime-enforcer/api/field-error';
-import { API_VERSION, PROMOTE_LABEL, WORKLOAD_POLICY_PROPOSAL_KIND } from '@runtime-enforcer/api/keys';
-import { addPaths, type LearnedPath } from '@runtime-enforcer/api/learned-paths';
-import type { OwnerReference } from '@runtime-enforcer/api/object-meta';
-import { shortName } from '@runtime-enforcer/api/promotion';
-import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources';
-import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
+import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import {
+  API_VERSION,
+  PROMOTE_LABEL,
+  WORKLOAD_POLICY_PROPOSAL_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { addPaths, type LearnedPath } from '@runtime-enforcer/api/learning/learned-paths';
+import type { OwnerReference } from '@runtime-enforcer/api/resources/object-meta';
+import { shortName } from '@runtime-enforcer/api/learning/promotion';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isAlreadyExists, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isJsonObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';

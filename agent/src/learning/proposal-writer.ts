@@ -1,13 +1,13 @@
-import type { RulesByContainer } from '@runtime-enforcer/api/container-rules';
-import type { LearnedPath } from '@runtime-enforcer/api/learned-paths';
-import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/limits';
-import { isCovered } from '@runtime-enforcer/api/matcher';
+import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
+import type { LearnedPath } from '@runtime-enforcer/api/learning/learned-paths';
+import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
+import { isCovered } from '@runtime-enforcer/api/policy/matcher';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import type { BackOffSettings } from '@runtime-enforcer/kube/back-off';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { AgentCounters } from '../metrics.ts';
+import type { AgentCounters } from '../base/metrics.ts';
 import { pathKey } from './learning-output.ts';
 import type { OwnedWorkload } from './owner-chain.ts';
 import {

@@ -1,6 +1,6 @@
-import { hookCommands } from '@runtime-enforcer/api/hook-command';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import type { WorkloadType } from '@runtime-enforcer/api/workload-type';
+import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isNotFound } from '@runtime-enforcer/kube/api-error';
 import type { BackOffSettings } from '@runtime-enforcer/kube/back-off';

@@ -1,9 +1,9 @@
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { EnforcerAttachment } from '../kernel/enforcer.ts';
 import type { Override } from '../kernel/node-settings.ts';
 import type { PolicyState } from '../policies/policy-state.ts';
-import { shownName } from './shown-name.ts';
+import { shownName } from '../base/shown-name.ts';
 
 /** The output of `agent status --json`. */
 export interface AgentStatus {

@@ -11,8 +11,8 @@ import {
   type PodCgroup,
 } from '../containers/node-containers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { setNewest } from './bounded-map.ts';
-import { createPeriodicTask } from './periodic-task.ts';
+import { setNewest } from '../base/bounded-map.ts';
+import { createPeriodicTask } from '../base/periodic-task.ts';
 
 /** Polling interval for the log links, which the kubelet creates right after a container starts. */
 const POLL_MS = 500;

@@ -1,6 +1,6 @@
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { KernelEnforcer } from '../kernel/enforcer.ts';
-import { createPeriodicTask } from './periodic-task.ts';
+import { createPeriodicTask } from '../base/periodic-task.ts';
 
 const POLL_MS = 2_000;
 /** While the self-test fails, it runs at every poll. */

@@ -1,6 +1,6 @@
 import { createConnection, type Server, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
-import { problemOf } from './bounded-file.ts';
+import { problemOf } from '../base/bounded-file.ts';
 import { listenPrivately } from './status-socket.ts';
 
 const REQUEST_MS = 5_000;

@@ -1,9 +1,9 @@
 import { stat } from 'node:fs/promises';
 import { release } from 'node:os';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { builtFiles } from '../built-files.ts';
-import { CommandError } from '../commands/command-error.ts';
-import type { RunOptions } from '../commands/run-options.ts';
+import { builtFiles } from '../base/built-files.ts';
+import { CommandError } from '../base/command-error.ts';
+import type { RunOptions } from '../options/run-options.ts';
 import { openCgroupTree, type CgroupTree } from '../containers/cgroup-tree.ts';
 import type { ContainerBinder } from '../containers/container-binder.ts';
 import { createContainerSlots } from '../containers/container-slots.ts';
@@ -17,11 +17,11 @@ import { boundCgroups } from '../kernel/bound-cgroups.ts';
 import type { KernelEnforcer } from '../kernel/enforcer.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
 import type { Native } from '../kernel/native.ts';
-import { openProcessProbe } from '../kernel/process-probe.ts';
-import { openEnforcer } from '../kernel/open-enforcer.ts';
+import { openProcessProbe } from '../kernel/load/process-probe.ts';
+import { openEnforcer } from '../kernel/load/open-enforcer.ts';
 import { acquireOwnership, DEFAULT_LOCK_PATH, type Ownership } from '../kernel/owner-lock.ts';
-import { DEFAULT_PIN_ROOT } from '../kernel/pins.ts';
-import { probeNode, type NodeReport } from '../kernel/probe.ts';
+import { DEFAULT_PIN_ROOT } from '../kernel/load/pins.ts';
+import { probeNode, type NodeReport } from '../kernel/load/probe.ts';
 import { createPolicyTable, type LoadedPolicies } from '../policies/policy-table.ts';
 import type { KernelReadings } from '../server/observer-server.ts';
 

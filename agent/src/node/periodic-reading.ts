@@ -1,8 +1,8 @@
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../containers/bound-container.ts';
-import { nextTurn } from '../event-loop.ts';
+import { nextTurn } from '../base/event-loop.ts';
 import type { SeenEntry } from '../kernel/enforcer.ts';
-import { createPeriodicTask } from './periodic-task.ts';
+import { createPeriodicTask } from '../base/periodic-task.ts';
 
 const READING_MS = 3_000;
 /** Longest time for which a reading blocks the event loop. */

@@ -1,9 +1,9 @@
-import { pathWarnings } from '@runtime-enforcer/api/path-warnings';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/workload-policy';
+import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { ContainerBinder } from '../containers/container-binder.ts';
-import type { AgentCounters } from '../metrics.ts';
+import type { AgentCounters } from '../base/metrics.ts';
 import { policyKey } from '../policies/policy-state.ts';
 import type { LoadedPolicies } from '../policies/policy-table.ts';
 

@@ -1,9 +1,9 @@
-import { readPolicyBinding } from '@runtime-enforcer/api/binding';
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { setNewest } from './bounded-map.ts';
-import { shownName } from './shown-name.ts';
+import { setNewest } from '../base/bounded-map.ts';
+import { shownName } from '../base/shown-name.ts';
 
 const REFUSALS_MAX = 4_096;
 

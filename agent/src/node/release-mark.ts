@@ -1,8 +1,8 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { writeFileAtomically } from './atomic-file.ts';
-import { ensureDirectory } from './writable-directory.ts';
+import { writeFileAtomically } from '../base/atomic-file.ts';
+import { ensureDirectory } from '../base/writable-directory.ts';
 
 const NAME = 'released';
 const POLL_MS = 1_000;

@@ -1,5 +1,5 @@
-import type { ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describe, expect, it } from 'vitest';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';

@@ -1,4 +1,4 @@
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { PolicyNotReadyError } from '../containers/container-binder.ts';
 import { OwnKernelError } from '../containers/own-kernel.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../containers/bound-container.ts';
@@ -10,7 +10,7 @@ import {
   type ReconcileReport,
 } from '../containers/container-binder.ts';
 import { NotEnforceableError } from '../containers/own-kernel.ts';
-import type { AgentCounters } from '../metrics.ts';
+import type { AgentCounters } from '../base/metrics.ts';
 import { DeadlineExceededError } from '../nri/deadline.ts';
 import { ContainerRefusedError, type NriHandlers } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
@@ -23,7 +23,7 @@ import {
   isRefusable,
   type AppliedPolicy,
 } from './refusals.ts';
-import { shownName } from './shown-name.ts';
+import { shownName } from '../base/shown-name.ts';
 
 /** Callbacks must not throw or reject. */
 export interface RuntimeEvents {

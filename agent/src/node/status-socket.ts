@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { createConnection, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { CommandError } from '../commands/command-error.ts';
-import { problemOf } from './bounded-file.ts';
+import { CommandError } from '../base/command-error.ts';
+import { problemOf } from '../base/bounded-file.ts';
 
 const SOCKET_NAME = 'agent.sock';
 const MAX_CONNECTIONS = 16;

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ContainerRuntime } from '@runtime-enforcer/api/container-runtime';
+import type { ContainerRuntime } from '@runtime-enforcer/api/platform/container-runtime';
 import { createNriConnection } from './connection.ts';
 import { nriCodecs, RUNTIME_SERVICE } from './messages.ts';
 import { PLUGIN_CONNECTION_ID, RUNTIME_CONNECTION_ID } from './mux.ts';

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { urgently } from '../event-loop.ts';
+import { urgently } from '../base/event-loop.ts';
 import { createNriConnection } from './connection.ts';
 import { nriMethodLabel } from './counters.ts';
 import type { NriCounters } from './counters.ts';

@@ -1,7 +1,7 @@
-import { withoutDatedDirectory } from '@runtime-enforcer/api/dated-directory';
-import type { ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import type { PathPattern } from '@runtime-enforcer/api/path-pattern';
-import { listDigest } from '@runtime-enforcer/api/policy-digest';
+import { withoutDatedDirectory } from '@runtime-enforcer/api/paths/dated-directory';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { listDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { AllowedTables, ListPaths } from './allowed-tables.ts';
 import type { PathInterner } from './path-interner.ts';

@@ -1,4 +1,4 @@
-import type { PathPattern } from '@runtime-enforcer/api/path-pattern';
+import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { AllowedFlag, LIST_ID_BYTES } from '../kernel/gen/abi.ts';
 import type { AllowedTable } from '../kernel/maps.ts';
 import { isNativeError } from '../kernel/native.ts';

@@ -1,6 +1,6 @@
-import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import type { PathPattern } from '@runtime-enforcer/api/path-pattern';
-import { withLibraryMark } from '@runtime-enforcer/api/policy-digest';
+import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { withLibraryMark } from '@runtime-enforcer/api/policy/policy-digest';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { viewOf } from '../kernel/bytes.ts';
 import type { CountFailure } from '../kernel/failures.ts';

@@ -1,5 +1,5 @@
-import { executablePathBytes, type ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { executablePathBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
 /** Printable ASCII without escapes needs no decoding. */
 const PLAIN = /^[ -[\]-~]*$/;

@@ -1,4 +1,4 @@
-import { displayExecutable } from '@runtime-enforcer/api/executable-path';
+import { displayExecutable } from '@runtime-enforcer/api/paths/executable-path';
 import {
   DIRECTORY_TAIL_BYTES,
   parsePathPattern,
@@ -6,7 +6,7 @@ import {
   toByteString,
   type PathPattern,
   type PatternShape,
-} from '@runtime-enforcer/api/path-pattern';
+} from '@runtime-enforcer/api/paths/path-pattern';
 import {
   PATTERN_HINT_BITS,
   SHAPE_AFFIX_BITS,

@@ -1,4 +1,4 @@
-import { PATTERN_LIMITS, type PathPattern } from '@runtime-enforcer/api/path-pattern';
+import { PATTERN_LIMITS, type PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { expect, it } from 'vitest';
 import * as abi from '../kernel/gen/abi.ts';
 import { SEVERAL_SHAPES, toHints } from './pattern-entries.ts';

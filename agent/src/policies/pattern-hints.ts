@@ -1,4 +1,4 @@
-import type { PathPattern } from '@runtime-enforcer/api/path-pattern';
+import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import type { NativeMap } from '../kernel/native.ts';
 import { SEVERAL_SHAPES, toHints } from './pattern-entries.ts';
 

@@ -1,4 +1,4 @@
-import { policyDigest } from '@runtime-enforcer/api/policy-digest';
+import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import { expect, it } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
 import { exampleLog, openExampleMaps } from '../testing/kernel-maps-example.ts';

@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import {
   rulesDigest,
   UNLISTED,
   type RuleDigest,
   type RuleSettings,
   DEFAULT_RULES,
-} from '@runtime-enforcer/api/policy-digest';
+} from '@runtime-enforcer/api/policy/policy-digest';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';

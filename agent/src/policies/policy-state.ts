@@ -1,5 +1,5 @@
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
 /**
  * `ready`: fully loaded. `failed`: not loaded; a previous version stays in force. `retained`: deleted, but its

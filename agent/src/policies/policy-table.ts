@@ -1,6 +1,6 @@
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import { toNodeRules, UNLISTED } from '@runtime-enforcer/api/policy-digest';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { toNodeRules, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { CountFailure } from '../kernel/failures.ts';

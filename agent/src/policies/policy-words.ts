@@ -1,6 +1,6 @@
 import { uptime } from 'node:os';
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import { type RuleSettings, IMAGE_CHECKS, type ImageCheck } from '@runtime-enforcer/api/policy-digest';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { type RuleSettings, IMAGE_CHECKS, type ImageCheck } from '@runtime-enforcer/api/policy/policy-digest';
 import { viewOf, readU64, u32, u64 } from '../kernel/bytes.ts';
 import type { FileChecks } from '../kernel/file-checks.ts';
 import { Mode, POLICY_FLAGS_SHIFT, POLICY_MODE_SHIFT, PolicyFlag } from '../kernel/gen/abi.ts';

@@ -10,7 +10,7 @@ import {
   type ReportedViolation,
   type WatchCursors,
 } from '@runtime-enforcer/rpc/reported';
-import { createCumulativeLog, type KeptLog } from '../cumulative-log/cumulative-log.ts';
+import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
 import { exampleSources, exampleViolation } from '../testing/observer-example.ts';
 import { createPolicyRevisions } from './policy-revisions.ts';
 import { streamReports } from './watch-stream.ts';

@@ -1,4 +1,4 @@
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { ClientNames } from '@runtime-enforcer/rpc/client-identity';
 import type { RpcLog } from '@runtime-enforcer/rpc/refusal-log';

@@ -1,5 +1,5 @@
 import type { ReportedPolicy } from '@runtime-enforcer/rpc/reported';
-import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/limits';
+import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
 import type { PolicyState } from '../policies/policy-state.ts';
 
 /** Converts the state of a policy for the controller. */

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { advance } from '@runtime-enforcer/rpc/agent-watch';
 import { fillPage } from '@runtime-enforcer/rpc/page-size';
 import type {
@@ -10,8 +10,8 @@ import type {
   Cursor,
   ReportedPage,
 } from '@runtime-enforcer/rpc/reported';
-import type { CumulativeLog } from '../cumulative-log/cumulative-log.ts';
-import { nextTurn } from '../event-loop.ts';
+import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
+import { nextTurn } from '../base/event-loop.ts';
 import type { PolicyRevisions } from './policy-revisions.ts';
 
 /** Interval of empty reports. A client disconnects after three times as long. */

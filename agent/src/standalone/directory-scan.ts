@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { BigIntStats } from 'node:fs';
 import { opendir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { problemOf, readBoundedFile } from '../node/bounded-file.ts';
+import { problemOf, readBoundedFile } from '../base/bounded-file.ts';
 
 /**
  * A file is read when it has not changed for this long, because editors write in several steps. A file that changes all the

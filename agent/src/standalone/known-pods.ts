@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { writeFileAtomically } from '../node/atomic-file.ts';
-import { readBoundedFile } from '../node/bounded-file.ts';
+import { writeFileAtomically } from '../base/atomic-file.ts';
+import { readBoundedFile } from '../base/bounded-file.ts';
 import type { PodFacts, PodSource } from '../node/container-watch.ts';
 
 const MAX_FILE_BYTES = 16 * 1024 * 1024;

@@ -2,10 +2,10 @@ import { watch, type FSWatcher } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { CommandError } from '../commands/command-error.ts';
-import type { AgentCounters } from '../metrics.ts';
-import { problemOf } from '../node/bounded-file.ts';
-import { createPeriodicTask } from '../node/periodic-task.ts';
+import { CommandError } from '../base/command-error.ts';
+import type { AgentCounters } from '../base/metrics.ts';
+import { problemOf } from '../base/bounded-file.ts';
+import { createPeriodicTask } from '../base/periodic-task.ts';
 import { createDirectoryScan, DEBOUNCE_MS, type FileChange, type ScanResult } from './directory-scan.ts';
 
 /** Polling interval, for file systems without notifications. */

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { formatDocumentError } from '@runtime-enforcer/api/policy-document';
+import { formatDocumentError } from '@runtime-enforcer/api/resources/policy-document';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { AgentCounters } from '../metrics.ts';
+import type { AgentCounters } from '../base/metrics.ts';
 import type { RejectedFile } from '../node/agent-status.ts';
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import { createPathSharing } from '../policies/path-interner.ts';

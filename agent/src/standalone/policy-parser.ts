@@ -4,9 +4,9 @@ import {
   type DocumentError,
   type Documents,
   type SourceFile,
-} from '@runtime-enforcer/api/policy-document';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
-import { builtFiles } from '../built-files.ts';
+} from '@runtime-enforcer/api/resources/policy-document';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { builtFiles } from '../base/built-files.ts';
 
 /** Larger files are parsed in a thread. Parsing a file of this size takes some tens of milliseconds. */
 const INLINE_BYTES = 8 * 1024;

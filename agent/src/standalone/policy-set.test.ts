@@ -1,5 +1,5 @@
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describe, expect, it } from 'vitest';
 import { createPolicySet } from './policy-set.ts';
 

@@ -1,4 +1,4 @@
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { policyKey } from '../policies/policy-state.ts';
 
 /** A changed file. */

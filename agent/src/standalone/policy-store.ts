@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { formatFieldError } from '@runtime-enforcer/api/field-error';
-import { workloadPolicyObject } from '@runtime-enforcer/api/resource-object';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { writeFileAtomically } from '../node/atomic-file.ts';
+import { writeFileAtomically } from '../base/atomic-file.ts';
 
 const FORMAT_VERSION = 1;
 

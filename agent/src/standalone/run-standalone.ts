@@ -1,9 +1,9 @@
-import { CommandError } from '../commands/command-error.ts';
-import { startMetricsEndpoint, startStatusSocket, type RunContext } from '../commands/run-context.ts';
+import { CommandError } from '../base/command-error.ts';
+import { startMetricsEndpoint, startStatusSocket, type RunContext } from '../node/run-context.ts';
 import { OwnerBusyError, type Ownership } from '../kernel/owner-lock.ts';
-import { problemOf } from '../node/bounded-file.ts';
+import { problemOf } from '../base/bounded-file.ts';
 import type { probeSupportedNode, SupportedNode } from '../node/kernel-side.ts';
-import { ensureDirectory } from '../node/writable-directory.ts';
+import { ensureDirectory } from '../base/writable-directory.ts';
 import { readReleaseMark, describeRelease, waitForReleaseMark } from '../node/release-mark.ts';
 import { createLineFile } from '../violations/line-file.ts';
 import { readViolationFile } from '../violations/violation-file.ts';

@@ -1,10 +1,10 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { readRunOptions } from '../commands/run-options.ts';
-import { startMetrics, type AgentMetrics } from '../metrics.ts';
+import { readRunOptions } from '../options/run-options.ts';
+import { startMetrics, type AgentMetrics } from '../base/metrics.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import {
   createFakeKernel,

@@ -1,9 +1,9 @@
-import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/keys';
-import { shortName } from '@runtime-enforcer/api/promotion';
+import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { RunOptions } from '../commands/run-options.ts';
+import type { RunOptions } from '../options/run-options.ts';
 import { createFileLearner } from '../learning/learner.ts';
-import type { AgentMetrics } from '../metrics.ts';
+import type { AgentMetrics } from '../base/metrics.ts';
 import type { AgentStatus } from '../node/agent-status.ts';
 import type { KernelSide } from '../node/kernel-side.ts';
 import { createNodeAgent } from '../node/node-agent.ts';

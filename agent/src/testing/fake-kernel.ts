@@ -1,6 +1,6 @@
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { workloadFromPod } from '@runtime-enforcer/api/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { BoundContainer, ContainerState } from '../containers/bound-container.ts';
 import {
   PolicyNotReadyError,
@@ -13,7 +13,7 @@ import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent, KernelEnforcer, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { deliverExecEvents } from '../kernel/exec-record.ts';
 import type { Override } from '../kernel/node-settings.ts';
-import type { AgentCounters } from '../metrics.ts';
+import type { AgentCounters } from '../base/metrics.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { PolicyState } from '../policies/policy-state.ts';

@@ -2,7 +2,7 @@ import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runAgent } from '../commands/run.ts';
-import { readRunOptions } from '../commands/run-options.ts';
+import { readRunOptions } from '../options/run-options.ts';
 import { loadNative } from '../kernel/addon.ts';
 import { acquireOwnership } from '../kernel/owner-lock.ts';
 import { createFakeKernel, fakeEvent } from './fake-kernel.ts';

@@ -1,4 +1,4 @@
-import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/keys';
+import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import type { FakeRequest } from '@runtime-enforcer/kube/testing/fake-api-server';
 
 /** The WorkloadPolicies of a fake API server. */

@@ -1,4 +1,4 @@
-import { planLoad, type LoadFacts, type LoadPlan } from '../kernel/load-plan.ts';
+import { planLoad, type LoadFacts, type LoadPlan } from '../kernel/load/load-plan.ts';
 import { createKernelMaps, createSharedMaps, type KernelMaps } from '../kernel/maps.ts';
 import type { Native } from '../kernel/native.ts';
 import { ENFORCER_OBJECT } from './native-test-objects.ts';

@@ -3,7 +3,7 @@
  * the directory.
  */
 import { setImmediate as turn } from 'node:timers/promises';
-import { openLogStore } from '../cumulative-log/log-store.ts';
+import { openLogStore } from '../violations/log/log-store.ts';
 
 const silent = (): void => undefined;
 const KEYS = 1_000;

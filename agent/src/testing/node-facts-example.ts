@@ -1,4 +1,4 @@
-import type { Attempt, NodeFacts } from '../kernel/node-facts.ts';
+import type { Attempt, NodeFacts } from '../kernel/load/node-facts.ts';
 
 /** The facts of a current Debian node that meets all requirements. */
 export const EXAMPLE_FACTS: NodeFacts = {

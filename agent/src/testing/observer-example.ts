@@ -1,8 +1,8 @@
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { NodeState, ReportedBinding, ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { PolicyState } from '../policies/policy-state.ts';
-import { createCumulativeLog, type KeptLog } from '../cumulative-log/cumulative-log.ts';
+import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
 import type { ObserverSources } from '../server/observer-server.ts';
 
 /** The state of a node, set by a test. */

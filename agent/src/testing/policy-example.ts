@@ -1,5 +1,5 @@
-import { parseExecutablePath, type ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { parseExecutablePath, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { AllowedFlag } from '../kernel/gen/abi.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import { decodePolicyWord, type PolicyWord } from '../policies/policy-words.ts';

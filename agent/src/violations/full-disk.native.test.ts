@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { fakeReporting } from '../testing/fake-kernel.ts';
-import { openLogStore, type LogStore } from '../cumulative-log/log-store.ts';
+import { openLogStore, type LogStore } from './log/log-store.ts';
 
 /** A file system of its own, so that it can be filled. */
 const DISK = 'size=256k';

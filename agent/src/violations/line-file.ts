@@ -1,9 +1,9 @@
 import { open, rename, stat, type FileHandle } from 'node:fs/promises';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { CommandError } from '../commands/command-error.ts';
-import type { AgentCounters } from '../metrics.ts';
-import { problemOf } from '../node/bounded-file.ts';
+import { CommandError } from '../base/command-error.ts';
+import type { AgentCounters } from '../base/metrics.ts';
+import { problemOf } from '../base/bounded-file.ts';
 
 /** Size at which a file is rotated, and the number of files including the current one. */
 export const MAX_FILE_BYTES = 10 * 1024 * 1024;

@@ -1,5 +1,9 @@
-import { EXEC_ORIGINS } from '@runtime-enforcer/api/exec-origin';
-import { VIOLATION_ACTIONS, VIOLATION_REASONS, type Violation } from '@runtime-enforcer/api/violation';
+import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
+import {
+  VIOLATION_ACTIONS,
+  VIOLATION_REASONS,
+  type Violation,
+} from '@runtime-enforcer/api/resources/violation';
 import type { RecordKey } from '../kernel/enforcer.ts';
 
 /**

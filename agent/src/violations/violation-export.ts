@@ -1,4 +1,4 @@
-import { toFileFacts } from '@runtime-enforcer/api/file-state';
+import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import type { NodeViolation } from './node-violation.ts';
 

@@ -1,4 +1,4 @@
-import type { CumulativeLog, KeptLog } from '../cumulative-log/cumulative-log.ts';
+import type { CumulativeLog, KeptLog } from './log/cumulative-log.ts';
 import { nodeViolationKey, type NodeViolation } from './node-violation.ts';
 
 /** Writes the violations of the node into the log that controllers read. */

@@ -1,7 +1,7 @@
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../containers/bound-container.ts';
 import type { ExecEvent, SeenEntry } from '../kernel/enforcer.ts';
-import type { AgentCounters } from '../metrics.ts';
+import type { AgentCounters } from '../base/metrics.ts';
 import {
   createContainerViolations,
   toContainerFields,

@@ -1,4 +1,4 @@
-import { GROUP, WORKLOAD_POLICY_PLURAL } from '@runtime-enforcer/api/keys';
+import { GROUP, WORKLOAD_POLICY_PLURAL } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import type { RequestUser, AdmissionRequest } from './admission-review.ts';

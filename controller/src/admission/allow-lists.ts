@@ -3,10 +3,15 @@ import {
   rulesByContainer,
   allowedLibraries,
   containerRules,
-} from '@runtime-enforcer/api/container-rules';
-import { formatFieldError } from '@runtime-enforcer/api/field-error';
-import { pathWarnings } from '@runtime-enforcer/api/path-warnings';
-import { isObject, parseWith, type Findings, object as objectOf } from '@runtime-enforcer/api/schema';
+} from '@runtime-enforcer/api/resources/container-rules';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import {
+  isObject,
+  parseWith,
+  type Findings,
+  object as objectOf,
+} from '@runtime-enforcer/api/schema/validators';
 import {
   type AdmissionRequest,
   type AdmissionVerdict,

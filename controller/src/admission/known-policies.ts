@@ -1,12 +1,12 @@
-import { findNamespaceDefault } from '@runtime-enforcer/api/binding';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
-import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 
 /** A cache of the names of all policies, and of the namespaces' defaults. */
 export interface KnownPolicies {

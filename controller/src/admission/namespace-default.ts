@@ -1,12 +1,12 @@
-import { isRestricted } from '@runtime-enforcer/api/binding';
-import { containersOf } from '@runtime-enforcer/api/hook-command';
+import { isRestricted } from '@runtime-enforcer/api/policy/binding';
+import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import {
   NAMESPACE_DEFAULT_ANNOTATION,
   POLICY_LABEL,
   PRODUCT,
   PRODUCT_LABEL,
-} from '@runtime-enforcer/api/keys';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+} from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type Admit, ALLOWED } from './admission-review.ts';
 

@@ -1,5 +1,9 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { BUILT_IN_TYPES, findWorkloadType, type WorkloadType } from '@runtime-enforcer/api/workload-type';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import {
+  BUILT_IN_TYPES,
+  findWorkloadType,
+  type WorkloadType,
+} from '@runtime-enforcer/api/resources/workload-type';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isJsonObject, isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';

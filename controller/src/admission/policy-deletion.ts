@@ -1,6 +1,10 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { BUILT_IN_TYPES, findWorkloadType, type WorkloadType } from '@runtime-enforcer/api/workload-type';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import {
+  BUILT_IN_TYPES,
+  findWorkloadType,
+  type WorkloadType,
+} from '@runtime-enforcer/api/resources/workload-type';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isJsonObject, isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';

@@ -1,6 +1,6 @@
-import { readPolicyBinding } from '@runtime-enforcer/api/binding';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionVerdict, type Admit, ALLOWED } from './admission-review.ts';
 

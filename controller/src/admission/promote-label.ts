@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import { POLICY_MODES } from '@runtime-enforcer/api/container-rules';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { GROUP, PROMOTE_LABEL, WORKLOAD_POLICY_PLURAL } from '@runtime-enforcer/api/keys';
+import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { GROUP, PROMOTE_LABEL, WORKLOAD_POLICY_PLURAL } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { mayCreatePolicies } from './access-review.ts';
 import { type AdmissionRequest, type Admit, ALLOWED, refused } from './admission-review.ts';

@@ -1,4 +1,4 @@
-import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';

@@ -1,4 +1,4 @@
-import { CSI_NODES, findMissingDriver } from '@runtime-enforcer/api/csi-driver';
+import { CSI_NODES, findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isNotFound } from '@runtime-enforcer/kube/api-error';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';

@@ -3,7 +3,7 @@ import {
   PROMOTE_LABEL,
   PROMOTED_FROM_LABEL,
   POLICY_NAME_ANNOTATION,
-} from '@runtime-enforcer/api/keys';
+} from '@runtime-enforcer/api/resources/api-names';
 import type { ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { ApiError, ConnectionError } from '@runtime-enforcer/kube/api-error';
 import { afterEach, describe, expect, it } from 'vitest';

@@ -1,5 +1,9 @@
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import { API_VERSION, WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from '@runtime-enforcer/api/keys';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import {
+  API_VERSION,
+  WORKLOAD_POLICY_KIND,
+  WORKLOAD_POLICY_PROPOSAL_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { BackOffSettings } from '@runtime-enforcer/kube/back-off';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
@@ -8,7 +12,7 @@ import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/r
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from '../leadership/leadership.ts';
-import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import { type PromotionOutcome, type PromotionResult, promotionStep } from './promotion-step.ts';
 import {
   type PolicySummary,

@@ -1,5 +1,5 @@
-import { type Condition, setCondition } from '@runtime-enforcer/api/condition';
-import { PROMOTE_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/keys';
+import { type Condition, setCondition } from '@runtime-enforcer/api/resources/condition';
+import { PROMOTE_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
   decidePromotion,
   policyExists,
@@ -8,10 +8,10 @@ import {
   requestedMode,
   PROMOTION_FAILED_CONDITION,
   shortName,
-} from '@runtime-enforcer/api/promotion';
-import { workloadPolicyObject } from '@runtime-enforcer/api/resource-object';
-import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+} from '@runtime-enforcer/api/learning/promotion';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isAlreadyExists, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject, isJsonObject } from '@runtime-enforcer/kube/kube-object';

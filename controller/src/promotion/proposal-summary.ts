@@ -1,5 +1,9 @@
-import { PROMOTE_LABEL, PROMOTED_FROM_LABEL, POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/keys';
-import { PROMOTION_FAILED_CONDITION, shortName } from '@runtime-enforcer/api/promotion';
+import {
+  PROMOTE_LABEL,
+  PROMOTED_FROM_LABEL,
+  POLICY_NAME_ANNOTATION,
+} from '@runtime-enforcer/api/resources/api-names';
+import { PROMOTION_FAILED_CONDITION, shortName } from '@runtime-enforcer/api/learning/promotion';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 
 /** The cached fields of a proposal. Its spec and observations are read on demand. */

@@ -1,4 +1,4 @@
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { AgentCallError, AgentCallProblem } from '@runtime-enforcer/rpc/agent-call-error';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type {

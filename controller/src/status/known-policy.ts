@@ -1,14 +1,17 @@
-import { acknowledgementRequests, type AcknowledgementRequest } from '@runtime-enforcer/api/acknowledgement';
-import { formatFieldError } from '@runtime-enforcer/api/field-error';
-import { policyDigest } from '@runtime-enforcer/api/policy-digest';
-import { NO_STATUS, type SpecReading } from '@runtime-enforcer/api/policy-status';
-import { parseWith } from '@runtime-enforcer/api/schema';
-import { statusMessage } from '@runtime-enforcer/api/status-message';
-import { parseWorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import {
+  acknowledgementRequests,
+  type AcknowledgementRequest,
+} from '@runtime-enforcer/api/status/acknowledgement';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
+import { NO_STATUS, type SpecReading } from '@runtime-enforcer/api/status/merge-status';
+import { parseWith } from '@runtime-enforcer/api/schema/validators';
+import { statusMessage } from '@runtime-enforcer/api/status/status-message';
+import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   workloadPolicyStatus,
   type WorkloadPolicyStatus,
-} from '@runtime-enforcer/api/workload-policy-status';
+} from '@runtime-enforcer/api/resources/workload-policy-status';
 import { type KubeObject, withoutManagedFields, isJsonObject } from '@runtime-enforcer/kube/kube-object';
 
 /** A policy in the cache. */

@@ -1,6 +1,6 @@
-import { containersOf } from '@runtime-enforcer/api/hook-command';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { MAX_IMAGE_CHARACTERS } from '@runtime-enforcer/api/limits';
+import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { MAX_IMAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';

@@ -1,11 +1,11 @@
-import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/keys';
-import type { StatusOutcome } from '@runtime-enforcer/api/policy-status';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import type { ViolationRecord } from '@runtime-enforcer/api/violation';
+import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import type { StatusOutcome } from '@runtime-enforcer/api/status/merge-status';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type {
   AcknowledgedViolation,
   WorkloadPolicyStatus,
-} from '@runtime-enforcer/api/workload-policy-status';
+} from '@runtime-enforcer/api/resources/workload-policy-status';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventNote, EventSubject } from '@runtime-enforcer/kube/event-series';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';

@@ -1,15 +1,15 @@
 import { isDeepStrictEqual } from 'node:util';
-import { findNamespaceDefault } from '@runtime-enforcer/api/binding';
+import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
 import {
   type NamedVerdict,
   type NodeVerdict,
   nodeVerdict,
   type PolicyFacts,
-} from '@runtime-enforcer/api/node-status';
-import { policyStatus, type StatusInput } from '@runtime-enforcer/api/policy-status';
-import { workloadPolicyStatusObject } from '@runtime-enforcer/api/resource-object';
-import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources';
-import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/workload-policy-status';
+} from '@runtime-enforcer/api/status/node-status';
+import { policyStatus, type StatusInput } from '@runtime-enforcer/api/status/merge-status';
+import { workloadPolicyStatusObject } from '@runtime-enforcer/api/resources/plain-object';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict, isNotFound } from '@runtime-enforcer/kube/api-error';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';

@@ -1,4 +1,4 @@
-import type { PolicyFacts } from '@runtime-enforcer/api/node-status';
+import type { PolicyFacts } from '@runtime-enforcer/api/status/node-status';
 import { expect, it } from 'vitest';
 import type { AgentPod } from './pod-index.ts';
 import { MAX_POLICIES_OF_AGENT, type PolicyReports, createPolicyReports } from './policy-reports.ts';

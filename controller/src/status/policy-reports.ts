@@ -1,4 +1,4 @@
-import type { PolicyFacts } from '@runtime-enforcer/api/node-status';
+import type { PolicyFacts } from '@runtime-enforcer/api/status/node-status';
 import type { AgentPod } from './pod-index.ts';
 
 /** Most policies that are kept for one agent. */

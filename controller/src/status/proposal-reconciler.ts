@@ -1,14 +1,14 @@
 import { isDeepStrictEqual } from 'node:util';
-import { PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
-import { containersNeedingHostFiles, mergeTraits } from '@runtime-enforcer/api/learned-paths';
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
-import { type ObservationEntry, proposalStatus } from '@runtime-enforcer/api/observation-status';
-import { isObject } from '@runtime-enforcer/api/schema';
+import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { containersNeedingHostFiles, mergeTraits } from '@runtime-enforcer/api/learning/learned-paths';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
+import { type ObservationEntry, proposalStatus } from '@runtime-enforcer/api/status/observation-status';
+import { isObject } from '@runtime-enforcer/api/schema/validators';
 import {
   parseWorkloadPolicyProposal,
   type WorkloadPolicyProposal,
-} from '@runtime-enforcer/api/workload-policy-proposal';
-import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources';
+} from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import { isConflict, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';

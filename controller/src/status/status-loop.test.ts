@@ -1,7 +1,7 @@
 import { once } from 'node:events';
-import { ACKNOWLEDGE_ANNOTATION_PREFIX, POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import type { ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/workload-policy-status';
+import { ACKNOWLEDGE_ANNOTATION_PREFIX, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import fc from 'fast-check';

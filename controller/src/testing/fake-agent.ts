@@ -1,5 +1,5 @@
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import { AgentCallError } from '@runtime-enforcer/rpc/agent-call-error';
 import type {

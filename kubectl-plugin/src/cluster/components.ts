@@ -1,6 +1,6 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { activeCondition, labelsOf, listAt, textAt } from '../output/json-field.ts';
+import { activeCondition, labelsOf, listAt, textAt } from '../base/json-field.ts';
 import { listObjects, PODS } from './objects.ts';
 
 type ComponentName = 'agent' | 'controller' | 'debugger';

@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import type { KubeConfig } from '@kubernetes/client-node';
 import { type ApiClient, createApiClient, type ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
-import { parseDuration } from '../duration.ts';
+import { parseDuration } from '../base/duration.ts';
 import {
   type CredentialProgram,
   createCredentialProgram,

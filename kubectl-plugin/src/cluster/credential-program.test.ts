@@ -3,7 +3,7 @@ import type { RequestOptions } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { reportError } from '../error-text.ts';
+import { reportError } from '../base/error-text.ts';
 import { createCredentialProgram, createCredentialProgramUser } from './credential-program.ts';
 
 const CLUSTER = { name: 'c', server: 'https://api:6443', skipTLSVerify: false };

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import type { RequestOptions } from 'node:https';
 import type { Cluster, KubeConfig, User } from '@kubernetes/client-node';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { fieldOf, listAt, textAt } from '../output/json-field.ts';
-import { PluginError } from '../plugin-error.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { fieldOf, listAt, textAt } from '../base/json-field.ts';
+import { PluginError } from '../base/plugin-error.ts';
 
 type Authenticator = Parameters<KubeConfig['addAuthenticator']>[0];
 

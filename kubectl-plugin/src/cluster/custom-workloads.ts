@@ -1,7 +1,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
-import { fieldOf, listAt, textAt } from '../output/json-field.ts';
-import { UsageError } from '../plugin-error.ts';
+import { fieldOf, listAt, textAt } from '../base/json-field.ts';
+import { UsageError } from '../base/plugin-error.ts';
 import { POD_TEMPLATE, type WorkloadResource } from './workloads.ts';
 
 /**

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { PluginError } from '../plugin-error.ts';
+import { PluginError } from '../base/plugin-error.ts';
 import { readKubeconfig } from './kubeconfig.ts';
 
 let directory: string;

@@ -2,12 +2,12 @@ import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
 import { type Cluster, type Context, KubeConfig, type User } from '@kubernetes/client-node';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { decodeText } from '@runtime-enforcer/api/text-file';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
 import { loadAll } from 'js-yaml';
-import { fieldOf, listAt, recordAt, textAt } from '../output/json-field.ts';
-import { PluginError } from '../plugin-error.ts';
+import { fieldOf, listAt, recordAt, textAt } from '../base/json-field.ts';
+import { PluginError } from '../base/plugin-error.ts';
 
 export interface Impersonation {
   readonly user: string;

@@ -1,10 +1,10 @@
-import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/field-error';
-import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/schema/field-error';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   parseWorkloadPolicyProposal,
   type WorkloadPolicyProposal,
-} from '@runtime-enforcer/api/workload-policy-proposal';
+} from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -12,7 +12,7 @@ import { ContendedError, optimisticUpdate } from '@runtime-enforcer/kube/optimis
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { compareText } from '../output/named.ts';
-import { PluginError } from '../plugin-error.ts';
+import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from './connection.ts';
 
 export interface NamedResource extends Resource {

@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
-import { containersOf, hookCommands } from '@runtime-enforcer/api/hook-command';
-import { fieldOf, listAt, numberAt, textAt } from '../output/json-field.ts';
+import { containersOf, hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import { fieldOf, listAt, numberAt, textAt } from '../base/json-field.ts';
 
 const EXECUTE_BITS = 0o111;
 const KUBELET_VOLUMES = ['configMap', 'secret', 'projected'];

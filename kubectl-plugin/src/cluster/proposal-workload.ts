@@ -1,9 +1,9 @@
-import type { RunningPod } from '@runtime-enforcer/api/learning-coverage';
-import { proposalWorkload } from '@runtime-enforcer/api/promotion';
-import { workloadOfProposal } from '@runtime-enforcer/api/workload';
-import { customKind } from '@runtime-enforcer/api/workload-type';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
-import { fieldOf, listAt, textAt } from '../output/json-field.ts';
+import type { RunningPod } from '@runtime-enforcer/api/learning/learning-coverage';
+import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { customKind } from '@runtime-enforcer/api/resources/workload-type';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { fieldOf, listAt, textAt } from '../base/json-field.ts';
 import type { Connection } from './connection.ts';
 import { findCustomWorkload } from './custom-workloads.ts';
 import { findObject, ignoreForbidden, listObjects, PODS } from './objects.ts';

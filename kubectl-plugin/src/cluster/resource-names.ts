@@ -1,6 +1,6 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { objectNameError } from '@runtime-enforcer/api/kubernetes-name';
-import { UsageError } from '../plugin-error.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { UsageError } from '../base/plugin-error.ts';
 
 const POLICY_TYPES = new Set(['workloadpolicy', 'workloadpolicies', 'wp']);
 const PROPOSAL_TYPES = new Set(['workloadpolicyproposal', 'workloadpolicyproposals', 'wpp']);

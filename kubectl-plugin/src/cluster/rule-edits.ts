@@ -2,24 +2,24 @@ import {
   type RulesByContainer,
   containerRules,
   withExecutables,
-} from '@runtime-enforcer/api/container-rules';
-import { lookedUpInVolume } from '@runtime-enforcer/api/dated-directory';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '@runtime-enforcer/api/limits';
-import { PATTERN_LIMITS, findPattern } from '@runtime-enforcer/api/path-pattern';
-import { pathWarnings } from '@runtime-enforcer/api/path-warnings';
-import { isBroad } from '@runtime-enforcer/api/pattern-suggestion';
+} from '@runtime-enforcer/api/resources/container-rules';
+import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '@runtime-enforcer/api/resources/limits';
+import { PATTERN_LIMITS, findPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { isBroad } from '@runtime-enforcer/api/paths/pattern-suggestion';
 import {
   type ChangedRules,
   type RulesRefusal,
   allRules,
   OTHER_CONTAINERS,
   type RuleEntries,
-} from '@runtime-enforcer/api/rule-changes';
-import { parseWith } from '@runtime-enforcer/api/schema';
+} from '@runtime-enforcer/api/policy/rule-changes';
+import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { recordAt, fieldOf } from '../output/json-field.ts';
-import { PluginError } from '../plugin-error.ts';
+import { recordAt, fieldOf } from '../base/json-field.ts';
+import { PluginError } from '../base/plugin-error.ts';
 
 /** A change of one container's rules. */
 export interface RuleEdit {

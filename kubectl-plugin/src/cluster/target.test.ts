@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { KubeFlags } from './kube-flags.ts';
 import type { Kubeconfig } from './kubeconfig.ts';
 import { resolveTarget } from './target.ts';

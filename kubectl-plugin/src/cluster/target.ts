@@ -1,9 +1,9 @@
 import { resolve } from 'node:path';
 import type { Cluster, Context, User } from '@kubernetes/client-node';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { DEFAULT_NAMESPACE } from '@runtime-enforcer/api/keys';
-import { isDnsLabel } from '@runtime-enforcer/api/kubernetes-name';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { DEFAULT_NAMESPACE } from '@runtime-enforcer/api/resources/api-names';
+import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { KubeFlags } from './kube-flags.ts';
 import type { Impersonation, Kubeconfig } from './kubeconfig.ts';
 

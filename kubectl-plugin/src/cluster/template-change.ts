@@ -3,7 +3,7 @@ import { isConflict } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { named } from '../output/named.ts';
-import { PluginError } from '../plugin-error.ts';
+import { PluginError } from '../base/plugin-error.ts';
 import { getObject } from './objects.ts';
 import { templatePatch, type WorkloadResource } from './workloads.ts';
 

@@ -1,9 +1,9 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { objectNameError } from '@runtime-enforcer/api/kubernetes-name';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { fieldOf, listAt, textAt, textsAt } from '../output/json-field.ts';
-import { UsageError } from '../plugin-error.ts';
+import { fieldOf, listAt, textAt, textsAt } from '../base/json-field.ts';
+import { UsageError } from '../base/plugin-error.ts';
 import type { NamedResource } from './objects.ts';
 
 /** A resource that creates pods from a template. */

@@ -1,15 +1,20 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/keys';
-import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/limits';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
+import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { getObject, POLICIES, updateObject } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
-import { type CommandContext, type CommandOptions, dryRunOf, type RunCommand } from '../command-context.ts';
-import { EXIT_OK } from '../exit-code.ts';
-import { listAt, numberAt, textAt, textsAt } from '../output/json-field.ts';
+import {
+  type CommandContext,
+  type CommandOptions,
+  dryRunOf,
+  type RunCommand,
+} from '../cluster/command-context.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
+import { listAt, numberAt, textAt, textsAt } from '../base/json-field.ts';
 import { named } from '../output/named.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 
 const DECIMAL = /^\d{1,15}$/;
 

@@ -1,4 +1,4 @@
-import { API_VERSION } from '@runtime-enforcer/api/keys';
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { POLICIES } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';

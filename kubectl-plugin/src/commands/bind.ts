@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { rulesOf } from '@runtime-enforcer/api/binding';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../cluster/connection.ts';
 import { findCustomWorkload } from '../cluster/custom-workloads.ts';
@@ -18,13 +18,18 @@ import {
   templatePolicy,
   type WorkloadResource,
 } from '../cluster/workloads.ts';
-import { type CommandContext, type CommandOptions, dryRunOf, type RunCommand } from '../command-context.ts';
-import { parseDuration } from '../duration.ts';
-import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../exit-code.ts';
-import { fieldOf, numberAt, ownerOf, recordAt } from '../output/json-field.ts';
+import {
+  type CommandContext,
+  type CommandOptions,
+  dryRunOf,
+  type RunCommand,
+} from '../cluster/command-context.ts';
+import { parseDuration } from '../base/duration.ts';
+import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
+import { fieldOf, numberAt, ownerOf, recordAt } from '../base/json-field.ts';
 import { named } from '../output/named.ts';
-import { PluginError } from '../plugin-error.ts';
-import { confirm } from '../terminal.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { confirm } from '../base/terminal.ts';
 
 const POLL_MS = 1_000;
 const WAIT_MS = 300_000;

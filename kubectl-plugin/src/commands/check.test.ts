@@ -1,4 +1,4 @@
-import { POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import {

@@ -1,12 +1,12 @@
 import { writeFile } from 'node:fs/promises';
-import { rulesOf } from '@runtime-enforcer/api/binding';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/keys';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { parseWorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
-import { outputOf, type RunCommand } from '../command-context.ts';
-import { parseIgnored } from '../executable-argument.ts';
-import { EXIT_ERROR, EXIT_OK } from '../exit-code.ts';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { outputOf, type RunCommand } from '../cluster/command-context.ts';
+import { parseIgnored } from '../base/executable-argument.ts';
+import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { isAtOrBelow } from '../image/file-tree.ts';
 import { parseImageOptions } from '../image/image-options.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
@@ -14,7 +14,7 @@ import { toImageReference } from '../image/reference.ts';
 import { junitReport } from '../output/junit.ts';
 import { counted } from '../output/named.ts';
 import { printData } from '../output/print.ts';
-import { asWarning, checkPaths, checkStarts, type Finding } from '../pipeline/findings.ts';
+import { asWarning, checkPaths, checkStarts, type Finding } from '../drafts/findings.ts';
 import {
   findWorkloads,
   type Manifest,
@@ -23,11 +23,11 @@ import {
   readManifests,
   titleOf,
   type WorkloadContainer,
-} from '../pipeline/manifests.ts';
-import { checkWorkloads, type ManifestPolicy, type Report, toReport } from '../pipeline/workload-check.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import { createContainerView } from '../starts/container-view.ts';
-import type { Terminal } from '../terminal.ts';
+} from '../drafts/manifests.ts';
+import { checkWorkloads, type ManifestPolicy, type Report, toReport } from '../drafts/workload-check.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { createContainerView } from '../drafts/exec-analysis/container-view.ts';
+import type { Terminal } from '../base/terminal.ts';
 
 /** `--image` and `--container`. */
 interface GivenImage {

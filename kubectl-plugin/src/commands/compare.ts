@@ -1,14 +1,14 @@
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { shortName } from '@runtime-enforcer/api/promotion';
-import { compareRules, type RulesDifference, allRules } from '@runtime-enforcer/api/rule-changes';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { shortName } from '@runtime-enforcer/api/learning/promotion';
+import { compareRules, type RulesDifference, allRules } from '@runtime-enforcer/api/policy/rule-changes';
 import { getPolicy, getProposal } from '../cluster/objects.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
-import type { RunCommand } from '../command-context.ts';
-import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../exit-code.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { UsageError } from '../plugin-error.ts';
-import type { Terminal } from '../terminal.ts';
+import { UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { connectionFor, policyFromFile } from './policy-file.ts';
 
 /** `policy diff POLICY [PROPOSAL]`: what a proposal, or a file, would change in a policy. */

@@ -1,16 +1,16 @@
-import { API_VERSION } from '@runtime-enforcer/api/keys';
-import { workloadPolicyObject } from '@runtime-enforcer/api/resource-object';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isAlreadyExists } from '@runtime-enforcer/kube/api-error';
 import { collectionPath } from '@runtime-enforcer/kube/resource-path';
 import { POLICIES, typeName } from '../cluster/objects.ts';
-import { dryRunOf, type RunCommand } from '../command-context.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 import { named } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { policyFromLists } from '../pipeline/ready-lists.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { policyFromLists } from '../drafts/ready-lists.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { namespaceOf, policiesFromFile } from './policy-file.ts';
 
 /** `policy create`: validates all policies of a file, or copies ready lists, then creates them. */

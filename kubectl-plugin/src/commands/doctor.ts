@@ -1,9 +1,9 @@
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import type { RunCommand } from '../command-context.ts';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { RunCommand } from '../cluster/command-context.ts';
 import { runtimeLines } from '../doctor/agent-checks.ts';
 import { diagnose } from '../doctor/diagnose.ts';
 import { gatherFacts } from '../doctor/gather-facts.ts';
-import { EXIT_FINDING, EXIT_OK } from '../exit-code.ts';
+import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 

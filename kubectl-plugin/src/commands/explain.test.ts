@@ -1,5 +1,5 @@
-import { CONTAINER_EVENT } from '@runtime-enforcer/api/container-event';
-import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';

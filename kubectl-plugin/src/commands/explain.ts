@@ -1,10 +1,10 @@
-import { findNamespaceDefault, rulesOf } from '@runtime-enforcer/api/binding';
-import { type ExplainedOutcome, explainExec } from '@runtime-enforcer/api/explain';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { describeFileViolation } from '@runtime-enforcer/api/file-state';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { objectNameError } from '@runtime-enforcer/api/kubernetes-name';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { findNamespaceDefault, rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { type ExplainedOutcome, explainExec } from '@runtime-enforcer/api/policy/explain';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../cluster/connection.ts';
 import {
@@ -19,14 +19,14 @@ import {
 import { isWithin, volumeMounts } from '../cluster/pod-volumes.ts';
 import { findContainerEvents, findAgents, parsePolicies } from '../cluster/protection-facts.ts';
 import { containerNames } from '../cluster/workloads.ts';
-import type { RunCommand } from '../command-context.ts';
-import { parseExecutableArgument } from '../executable-argument.ts';
-import { EXIT_FINDING, EXIT_OK } from '../exit-code.ts';
-import { labelsOf, listAt, textAt, textsAt } from '../output/json-field.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { parseExecutableArgument } from '../base/executable-argument.ts';
+import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
+import { labelsOf, listAt, textAt, textsAt } from '../base/json-field.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import { uncheckedReason, isProductPod } from '../pod-protection.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { uncheckedReason, isProductPod } from '../cluster/pod-protection.ts';
 
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 

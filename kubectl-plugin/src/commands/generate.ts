@@ -1,16 +1,20 @@
 import { basename } from 'node:path/posix';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { type CommandOptions, modeOf, outputOf, type RunCommand } from '../command-context.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { type CommandOptions, modeOf, outputOf, type RunCommand } from '../cluster/command-context.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 import { listExecutables } from '../image/executables.ts';
 import { parseImageOptions } from '../image/image-options.ts';
 import { withImageReader } from '../image/image-reader.ts';
-import { type Draft, policyNameOf, printDrafts } from '../pipeline/draft.ts';
-import { defaultPolicyName, findWorkloads, labelOf, readManifests, titleOf } from '../pipeline/manifests.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import { type ContainerView, createContainerView, isOnVolume } from '../starts/container-view.ts';
-import { findStarts } from '../starts/find-starts.ts';
+import { type Draft, policyNameOf, printDrafts } from '../drafts/draft.ts';
+import { defaultPolicyName, findWorkloads, labelOf, readManifests, titleOf } from '../drafts/manifests.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import {
+  type ContainerView,
+  createContainerView,
+  isOnVolume,
+} from '../drafts/exec-analysis/container-view.ts';
+import { findStarts } from '../drafts/exec-analysis/find-starts.ts';
 
 const MULTI_CALL = new Set(['busybox', 'toybox']);
 

@@ -1,5 +1,5 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import {
   getObject,
@@ -10,21 +10,13 @@ import {
   typeName,
 } from '../cluster/objects.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
-import type { RunCommand } from '../command-context.ts';
-import { formatAge } from '../duration.ts';
-import { EXIT_OK } from '../exit-code.ts';
-import {
-  findCondition,
-  labelsOf,
-  listAt,
-  numberAt,
-  ownerOf,
-  recordAt,
-  textAt,
-} from '../output/json-field.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { formatAge } from '../base/duration.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
+import { findCondition, labelsOf, listAt, numberAt, ownerOf, recordAt, textAt } from '../base/json-field.ts';
 import { parseOutputFormat, printObjects, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { UsageError } from '../plugin-error.ts';
+import { UsageError } from '../base/plugin-error.ts';
 
 export const listPolicies: RunCommand = async (...given) => await list(POLICIES, policyColumns, ...given);
 export const listProposals: RunCommand = async (...given) => await list(PROPOSALS, proposalColumns, ...given);

@@ -1,6 +1,6 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -16,8 +16,8 @@ import {
   updateObject,
 } from '../cluster/objects.ts';
 import { describeRollout, WORKLOADS } from '../cluster/workloads.ts';
-import { dryRunOf, type RunCommand } from '../command-context.ts';
-import { EXIT_ERROR, EXIT_FINDING, EXIT_OK } from '../exit-code.ts';
+import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
+import { EXIT_ERROR, EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import {
   OLD_GROUP,
   OLD_POLICY_LABEL,
@@ -27,8 +27,8 @@ import {
 } from '../migration/old-group.ts';
 import { type Change, type MigrationFacts, planMigration, policyKey } from '../migration/plan.ts';
 import { named } from '../output/named.ts';
-import { PluginError } from '../plugin-error.ts';
-import { confirm, type Terminal } from '../terminal.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { confirm, type Terminal } from '../base/terminal.ts';
 
 const DONE = { create: 'Created', merge: 'Merged', relabel: 'Relabeled' } as const;
 

@@ -1,8 +1,8 @@
-import { API_VERSION } from '@runtime-enforcer/api/keys';
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { POLICIES } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
-import { listAt, recordAt } from '../output/json-field.ts';
+import { listAt, recordAt } from '../base/json-field.ts';
 
 const violation = (id: number, executablePath: string) => ({
   id,

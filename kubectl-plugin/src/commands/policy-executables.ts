@@ -1,12 +1,16 @@
-import type { ExecutableRules } from '@runtime-enforcer/api/container-rules';
-import { parseExecutablePath } from '@runtime-enforcer/api/executable-path';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { describeFileViolation } from '@runtime-enforcer/api/file-state';
-import { isSameImage } from '@runtime-enforcer/api/image-reference';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { allowEntries, denyEntries, HOST_FILES } from '@runtime-enforcer/api/rule-changes';
-import { isHostFile, type ViolationReason, type ViolationRecord } from '@runtime-enforcer/api/violation';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
+import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { allowEntries, denyEntries, HOST_FILES } from '@runtime-enforcer/api/policy/rule-changes';
+import {
+  isHostFile,
+  type ViolationReason,
+  type ViolationRecord,
+} from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { getObject, POLICIES, policyOf, updateObject } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
@@ -18,12 +22,12 @@ import {
   entryWarnings,
   type Verb,
 } from '../cluster/rule-edits.ts';
-import { type CommandOptions, dryRunOf, type RunCommand } from '../command-context.ts';
-import { parseExecutableArgument, parsePatternArgument } from '../executable-argument.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import { type CommandOptions, dryRunOf, type RunCommand } from '../cluster/command-context.ts';
+import { parseExecutableArgument, parsePatternArgument } from '../base/executable-argument.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 import { named } from '../output/named.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import { dangerNotes } from '../proposal-findings.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { dangerNotes } from '../cluster/proposal-findings.ts';
 import { waitInForce } from './wait-in-force.ts';
 
 /** Violations that an allow-list entry can resolve. */

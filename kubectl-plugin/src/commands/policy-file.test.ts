@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { API_VERSION } from '@runtime-enforcer/api/keys';
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { POLICIES } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';

@@ -1,19 +1,19 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { pathWarnings } from '@runtime-enforcer/api/path-warnings';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import {
   formatDocumentError,
   parsePolicyDocuments,
   resourceDocuments,
-} from '@runtime-enforcer/api/policy-document';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
-import { readYaml } from '@runtime-enforcer/api/yaml-document';
+} from '@runtime-enforcer/api/resources/policy-document';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
 import type { Connection } from '../cluster/connection.ts';
 import type { KubeFlags } from '../cluster/kube-flags.ts';
-import { readInput } from '../input-file.ts';
-import { textAt } from '../output/json-field.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import type { Terminal } from '../terminal.ts';
+import { readInput } from '../base/input-file.ts';
+import { textAt } from '../base/json-field.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 
 export interface FilePolicy {
   readonly policy: WorkloadPolicy;

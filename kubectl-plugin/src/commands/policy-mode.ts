@@ -1,15 +1,15 @@
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { MODE_LABEL } from '@runtime-enforcer/api/keys';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { getObject, POLICIES, updateObject } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
-import { dryRunOf, type RunCommand } from '../command-context.ts';
-import { parseDuration } from '../duration.ts';
-import { EXIT_OK } from '../exit-code.ts';
-import { recordAt, textAt } from '../output/json-field.ts';
+import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
+import { parseDuration } from '../base/duration.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
+import { recordAt, textAt } from '../base/json-field.ts';
 import { named } from '../output/named.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { waitInForce } from './wait-in-force.ts';
 
 const MAX_WINDOW_MS = 365 * 86_400_000;

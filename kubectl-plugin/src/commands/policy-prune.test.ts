@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';
-import { listAt } from '../output/json-field.ts';
+import { listAt } from '../base/json-field.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import {
   exampleDeployment,

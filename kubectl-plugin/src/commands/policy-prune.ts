@@ -1,24 +1,24 @@
-import type { ExecutableRules } from '@runtime-enforcer/api/container-rules';
-import type { ExecutablePath } from '@runtime-enforcer/api/executable-path';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { denyEntries } from '@runtime-enforcer/api/rule-changes';
+import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { denyEntries } from '@runtime-enforcer/api/policy/rule-changes';
 import { getPolicy, POLICIES, policyOf, updateObject } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { editRules, type RuleEdit } from '../cluster/rule-edits.ts';
-import { dryRunOf, type RunCommand } from '../command-context.ts';
-import { parseIgnored } from '../executable-argument.ts';
-import { EXIT_ERROR, EXIT_OK } from '../exit-code.ts';
+import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
+import { parseIgnored } from '../base/executable-argument.ts';
+import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { toImagePath } from '../image/executables.ts';
 import { isAtOrBelow, resolvePath } from '../image/file-tree.ts';
 import { parseImageOptions } from '../image/image-options.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
-import { fieldOf } from '../output/json-field.ts';
+import { fieldOf } from '../base/json-field.ts';
 import { counted, named } from '../output/named.ts';
-import { listRolloutHistory, type PastContainer } from '../pipeline/rollout-history.ts';
-import { PluginError } from '../plugin-error.ts';
-import { createContainerView, isOnVolume } from '../starts/container-view.ts';
-import { findStarts } from '../starts/find-starts.ts';
-import { confirm } from '../terminal.ts';
+import { listRolloutHistory, type PastContainer } from '../drafts/rollout-history.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { createContainerView, isOnVolume } from '../drafts/exec-analysis/container-view.ts';
+import { findStarts } from '../drafts/exec-analysis/find-starts.ts';
+import { confirm } from '../base/terminal.ts';
 
 /** Where programs unpack or download other programs. */
 const RUN_TIME_DIRECTORIES = ['/tmp', '/var/tmp', '/var/cache', '/run', '/home', '/root'];

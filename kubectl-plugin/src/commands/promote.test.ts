@@ -1,4 +1,4 @@
-import { API_VERSION, PROMOTE_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/keys';
+import { API_VERSION, PROMOTE_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import { type FakeCluster, createFakeCluster } from '../testing/fake-cluster.ts';

@@ -1,17 +1,21 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/container-rules';
-import { formatFieldError, quote } from '@runtime-enforcer/api/field-error';
-import { PROMOTE_LABEL, PROMOTED_FROM_LABEL, POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/keys';
-import { learningCoverage } from '@runtime-enforcer/api/learning-coverage';
-import { reviewPatterns } from '@runtime-enforcer/api/pattern-review';
+import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import {
+  PROMOTE_LABEL,
+  PROMOTED_FROM_LABEL,
+  POLICY_NAME_ANNOTATION,
+} from '@runtime-enforcer/api/resources/api-names';
+import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import {
   promote as policyFrom,
   PROMOTION_FAILED_CONDITION,
   shortName,
-} from '@runtime-enforcer/api/promotion';
-import { reviewProposal } from '@runtime-enforcer/api/proposal-review';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
+} from '@runtime-enforcer/api/learning/promotion';
+import { reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../cluster/connection.ts';
 import {
@@ -33,21 +37,21 @@ import {
   modeOf,
   type RunCommand,
   type CommandOptions,
-} from '../command-context.ts';
-import { parseDuration } from '../duration.ts';
-import { reportError } from '../error-text.ts';
-import { EXIT_ERROR, EXIT_OK } from '../exit-code.ts';
-import { activeCondition, labelsOf, textAt } from '../output/json-field.ts';
+} from '../cluster/command-context.ts';
+import { parseDuration } from '../base/duration.ts';
+import { reportError } from '../base/error-text.ts';
+import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
+import { activeCondition, labelsOf, textAt } from '../base/json-field.ts';
 import { counted, named } from '../output/named.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import {
   coverageNotes,
   describeGaps,
   planAmendments,
   ruleWarnings,
   suggestionNotes,
-} from '../proposal-findings.ts';
-import { confirm, type Terminal } from '../terminal.ts';
+} from '../cluster/proposal-findings.ts';
+import { confirm, type Terminal } from '../base/terminal.ts';
 
 const POLL_MS = 500;
 const WAIT_MS = 30_000;

@@ -1,7 +1,7 @@
-import { API_VERSION } from '@runtime-enforcer/api/keys';
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { PROPOSALS } from '../cluster/objects.ts';
-import { recordAt } from '../output/json-field.ts';
+import { recordAt } from '../base/json-field.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
 const LEARNED = ['/bin/sh', '/opt/1/run', '/opt/2/run'];

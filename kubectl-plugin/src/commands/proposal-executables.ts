@@ -1,7 +1,7 @@
-import { lookedUpInVolume } from '@runtime-enforcer/api/dated-directory';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { findPattern } from '@runtime-enforcer/api/path-pattern';
-import { allowEntries, denyEntries, type RuleEntries } from '@runtime-enforcer/api/rule-changes';
+import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { allowEntries, denyEntries, type RuleEntries } from '@runtime-enforcer/api/policy/rule-changes';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { getObject, proposalOf, PROPOSALS, updateObject } from '../cluster/objects.ts';
 import { proposalName } from '../cluster/resource-names.ts';
@@ -12,11 +12,11 @@ import {
   type RuleEdit,
   type Verb,
 } from '../cluster/rule-edits.ts';
-import { dryRunOf, type RunCommand } from '../command-context.ts';
-import { parseExecutableArgument, parsePatternArgument } from '../executable-argument.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
+import { parseExecutableArgument, parsePatternArgument } from '../base/executable-argument.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 import { named } from '../output/named.ts';
-import { PluginError } from '../plugin-error.ts';
+import { PluginError } from '../base/plugin-error.ts';
 
 /** `proposal allow`: adds entries to a container. A pattern replaces the paths that it matches. */
 export const allowInProposal: RunCommand = async (...given) => await changeProposal('allow', ...given);

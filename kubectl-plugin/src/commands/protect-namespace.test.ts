@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';
-import { createNamespacePolicy, NAMESPACE_POLICY } from '../namespace-policy.ts';
-import { fieldOf } from '../output/json-field.ts';
+import { createNamespacePolicy, NAMESPACE_POLICY } from '../cluster/namespace-policy.ts';
+import { fieldOf } from '../base/json-field.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
 const POD = {

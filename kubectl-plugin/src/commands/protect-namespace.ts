@@ -1,9 +1,9 @@
-import { findNamespaceDefault } from '@runtime-enforcer/api/binding';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { isDnsLabel } from '@runtime-enforcer/api/kubernetes-name';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import type { Connection } from '../cluster/connection.ts';
@@ -18,15 +18,20 @@ import {
 } from '../cluster/objects.ts';
 import { parsePolicies } from '../cluster/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
-import { dryRunOf, modeOf, type CommandContext, type RunCommand } from '../command-context.ts';
-import { parseDuration } from '../duration.ts';
-import { EXIT_OK } from '../exit-code.ts';
-import { createNamespacePolicy, NAMESPACE_POLICY, planVolumes, withVolumePlan } from '../namespace-policy.ts';
-import { fieldOf, recordAt } from '../output/json-field.ts';
+import { dryRunOf, modeOf, type CommandContext, type RunCommand } from '../cluster/command-context.ts';
+import { parseDuration } from '../base/duration.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
+import {
+  createNamespacePolicy,
+  NAMESPACE_POLICY,
+  planVolumes,
+  withVolumePlan,
+} from '../cluster/namespace-policy.ts';
+import { fieldOf, recordAt } from '../base/json-field.ts';
 import { named } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { fileViolationNotes, violationColumns } from './violation-table.ts';
 import { waitUntilInForce } from './wait-in-force.ts';
 

@@ -1,11 +1,11 @@
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { fetchProtectionFacts } from '../cluster/protection-facts.ts';
-import type { RunCommand } from '../command-context.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 import { compareText } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { type PodProtection, podProtections } from '../pod-protection.ts';
+import { type PodProtection, podProtections } from '../cluster/pod-protection.ts';
 
 /** One workload under one policy. */
 interface WorkloadRow {

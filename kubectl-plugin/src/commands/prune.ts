@@ -1,18 +1,18 @@
-import { observationsOfRules, type LearnedPath } from '@runtime-enforcer/api/learned-paths';
-import { unusedPaths } from '@runtime-enforcer/api/learning-coverage';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { denyEntries } from '@runtime-enforcer/api/rule-changes';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
+import { observationsOfRules, type LearnedPath } from '@runtime-enforcer/api/learning/learned-paths';
+import { unusedPaths } from '@runtime-enforcer/api/learning/learning-coverage';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { denyEntries } from '@runtime-enforcer/api/policy/rule-changes';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { Connection } from '../cluster/connection.ts';
 import { getProposal, proposalOf, PROPOSALS, updateObject } from '../cluster/objects.ts';
 import { listRunningPods } from '../cluster/proposal-workload.ts';
 import { proposalName } from '../cluster/resource-names.ts';
 import { editRules, type RuleEdit } from '../cluster/rule-edits.ts';
-import { dryRunOf, type RunCommand } from '../command-context.ts';
-import { parseDuration } from '../duration.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
+import { parseDuration } from '../base/duration.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 import { counted, named } from '../output/named.ts';
-import { UsageError } from '../plugin-error.ts';
+import { UsageError } from '../base/plugin-error.ts';
 
 /** `proposal prune`: removes the paths that `proposal review --unused-for` marks. */
 export const pruneProposal: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {

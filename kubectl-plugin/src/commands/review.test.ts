@@ -1,8 +1,12 @@
-import { API_VERSION, POLICY_NAME_ANNOTATION, PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
+import {
+  API_VERSION,
+  POLICY_NAME_ANNOTATION,
+  PROMOTE_LABEL,
+} from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { PODS, PROPOSALS } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
-import { recordAt } from '../output/json-field.ts';
+import { recordAt } from '../base/json-field.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
 const NOW = Date.now();

@@ -1,12 +1,12 @@
-import { learningCoverage } from '@runtime-enforcer/api/learning-coverage';
-import { reviewPatterns } from '@runtime-enforcer/api/pattern-review';
-import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/proposal-review';
+import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
+import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
 import { getObject, proposalOf, PROPOSALS, updateObject } from '../cluster/objects.ts';
 import { findPodSpec } from '../cluster/proposal-workload.ts';
 import { proposalName } from '../cluster/resource-names.ts';
-import type { RunCommand } from '../command-context.ts';
-import { formatAge } from '../duration.ts';
-import { EXIT_FINDING, EXIT_OK } from '../exit-code.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { formatAge } from '../base/duration.ts';
+import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
@@ -17,7 +17,7 @@ import {
   ruleWarnings,
   suggestionNotes,
   CONCERN_TEXTS,
-} from '../proposal-findings.ts';
+} from '../cluster/proposal-findings.ts';
 import { findUnused } from './prune.ts';
 
 /** `proposal review`: prints the evidence and concerns for each path, and what learning missed. Exit code 3 on warnings. */

@@ -1,18 +1,18 @@
-import type { RulesByContainer } from '@runtime-enforcer/api/container-rules';
-import { pathWarnings } from '@runtime-enforcer/api/path-warnings';
-import { IMAGE_CHECKS } from '@runtime-enforcer/api/policy-digest';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/rule-changes';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
+import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
+import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { IMAGE_CHECKS } from '@runtime-enforcer/api/policy/policy-digest';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { getObject, POLICIES, policyOf, proposalOf, PROPOSALS, typeName } from '../cluster/objects.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
-import type { RunCommand } from '../command-context.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 import { compareText, counted } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
-import type { Terminal } from '../terminal.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { violationColumns, fileViolationNotes } from './violation-table.ts';
 
 export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {

@@ -1,11 +1,11 @@
-import { rulesOf } from '@runtime-enforcer/api/binding';
-import { type PolicyMode, imageSettings } from '@runtime-enforcer/api/container-rules';
-import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/executable-path';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { toFileFacts } from '@runtime-enforcer/api/file-state';
-import { isDnsLabel } from '@runtime-enforcer/api/kubernetes-name';
-import type { Decision } from '@runtime-enforcer/api/matcher';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { type PolicyMode, imageSettings } from '@runtime-enforcer/api/resources/container-rules';
+import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
+import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
+import type { Decision } from '@runtime-enforcer/api/policy/matcher';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import {
   execsOfProposal,
   execsOfViolations,
@@ -13,22 +13,22 @@ import {
   simulate,
   type SimulatedExec,
   type Simulation,
-} from '@runtime-enforcer/api/simulation';
-import { decodeText } from '@runtime-enforcer/api/text-file';
-import { VIOLATION_REASONS } from '@runtime-enforcer/api/violation';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+} from '@runtime-enforcer/api/learning/simulation';
+import { decodeText } from '@runtime-enforcer/api/schema/text-file';
+import { VIOLATION_REASONS } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Connection } from '../cluster/connection.ts';
 import { getPolicy, getProposal } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
-import { modeOf, type RunCommand } from '../command-context.ts';
-import { EXIT_FINDING, EXIT_OK } from '../exit-code.ts';
-import { readInput } from '../input-file.ts';
-import { textAt, fieldOf, recordAt } from '../output/json-field.ts';
+import { modeOf, type RunCommand } from '../cluster/command-context.ts';
+import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
+import { readInput } from '../base/input-file.ts';
+import { textAt, fieldOf, recordAt } from '../base/json-field.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import type { Terminal } from '../terminal.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { connectionFor, policiesFromFile } from './policy-file.ts';
 
 interface PolicySimulation extends Simulation {

@@ -1,4 +1,4 @@
-import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';

@@ -1,18 +1,18 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { findComponents, isReady, nodeOf } from '../cluster/components.ts';
 import { ignoreForbidden, listObjects, NODES, PROPOSALS } from '../cluster/objects.ts';
 import { fetchProtectionFacts } from '../cluster/protection-facts.ts';
-import type { CommandContext, RunCommand } from '../command-context.ts';
-import { EXIT_OK } from '../exit-code.ts';
-import { labelsOf, textAt } from '../output/json-field.ts';
+import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
+import { labelsOf, textAt } from '../base/json-field.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { type PodProtection, podProtections, type ProtectionFacts } from '../pod-protection.ts';
+import { type PodProtection, podProtections, type ProtectionFacts } from '../cluster/pod-protection.ts';
 
 /** `status`: prints a summary, or with `--pods` one line for each pod with a policy label. */
 export const status: RunCommand = async (context, _operands, options) => {

@@ -1,27 +1,27 @@
 import { readdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { formatFieldError, quote } from '@runtime-enforcer/api/field-error';
-import { API_VERSION } from '@runtime-enforcer/api/keys';
-import { type ResourceDocument, resourceDocuments } from '@runtime-enforcer/api/policy-document';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { type ResourceDocument, resourceDocuments } from '@runtime-enforcer/api/resources/policy-document';
 import {
   parsePolicyTest,
   POLICY_TEST_KIND,
   type PolicyTest,
   type PolicyTestCase,
   runPolicyTest,
-} from '@runtime-enforcer/api/policy-test';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
-import { decodeText } from '@runtime-enforcer/api/text-file';
-import { readYaml } from '@runtime-enforcer/api/yaml-document';
-import type { RunCommand } from '../command-context.ts';
-import { EXIT_FINDING, EXIT_OK } from '../exit-code.ts';
-import { readInput, unreadable } from '../input-file.ts';
-import { textAt } from '../output/json-field.ts';
+} from '@runtime-enforcer/api/policy/policy-test';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { decodeText } from '@runtime-enforcer/api/schema/text-file';
+import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
+import { readInput, unreadable } from '../base/input-file.ts';
+import { textAt } from '../base/json-field.ts';
 import { junitReport, type TestSuite } from '../output/junit.ts';
 import { counted } from '../output/named.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import type { Terminal } from '../terminal.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { policiesFromFile } from './policy-file.ts';
 
 const YAML = /\.ya?ml$/;

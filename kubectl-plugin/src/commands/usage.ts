@@ -1,6 +1,6 @@
 import { KUBE_FLAGS } from '../cluster/kube-flags.ts';
-import type { RunCommand } from '../command-context.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 
 export const printKubeOptions: RunCommand = async ({ terminal }) => {
   const width = Math.max(...KUBE_FLAGS.map(({ flags }) => flags.length));

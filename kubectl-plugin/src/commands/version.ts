@@ -1,11 +1,11 @@
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { findComponents, imagesOf } from '../cluster/components.ts';
-import type { RunCommand } from '../command-context.ts';
-import { reportError } from '../error-text.ts';
-import { EXIT_ERROR, EXIT_OK } from '../exit-code.ts';
-import { textAt } from '../output/json-field.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { reportError } from '../base/error-text.ts';
+import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
+import { textAt } from '../base/json-field.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { PLUGIN_VERSION } from '../plugin-version.ts';
+import { PLUGIN_VERSION } from '../base/plugin-version.ts';
 
 /** `version`: prints the versions of the plugin, the API server and the component images. */
 export const version: RunCommand = async ({ terminal, connect }, _operands, options) => {

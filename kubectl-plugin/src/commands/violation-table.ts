@@ -1,7 +1,7 @@
-import { describeFileViolation } from '@runtime-enforcer/api/file-state';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import type { ViolationRecord } from '@runtime-enforcer/api/violation';
-import { formatAge } from '../duration.ts';
+import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { formatAge } from '../base/duration.ts';
 import type { Column } from '../output/table.ts';
 
 export interface ViolationRow {

@@ -1,18 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import type { Connection } from '../cluster/connection.ts';
 import { getObject, isMissingKind, listObjects, POLICIES, policyOf } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
-import type { CommandContext, CommandOptions, RunCommand } from '../command-context.ts';
-import { parseDuration } from '../duration.ts';
-import { reportError } from '../error-text.ts';
-import { EXIT_OK } from '../exit-code.ts';
+import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
+import { parseDuration } from '../base/duration.ts';
+import { reportError } from '../base/error-text.ts';
+import { EXIT_OK } from '../base/exit-code.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
-import { UsageError } from '../plugin-error.ts';
+import { UsageError } from '../base/plugin-error.ts';
 import { violationColumns, type ViolationRow } from './violation-table.ts';
 
 interface Wanted {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Connection } from '../cluster/connection.ts';
-import { createCommandOptions, type CommandContext } from '../command-context.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { createCommandOptions, type CommandContext } from '../cluster/command-context.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { waitInForce } from './wait-in-force.ts';
 
 const PLACE = { namespace: 'shop', name: 'web' };

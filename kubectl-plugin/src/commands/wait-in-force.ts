@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { Connection } from '../cluster/connection.ts';
 import { getObject, type NamespacedName, POLICIES, policyOf } from '../cluster/objects.ts';
-import type { CommandContext, CommandOptions } from '../command-context.ts';
-import { parseDuration } from '../duration.ts';
+import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
+import { parseDuration } from '../base/duration.ts';
 import { counted, named } from '../output/named.ts';
-import { PluginError } from '../plugin-error.ts';
+import { PluginError } from '../base/plugin-error.ts';
 
 const POLL_MS = 500;
 const WAIT_MS = 60_000;

@@ -5,10 +5,10 @@ import {
   nriSetting,
   parseNodeRuntime,
   VALIDATOR_SINCE,
-} from '@runtime-enforcer/api/container-runtime';
+} from '@runtime-enforcer/api/platform/container-runtime';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
-import { listAt, textAt } from '../output/json-field.ts';
+import { listAt, textAt } from '../base/json-field.ts';
 import { counted } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Known, type Problem } from './facts.ts';
 import { checkExpiry, installCommand, logsOf } from './installation-checks.ts';

@@ -1,7 +1,7 @@
-import type { WorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import type { PodProtection } from '../pod-protection.ts';
+import type { PodProtection } from '../cluster/pod-protection.ts';
 
 /** The snapshot of the cluster that the checks examine. */
 export interface ClusterFacts {

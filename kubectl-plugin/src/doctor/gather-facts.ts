@@ -1,5 +1,10 @@
-import { CSI_NODES } from '@runtime-enforcer/api/csi-driver';
-import { API_VERSION, GROUP, WORKLOAD_POLICY_PROPOSAL_KIND, POLICY_LABEL } from '@runtime-enforcer/api/keys';
+import { CSI_NODES } from '@runtime-enforcer/api/platform/csi-driver';
+import {
+  API_VERSION,
+  GROUP,
+  WORKLOAD_POLICY_PROPOSAL_KIND,
+  POLICY_LABEL,
+} from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -10,9 +15,9 @@ import type { Connection } from '../cluster/connection.ts';
 import { isMissingKind, listObjects, NODES, PODS, POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import { findContainerEvents, parsePolicies, boundPodSelector } from '../cluster/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
-import { reportError } from '../error-text.ts';
-import { listAt, numberAt, textAt } from '../output/json-field.ts';
-import { podProtections } from '../pod-protection.ts';
+import { reportError } from '../base/error-text.ts';
+import { listAt, numberAt, textAt } from '../base/json-field.ts';
+import { podProtections } from '../cluster/pod-protection.ts';
 import { type ClusterFacts, itemsOf, type Known } from './facts.ts';
 import { PRIVILEGED_LABEL } from './platform-checks.ts';
 

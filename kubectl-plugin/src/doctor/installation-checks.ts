@@ -1,8 +1,12 @@
 import { X509Certificate } from 'node:crypto';
-import { VERSION, WORKLOAD_POLICY_PLURAL, WORKLOAD_POLICY_PROPOSAL_PLURAL } from '@runtime-enforcer/api/keys';
+import {
+  VERSION,
+  WORKLOAD_POLICY_PLURAL,
+  WORKLOAD_POLICY_PROPOSAL_PLURAL,
+} from '@runtime-enforcer/api/resources/api-names';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { componentSelector, isReady } from '../cluster/components.ts';
-import { activeCondition, fieldOf, listAt, textAt, textsAt } from '../output/json-field.ts';
+import { activeCondition, fieldOf, listAt, textAt, textsAt } from '../base/json-field.ts';
 import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';

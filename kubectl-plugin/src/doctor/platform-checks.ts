@@ -1,7 +1,7 @@
-import { findMissingDriver } from '@runtime-enforcer/api/csi-driver';
+import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
-import { labelsOf, listAt, numberAt, textAt } from '../output/json-field.ts';
+import { labelsOf, listAt, numberAt, textAt } from '../base/json-field.ts';
 import { compareText } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { installCommand, logsOf } from './installation-checks.ts';

@@ -1,15 +1,18 @@
-import { POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { learningCoverage } from '@runtime-enforcer/api/learning-coverage';
-import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/promotion';
-import { pluginRequirement, REQUIRED_PLUGINS_ANNOTATION } from '@runtime-enforcer/api/required-plugins';
-import { workloadFromPod } from '@runtime-enforcer/api/workload';
-import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
+import {
+  pluginRequirement,
+  REQUIRED_PLUGINS_ANNOTATION,
+} from '@runtime-enforcer/api/platform/required-plugins';
+import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
+import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { componentSelector, isReady, nodeOf } from '../cluster/components.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
-import { activeCondition, labelsOf, listAt, textAt, textsAt, fieldOf } from '../output/json-field.ts';
-import type { PodProtection } from '../pod-protection.ts';
-import { describeCoverage, describeGaps } from '../proposal-findings.ts';
+import { activeCondition, labelsOf, listAt, textAt, textsAt, fieldOf } from '../base/json-field.ts';
+import type { PodProtection } from '../cluster/pod-protection.ts';
+import { describeCoverage, describeGaps } from '../cluster/proposal-findings.ts';
 import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload, type Problem } from './facts.ts';
 
 const SHOWN_NODES = 3;

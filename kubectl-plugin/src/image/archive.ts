@@ -3,11 +3,11 @@ import { createReadStream, existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as posix from 'node:path/posix';
 import { Readable } from 'node:stream';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { isSameImage } from '@runtime-enforcer/api/image-reference';
-import { unreadable } from '../input-file.ts';
-import { listAt, textAt } from '../output/json-field.ts';
-import { PluginError } from '../plugin-error.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
+import { unreadable } from '../base/input-file.ts';
+import { listAt, textAt } from '../base/json-field.ts';
+import { PluginError } from '../base/plugin-error.ts';
 import {
   type Bytes,
   CHUNK_BYTES,

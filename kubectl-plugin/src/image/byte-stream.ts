@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { pipeline } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { extract, type Header } from 'tar-stream';
-import { PluginError } from '../plugin-error.ts';
+import { PluginError } from '../base/plugin-error.ts';
 import { splitZstdFrames } from './zstd-frames.ts';
 
 export type Bytes = AsyncIterable<Buffer>;

@@ -2,7 +2,7 @@ import {
   type ExecutablePath,
   executablePathBytes,
   executablePathFromBytes,
-} from '@runtime-enforcer/api/executable-path';
+} from '@runtime-enforcer/api/paths/executable-path';
 import { type Directory, type FileFormat, walk } from './file-tree.ts';
 
 export const STARTABLE_FORMATS: readonly FileFormat[] = ['program', 'script'];

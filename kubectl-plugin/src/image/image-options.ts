@@ -1,6 +1,6 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import type { CommandOptions } from '../command-context.ts';
-import { UsageError } from '../plugin-error.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { CommandOptions } from '../cluster/command-context.ts';
+import { UsageError } from '../base/plugin-error.ts';
 import type { Engine } from './engine.ts';
 import { parsePlatform } from './manifest.ts';
 import { DOCKER_HUB, toRegistryName } from './reference.ts';

@@ -6,9 +6,14 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { createImageLayer, createOciImage, type Layer, toLayer } from '../../../images/oci-image.ts';
-import { createTarArchive } from '../../../images/tar.ts';
-import { type ImageFiles, toTarEntries } from '../../../test/images/image-files.ts';
+import {
+  createImageLayer,
+  createOciImage,
+  type Layer,
+  toLayer,
+} from '../../../tools/release/images/oci-image.ts';
+import { createTarArchive } from '../../../tools/release/images/tar.ts';
+import { type ImageFiles, toTarEntries } from '../../../test/harness/images/image-files.ts';
 import {
   createTestDirectory,
   EXAMPLE_IMAGE,

@@ -1,9 +1,9 @@
 import { join } from 'node:path/posix';
-import { isSameImage } from '@runtime-enforcer/api/image-reference';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { listAt, textAt, recordAt } from '../output/json-field.ts';
-import { PluginError } from '../plugin-error.ts';
-import type { Terminal } from '../terminal.ts';
+import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { listAt, textAt, recordAt } from '../base/json-field.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import {
   type ArchivedImage,
   findArchived,

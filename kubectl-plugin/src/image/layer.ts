@@ -1,8 +1,8 @@
 import { basename, dirname, join } from 'node:path/posix';
 import { setFlagsFromString } from 'node:v8';
-import { MAX_PATH_BYTES } from '@runtime-enforcer/api/executable-path';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { PluginError } from '../plugin-error.ts';
+import { MAX_PATH_BYTES } from '@runtime-enforcer/api/paths/executable-path';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { PluginError } from '../base/plugin-error.ts';
 import { type Bytes, decompress, readStart, readTar, type TarMember, verify } from './byte-stream.ts';
 import {
   childOf,

@@ -1,6 +1,6 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { fieldOf, listAt, numberAt, textAt } from '../output/json-field.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { fieldOf, listAt, numberAt, textAt } from '../base/json-field.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { type Bytes, parseDigest, readJson, verify } from './byte-stream.ts';
 
 const MAX_INDEX_DEPTH = 4;

@@ -1,4 +1,4 @@
-import { PluginError } from '../plugin-error.ts';
+import { PluginError } from '../base/plugin-error.ts';
 
 export const DOCKER_HUB = 'docker.io';
 const MAX_CHARACTERS = 1_024;

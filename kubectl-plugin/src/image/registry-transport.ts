@@ -5,9 +5,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { getCACertificates, type SecureContextOptions } from 'node:tls';
 import { Agent, type Dispatcher, ProxyAgent, request } from 'undici';
 import { proxyFromEnvironment } from '../cluster/proxy-environment.ts';
-import { readInput } from '../input-file.ts';
-import { PluginError } from '../plugin-error.ts';
-import { PLUGIN_VERSION } from '../plugin-version.ts';
+import { readInput } from '../base/input-file.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { PLUGIN_VERSION } from '../base/plugin-version.ts';
 
 const IDLE_TIMEOUT_MS = 60_000;
 const MAX_REDIRECTS = 10;

@@ -1,6 +1,6 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { listAt, textAt } from '../output/json-field.ts';
-import { PluginError } from '../plugin-error.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { listAt, textAt } from '../base/json-field.ts';
+import { PluginError } from '../base/plugin-error.ts';
 import { type Bytes, parseDigest, readJson, verify } from './byte-stream.ts';
 import { type ImageVariant, listVariants } from './manifest.ts';
 import { DOCKER_HUB, type ImageReference } from './reference.ts';

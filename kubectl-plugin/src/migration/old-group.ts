@@ -4,10 +4,10 @@ import {
   GROUP,
   POLICY_LABEL,
   PROMOTE_LABEL,
-} from '@runtime-enforcer/api/keys';
+} from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import { fieldOf, listAt, recordAt, textAt, textsAt } from '../output/json-field.ts';
+import { fieldOf, listAt, recordAt, textAt, textsAt } from '../base/json-field.ts';
 
 /** The API group of Rancher's Runtime Enforcer before 0.9. */
 export const OLD_GROUP = 'security.rancher.io';

@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
-import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/field-error';
-import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/keys';
-import { parseWorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
-import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
+import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/schema/field-error';
+import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { type NamedResource, POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import { listAt, fieldOf, textAt, activeCondition } from '../output/json-field.ts';
+import { listAt, fieldOf, textAt, activeCondition } from '../base/json-field.ts';
 import { oldTemplatePolicy, toCurrentGroup, withOldPaths } from './old-group.ts';
 
 /** Each object has its `kind`. */

@@ -1,7 +1,7 @@
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { UsageError } from '../plugin-error.ts';
+import { UsageError } from '../base/plugin-error.ts';
 import { fillJsonPath } from './json-path.ts';
 
 const DATA = {

@@ -1,6 +1,6 @@
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
-import { UsageError } from '../plugin-error.ts';
+import { UsageError } from '../base/plugin-error.ts';
 
 /** A node of a parsed template. */
 type Part =

@@ -1,4 +1,4 @@
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 
 interface TestCase {
   readonly title: string;

@@ -1,4 +1,4 @@
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 
 /** For sentences: `WorkloadPolicy "web" in namespace "shop"`. */
 export function named(kind: string, { namespace, name }: Record<'namespace' | 'name', string>): string {

@@ -1,9 +1,9 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { yamlText } from '@runtime-enforcer/api/yaml-text';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
-import { UsageError } from '../plugin-error.ts';
-import type { Terminal } from '../terminal.ts';
+import { UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { fillJsonPath } from './json-path.ts';
 import { type Column, formatTable } from './table.ts';
 

@@ -3,11 +3,11 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import colors from 'picocolors';
-import { reportError } from '../error-text.ts';
-import type { ExitCode } from '../exit-code.ts';
-import { runProgram } from '../program.ts';
-import type { Terminal } from '../terminal.ts';
-import { ROOT } from '../tree/root.ts';
+import { reportError } from '../base/error-text.ts';
+import type { ExitCode } from '../base/exit-code.ts';
+import { runProgram } from '../cli/program.ts';
+import type { Terminal } from '../base/terminal.ts';
+import { ROOT } from '../cli/root-command.ts';
 
 const NAMESPACE = 'shop';
 

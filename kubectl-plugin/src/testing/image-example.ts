@@ -1,12 +1,16 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { yamlText } from '@runtime-enforcer/api/yaml-text';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { onTestFinished } from 'vitest';
-import { createImageLayer, createOciImage, type ImageDefaults } from '../../../images/oci-image.ts';
-import { type ImageFiles, toTarEntries } from '../../../test/images/image-files.ts';
-import { createCommandOptions } from '../command-context.ts';
+import {
+  createImageLayer,
+  createOciImage,
+  type ImageDefaults,
+} from '../../../tools/release/images/oci-image.ts';
+import { type ImageFiles, toTarEntries } from '../../../test/harness/images/image-files.ts';
+import { createCommandOptions } from '../cluster/command-context.ts';
 import { parseImageOptions } from '../image/image-options.ts';
 import { type Image, withImageReader } from '../image/image-reader.ts';
 

@@ -1,21 +1,24 @@
-import { rulesOf } from '@runtime-enforcer/api/binding';
-import type { ExecutableRules } from '@runtime-enforcer/api/container-rules';
-import { quote } from '@runtime-enforcer/api/field-error';
-import { WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from '@runtime-enforcer/api/keys';
-import { isCovered } from '@runtime-enforcer/api/matcher';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
-import { parseWorkloadPolicy } from '@runtime-enforcer/api/workload-policy';
-import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/workload-policy-proposal';
-import { type CommandOptions, outputOf } from '../command-context.ts';
-import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../exit-code.ts';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import {
+  WORKLOAD_POLICY_KIND,
+  WORKLOAD_POLICY_PROPOSAL_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { isCovered } from '@runtime-enforcer/api/policy/matcher';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { type CommandOptions, outputOf } from '../cluster/command-context.ts';
+import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { listExecutables, toImagePath } from '../image/executables.ts';
 import { type Directory, type FileFormat, resolvePath } from '../image/file-tree.ts';
 import { withImageReader } from '../image/image-reader.ts';
 import { counted } from '../output/named.ts';
 import { printData } from '../output/print.ts';
-import { parseManifest, readManifests, type WorkloadContainer } from '../pipeline/manifests.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import type { Terminal } from '../terminal.ts';
+import { parseManifest, readManifests, type WorkloadContainer } from '../drafts/manifests.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { formatsOf, imageOptionsOf, readWorkloads } from './input.ts';
 import { formatBox } from './output.ts';
 

@@ -1,14 +1,14 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { DEFAULT_NAMESPACE, POLICY_LABEL } from '@runtime-enforcer/api/keys';
-import { type CommandOptions, modeOf, outputOf } from '../command-context.ts';
-import { EXIT_OK, type ExitCode } from '../exit-code.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { DEFAULT_NAMESPACE, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { type CommandOptions, modeOf, outputOf } from '../cluster/command-context.ts';
+import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { listExecutables } from '../image/executables.ts';
 import type { FileFormat } from '../image/file-tree.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
-import { type Draft, policyNameOf, printDrafts } from '../pipeline/draft.ts';
-import { defaultPolicyName, labelOf, mayShareNamespace } from '../pipeline/manifests.ts';
-import { PluginError, UsageError } from '../plugin-error.ts';
-import type { Terminal } from '../terminal.ts';
+import { type Draft, policyNameOf, printDrafts } from '../drafts/draft.ts';
+import { defaultPolicyName, labelOf, mayShareNamespace } from '../drafts/manifests.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { formatsOf, imageOptionsOf, readWorkloads } from './input.ts';
 import { formatBox, warn } from './output.ts';
 

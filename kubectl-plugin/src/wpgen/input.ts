@@ -1,10 +1,10 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import type { CommandOptions } from '../command-context.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { CommandOptions } from '../cluster/command-context.ts';
 import { STARTABLE_FORMATS } from '../image/executables.ts';
 import type { FileFormat } from '../image/file-tree.ts';
 import { type ImageOptions, parseImageOptions } from '../image/image-options.ts';
-import { findWorkloads, type ManifestWorkload, readManifests } from '../pipeline/manifests.ts';
-import { PluginError } from '../plugin-error.ts';
+import { findWorkloads, type ManifestWorkload, readManifests } from '../drafts/manifests.ts';
+import { PluginError } from '../base/plugin-error.ts';
 
 const KINDS = ['Deployment', 'ReplicaSet', 'DaemonSet', 'StatefulSet', 'Job', 'CronJob'];
 

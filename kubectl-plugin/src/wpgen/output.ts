@@ -1,7 +1,7 @@
 import { isatty } from 'node:tty';
-import { escapeUnprintable } from '@runtime-enforcer/api/printable-text';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import colors from 'picocolors';
-import type { Terminal } from '../terminal.ts';
+import type { Terminal } from '../base/terminal.ts';
 
 /** Colours for standard error. @param when the value of `--color` */
 export function createPainter(when: string): Terminal['colors'] {

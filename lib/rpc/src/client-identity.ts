@@ -1,5 +1,5 @@
 import type { X509Certificate } from 'node:crypto';
-import { quote } from '@runtime-enforcer/api/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 
 /** The component of a client. It decides which methods the client may call. */
 export type ClientRole = 'controller' | 'debugger';

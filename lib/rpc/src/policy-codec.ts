@@ -1,5 +1,5 @@
-import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/limits';
-import { POLICY_DIGEST_BYTES } from '@runtime-enforcer/api/policy-digest';
+import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
+import { POLICY_DIGEST_BYTES } from '@runtime-enforcer/api/policy/policy-digest';
 import type { WirePolicyStatus } from './gen/messages.ts';
 import { nameOfNumber, wireText } from './message-codec.ts';
 import type { ReportedPolicy } from './reported.ts';

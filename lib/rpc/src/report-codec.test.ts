@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { EXEC_ORIGINS } from '@runtime-enforcer/api/exec-origin';
-import { executablePathFromBytes } from '@runtime-enforcer/api/executable-path';
-import { VIOLATION_REASONS } from '@runtime-enforcer/api/violation';
+import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
+import { executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
+import { VIOLATION_REASONS } from '@runtime-enforcer/api/resources/violation';
 import { createMessageCodec } from './message-codec.ts';
 import { encodedBytesAtMost } from './page-size.ts';
 import { policyBytesAtMost } from './policy-codec.ts';

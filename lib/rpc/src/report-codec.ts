@@ -1,11 +1,11 @@
-import { EXEC_ORIGINS } from '@runtime-enforcer/api/exec-origin';
-import { fieldError, formatFieldError, type Parsed } from '@runtime-enforcer/api/field-error';
-import { toFileFacts } from '@runtime-enforcer/api/file-state';
-import { MAX_HOOK_COMMANDS } from '@runtime-enforcer/api/limits';
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
-import { parseWith, mapped, object, text, type Check } from '@runtime-enforcer/api/schema';
-import { VIOLATION_REASONS, violation } from '@runtime-enforcer/api/violation';
-import { observation, hookCommandList } from '@runtime-enforcer/api/workload-policy-proposal';
+import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
+import { fieldError, formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
+import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
+import { MAX_HOOK_COMMANDS } from '@runtime-enforcer/api/resources/limits';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
+import { parseWith, mapped, object, text, type Check } from '@runtime-enforcer/api/schema/validators';
+import { VIOLATION_REASONS, violation } from '@runtime-enforcer/api/resources/violation';
+import { observation, hookCommandList } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type {
   WireNodeState,
   WireObservationEntry,

@@ -1,6 +1,6 @@
-import type { PolicyMode } from '@runtime-enforcer/api/container-rules';
-import type { NodeObservation } from '@runtime-enforcer/api/node-observation';
-import type { Violation } from '@runtime-enforcer/api/violation';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
+import type { Violation } from '@runtime-enforcer/api/resources/violation';
 
 /** A position in a sequence of changes; see `Cursor` in proto/agent.proto. */
 export interface Cursor {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { Environment } from '@marcbachmann/cel-js';
 import { Ajv } from 'ajv';
 import { parse } from 'yaml';
-import { isObject } from '../schema.ts';
+import { isObject } from '../schema/validators.ts';
 
 /** A node of a CRD's openAPIV3Schema. */
 export interface SchemaNode {

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
-import { EXEC_ORIGINS } from '../exec-origin.ts';
-import { API_VERSION, WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from '../keys.ts';
-import { isObject } from '../schema.ts';
-import { VIOLATION_REASONS } from '../violation.ts';
-import { NODE_CODES } from '../workload-policy-status.ts';
+import { EXEC_ORIGINS } from '../resources/exec-origin.ts';
+import { API_VERSION, WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from '../resources/api-names.ts';
+import { isObject } from '../schema/validators.ts';
+import { VIOLATION_REASONS } from '../resources/violation.ts';
+import { NODE_CODES } from '../resources/workload-policy-status.ts';
 
 /** Allow-list entries: mostly valid, with every kind of invalid entry. */
 export const pathText: fc.Arbitrary<string> = fc.oneof(

@@ -1,5 +1,5 @@
-import { API_VERSION, WORKLOAD_POLICY_KIND } from '../keys.ts';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '../workload-policy.ts';
+import { API_VERSION, WORKLOAD_POLICY_KIND } from '../resources/api-names.ts';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '../resources/workload-policy.ts';
 
 /** The policy `shop/web` in protect mode, with these rules for the container `app`, and further fields of its spec. */
 export function policyWith(app: object, spec: object = {}): WorkloadPolicy {

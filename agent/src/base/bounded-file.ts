@@ -1,0 +1,58 @@
+import { constants } from 'node:fs';
+import { open, type FileHandle } from 'node:fs/promises';
+import { MAX_YAML_BYTES } from '@runtime-enforcer/api/schema/yaml-document';
+
+export type BoundedRead =
+  | { readonly ok: true; readonly content: Uint8Array }
+  | { readonly ok: false; readonly problem: string };
+
+/** Reads a regular file of at most `maxBytes`. Does not block on a pipe or a device. Never rejects. */
+export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): Promise<BoundedRead> {
+  let handle: FileHandle | undefined;
+  try {
+    handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+    const stats = await handle.stat();
+    if (!stats.isFile()) return { ok: false, problem: 'it is not a regular file' };
+    const content = await readUpTo(handle, stats.size, maxBytes);
+    if (content === undefined) return { ok: false, problem: `it has more than ${maxBytes} bytes; split it` };
+    return { ok: true, content };
+  } catch (error) {
+    return { ok: false, problem: problemOf(error) };
+  } finally {
+    await handle?.close();
+  }
+}
+
+async function readUpTo(handle: FileHandle, size: number, maxBytes: number): Promise<Uint8Array | undefined> {
+  if (size > maxBytes) return undefined;
+  let buffer = new Uint8Array(Math.min(size, maxBytes) + 1);
+  let length = 0;
+  for (;;) {
+    const { bytesRead } = await handle.read(buffer, length, buffer.length - length, null);
+    length += bytesRead;
+    if (length > maxBytes) return undefined;
+    if (bytesRead === 0) return buffer.subarray(0, length);
+    if (length === buffer.length) {
+      const larger = new Uint8Array(Math.min(2 * buffer.length, maxBytes) + 1);
+      larger.set(buffer);
+      buffer = larger;
+    }
+  }
+}
+
+const FILE_ERRORS: Readonly<Record<string, string>> = {
+  ENOENT: 'it does not exist',
+  EACCES: 'permission is denied',
+  EPERM: 'permission is denied',
+  ENOTDIR: 'a part of its path is not a directory',
+  EISDIR: 'it is a directory',
+  ELOOP: 'its symbolic links form a loop',
+  ENOSPC: 'the disk is full',
+  EROFS: 'the file system is read-only',
+};
+
+/** Describes a file system error, for a message that already names the file. */
+export function problemOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  return FILE_ERRORS[(error as NodeJS.ErrnoException).code ?? ''] ?? error.message;
+}

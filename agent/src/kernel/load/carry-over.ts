@@ -1,0 +1,208 @@
+import { pairsOf, readU32, u32 } from '../bytes.ts';
+import { CONTAINER_LAYOUT, LIST_ID_BYTES, SETTINGS_LAYOUT } from '../gen/abi.ts';
+import { ALLOWED_TABLE_PREFIX } from './load-plan.ts';
+import { type AllowedTable, type KernelMaps, entryText } from '../maps.ts';
+import type { MapEntries, Native, NativeMap } from '../native.ts';
+import { listPins, type PinDirectory } from './pins.ts';
+
+/** The maps that hold bindings and allow-lists. */
+export type BindingMaps = Pick<
+  KernelMaps,
+  'settings' | 'cgroups' | 'mountNamespaces' | 'containers' | 'containerCounters' | 'policies' | 'allowed'
+> &
+  Partial<Pick<KernelMaps, 'monitorWindows' | 'patternHints'>>;
+
+export interface CarriedOver {
+  /** Containers that are bound in the new maps as they were in the old ones. */
+  readonly carried: number;
+  /** Containers whose allow-list does not fit into the new maps. */
+  readonly left: number;
+}
+
+const U32_BYTES = 4;
+
+/** Opens pinned maps of another capacity or ABI. Throws if one is missing or has an unknown layout. */
+export async function openPinnedBindings(
+  native: Pick<Native, 'openPinnedMap'>,
+  pins: PinDirectory,
+): Promise<{ readonly maps: BindingMaps; readonly close: () => void }> {
+  const names = (await listPins(pins))?.maps ?? [];
+  const opened: NativeMap[] = [];
+  const open = (name: string): NativeMap => {
+    const map = native.openPinnedMap(pins.map(name));
+    opened.push(map);
+    return map;
+  };
+  const openSized = (name: string, keySize: number, valueBytesMin: number): NativeMap => {
+    const map = open(name);
+    if (map.keySize !== keySize || map.valueSize < valueBytesMin)
+      throw new Error(`map ${name} of ABI ${pins.abi} has a layout that this agent does not know`);
+    return map;
+  };
+  const close = (): void => {
+    for (const map of opened) map.close();
+  };
+  try {
+    return {
+      maps: {
+        settings: openSized('settings', U32_BYTES, SETTINGS_LAYOUT.offsets.override + U32_BYTES),
+        cgroups: openSized('cgroups', 8, U32_BYTES),
+        mountNamespaces: openSized('mount_namespaces', U32_BYTES, U32_BYTES),
+        containers: openSized('containers', U32_BYTES, CONTAINER_LAYOUT.offsets.init_pid + U32_BYTES),
+        containerCounters: openSized('container_counters', U32_BYTES, 0),
+        policies: openSized('policies', U32_BYTES, 8),
+        ...(names.includes('monitor_windows') && {
+          monitorWindows: openSized('monitor_windows', U32_BYTES, 8),
+        }),
+        ...(names.includes('pattern_hints') && { patternHints: open('pattern_hints') }),
+        allowed: names
+          .filter((name) => name.startsWith(ALLOWED_TABLE_PREFIX))
+          .map((name) => open(name))
+          .map((map) => ({ keyBytes: map.keySize, map })),
+      },
+      close,
+    };
+  } catch (error) {
+    close();
+    throw error;
+  }
+}
+
+/**
+ * Copies all bindings and their allow-lists, including those of deleted policies. Nothing may write to the old
+ * maps or read the new ones meanwhile. Rejects with a NativeError.
+ */
+export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Promise<CarriedOver> {
+  const [cgroups, containers, words, counters, namespaces] = await Promise.all([
+    from.cgroups.entries(),
+    from.containers.entries(),
+    from.policies.entries(),
+    from.containerCounters.entries(),
+    from.mountNamespaces.entries(),
+  ]);
+  const contentBySlot = valuesByNumber(containers);
+  const wordById = valuesByNumber(words);
+  const countersBySlot = valuesByNumber(counters);
+  // Some containers are known by their mount namespace only.
+  const bound = [...new Set([...numbersIn(cgroups), ...numbersIn(namespaces)])].flatMap((slot) => {
+    const content = contentBySlot.get(slot);
+    return content === undefined ? [] : [{ slot, content, policy: policyOf(content) }];
+  });
+
+  const listOf = (policy: number): number => readU32(wordById.get(policy) ?? new Uint8Array(U32_BYTES));
+  const { left } = await carryOverLists(
+    from.allowed,
+    to.allowed,
+    new Set(bound.map(({ policy }) => listOf(policy))),
+  );
+  const fitting = bound.filter(
+    ({ policy, slot }) => slot < to.containers.maxEntries && !left.has(listOf(policy)),
+  );
+
+  // Renumber, because the `policies` map shrinks with the capacity. An id outside it denies every exec.
+  const ids = new Map([[0, 0]]);
+  for (const { slot, content, policy } of fitting) {
+    const word = wordById.get(policy);
+    if (word !== undefined && !ids.has(policy)) {
+      ids.set(policy, ids.size);
+      to.policies.update(u32(ids.get(policy) ?? 0), resized(word, to.policies));
+      const windowEnd = from.monitorWindows?.lookup(u32(policy));
+      if (windowEnd !== undefined) to.monitorWindows?.update(u32(ids.get(policy) ?? 0), windowEnd);
+    }
+    const value = resized(content, to.containers);
+    value.set(u32(ids.get(policy) ?? policy), CONTAINER_LAYOUT.offsets.policy);
+    to.containers.update(u32(slot), value);
+    to.containerCounters.update(u32(slot), resized(countersBySlot.get(slot), to.containerCounters));
+  }
+  const slots = new Set(fitting.map(({ slot }) => slot));
+  for (const [entries, map] of [
+    [namespaces, to.mountNamespaces],
+    [cgroups, to.cgroups],
+  ] as const) {
+    for (const [key, slot] of pairsOf(entries)) if (slots.has(readU32(slot))) map.update(key, slot);
+  }
+  // Allow-lists keep their ids, so their hints stay valid.
+  const hints = from.patternHints?.lookup(u32(0));
+  if (hints !== undefined) to.patternHints?.update(u32(0), hints);
+  const settings = from.settings.lookup(u32(0));
+  if (settings !== undefined) to.settings.update(u32(0), resized(settings, to.settings));
+  return { carried: fitting.length, left: bound.length - fitting.length };
+}
+
+interface ListEntry {
+  readonly table: number;
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/** Copies whole lists, small ones first. Returns those that do not fit. */
+async function carryOverLists(
+  from: readonly AllowedTable[],
+  to: readonly AllowedTable[],
+  wanted: ReadonlySet<number>,
+): Promise<{ readonly left: ReadonlySet<number> }> {
+  const tables = to.toSorted((a, b) => a.keyBytes - b.keyBytes);
+  const lists = new Map<number, ListEntry[]>();
+  const left = new Set<number>();
+  for (const { map } of from) {
+    for (const [key, value] of pairsOf(await map.entries())) {
+      const list = readU32(key);
+      if (!wanted.has(list)) continue;
+      const bytes = LIST_ID_BYTES + entryText(key).length;
+      const table = tables.findIndex(({ keyBytes }) => bytes <= keyBytes);
+      if (table < 0) {
+        left.add(list);
+        continue;
+      }
+      const entry = { table, key: key.subarray(0, bytes), value };
+      const known = lists.get(list);
+      if (known === undefined) lists.set(list, [entry]);
+      else known.push(entry);
+    }
+  }
+
+  const kept = tables.map((): ListEntry[] => []);
+  for (const [list, entries] of Array.from(lists).sort(([, a], [, b]) => a.length - b.length)) {
+    const counts = tables.map((_, table) => entries.filter((entry) => entry.table === table).length);
+    const fits = tables.every(({ map }, table) => {
+      const used = kept[table]?.length ?? 0;
+      return used + (counts[table] ?? 0) <= map.maxEntries;
+    });
+    if (!fits) left.add(list);
+    if (left.has(list)) continue;
+    for (const entry of entries) kept[entry.table]?.push(entry);
+  }
+  await Promise.all(
+    tables.map(async ({ keyBytes, map }, table) => {
+      const entries = kept[table] ?? [];
+      if (entries.length === 0) return;
+      const keys = new Uint8Array(entries.length * keyBytes);
+      const values = new Uint8Array(entries.length * map.valueSize);
+      for (const [index, { key, value }] of entries.entries()) {
+        keys.set(key, index * keyBytes);
+        values.set(value.subarray(0, map.valueSize), index * map.valueSize);
+      }
+      await map.updateMany(keys, values, entries.length);
+    }),
+  );
+  return { left };
+}
+
+function numbersIn(entries: MapEntries): readonly number[] {
+  return Array.from(pairsOf(entries), ([, value]) => readU32(value));
+}
+
+function valuesByNumber(entries: MapEntries): ReadonlyMap<number, Uint8Array> {
+  return new Map(Array.from(pairsOf(entries), ([key, value]) => [readU32(key), value]));
+}
+
+function policyOf(content: Uint8Array): number {
+  return readU32(content, CONTAINER_LAYOUT.offsets.policy);
+}
+
+/** A copy as long as the map's values: later ABIs add fields at the end, where 0 means not known. */
+function resized(value: Uint8Array | undefined, { valueSize }: NativeMap): Uint8Array {
+  const copy = new Uint8Array(valueSize);
+  copy.set((value ?? new Uint8Array()).subarray(0, valueSize));
+  return copy;
+}

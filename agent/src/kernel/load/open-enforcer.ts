@@ -1,0 +1,376 @@
+import { createHash } from 'node:crypto';
+import { mkdir, readFile } from 'node:fs/promises';
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { Attachment } from './attachment.ts';
+import { carryOverBindings, openPinnedBindings } from './carry-over.ts';
+import type { EnforcerAttachment, KernelEnforcer } from '../enforcer.ts';
+import type { CountFailure } from '../failures.ts';
+import { createFileChecks, FILE_HOOKS, isFileHook, type OwnedFileChecks } from '../file-checks.ts';
+import { ABI_VERSION, SCRATCHES_PER_CPU } from '../gen/abi.ts';
+import { DEFAULT_CAPACITY, planLoad, randomHashSeed, type LoadFacts, type LoadPlan } from './load-plan.ts';
+import {
+  isSameDefinition,
+  createKernelMaps,
+  createSharedMaps,
+  OPTIONAL_MAPS,
+  type KernelMaps,
+} from '../maps.ts';
+import {
+  isNativeError,
+  type Native,
+  type NativeMap,
+  type NativeObject,
+  type LoadOptions,
+} from '../native.ts';
+import { createNodeSettings } from '../node-settings.ts';
+import {
+  DEFAULT_PIN_ROOT,
+  listPins,
+  pinDirectory,
+  pinnedAbis,
+  promoteNext,
+  removePins,
+  type PinDirectory,
+} from './pins.ts';
+import { replaceLinks } from './program-links.ts';
+import { createRunningEnforcer } from './running-enforcer.ts';
+import { forgetLearned } from '../seen-reading.ts';
+import { addShortenedEntries } from '../shortened-entries.ts';
+
+export interface OpenOptions {
+  readonly native: Native;
+  readonly log: Logger;
+  readonly countFailure: CountFailure;
+  /** The compiled kernel program. */
+  readonly objectPath: string;
+  readonly facts: LoadFacts;
+  readonly attachment: Attachment;
+  /** uname -r: a program fits the kernel that it was loaded for. */
+  readonly kernelRelease: string;
+  /** Paths of up to 28 bytes; longer ones have smaller tables. */
+  readonly capacity?: number;
+  readonly pinRoot?: string;
+}
+
+interface Opened {
+  readonly maps: ReadonlyMap<string, NativeMap>;
+  readonly object: NativeObject | undefined;
+  readonly fileChecks: OwnedFileChecks;
+  readonly adopted: EnforcerAttachment['adopted'];
+  readonly commit: (() => Promise<void>) | undefined;
+}
+
+/**
+ * Adopts the pinned program or attaches a new one. The caller must hold the owner lock.
+ * - Maps of the same ABI and capacity are kept. A program of another build is replaced without a gap.
+ * - Other maps are copied into new ones. If that is incomplete, the old maps stay in effect until `commit()`.
+ * On failure, the previous program continues to enforce. Verifier errors are logged.
+ */
+export async function openEnforcer(options: OpenOptions): Promise<KernelEnforcer> {
+  const { native, log, attachment, pinRoot = DEFAULT_PIN_ROOT } = options;
+  const plan = planLoad(options.facts, attachment.programs, options.capacity ?? DEFAULT_CAPACITY);
+  const build = buildDigest(await readFile(options.objectPath), plan, options.kernelRelease);
+  await mkdir(pinRoot, { recursive: true, mode: 0o700 });
+  await finishInterrupted(pinRoot);
+
+  const live = pinDirectory(pinRoot, ABI_VERSION);
+  const opened =
+    (await openOverPinnedMaps(options, plan, live, build)) ??
+    (await openWithNewMaps(options, plan, live, build));
+  const maps = createKernelMaps(opened.maps, plan);
+  // The previous agent may not have stored all learned execs, so the kernel must report them again.
+  await forgetLearned(maps.seen);
+  const described = describeAttachment(options, plan, opened.adopted);
+  if (opened.adopted !== 'adopted' && opened.commit !== undefined) {
+    log.info({ pinRoot }, 'the previous program stays active until the new maps are filled');
+  }
+  log[described.degraded === undefined ? 'info' : 'warn'](
+    { ...described },
+    `checking execs by ${described.kind}: ${described.degraded ?? described.reason}`,
+  );
+  return createRunningEnforcer({
+    native,
+    log,
+    countFailure: options.countFailure,
+    attachment: described,
+    maps,
+    pins: live,
+    pinRoot,
+    commit: opened.commit,
+    fileChecks: opened.fileChecks,
+    close: () => {
+      for (const map of opened.maps.values()) map.close();
+      opened.object?.close();
+    },
+  });
+}
+
+/** Undefined where there are no maps of this ABI that the program could use. */
+async function openOverPinnedMaps(
+  options: OpenOptions,
+  plan: LoadPlan,
+  live: PinDirectory,
+  build: string,
+): Promise<Opened | undefined> {
+  const pins = await listPins(live);
+  if (pins === undefined) return undefined;
+  const pinned = openMatchingMaps(options, plan, live, pins.maps);
+  if (pinned === undefined) return undefined;
+  const fileChecks = openFileChecks(options, plan, pinned);
+  fileChecks.start(live);
+  try {
+    const isWhole = plan.programs.every((name) => pins.links.includes(name) && pins.programs.includes(name));
+    const execLinks = pins.links.filter((name) => !isFileHook(name));
+    if (pins.build === build && isWhole && execLinks.length === plan.programs.length) {
+      await removeOthers(options, live);
+      return { maps: pinned, object: undefined, fileChecks, adopted: 'adopted', commit: undefined };
+    }
+    const object = load(options, plan, pinned);
+    try {
+      await completeLists(options, plan, pinned);
+      await replaceLinks(live, object, plan.programs, build);
+    } catch (error) {
+      object.close();
+      throw error;
+    }
+    await removeOthers(options, live);
+    return { maps: pinned, object, fileChecks, adopted: 'replaced', commit: undefined };
+  } catch (error) {
+    for (const map of pinned.values()) map.close();
+    throw error;
+  }
+}
+
+async function openWithNewMaps(
+  options: OpenOptions,
+  plan: LoadPlan,
+  live: PinDirectory,
+  build: string,
+): Promise<Opened> {
+  const { pinRoot = DEFAULT_PIN_ROOT } = options;
+  const object = load(options, plan);
+  const maps = createSharedMaps(object);
+  const fileChecks = openFileChecks(options, plan, maps);
+  const commit = async (): Promise<void> => {
+    const next = pinDirectory(pinRoot, ABI_VERSION, 'next');
+    await mkdir(next.path, { mode: 0o700 });
+    try {
+      for (const [name, map] of maps) map.pin(next.map(name));
+      await completeLists(options, plan, maps);
+      await fileChecks.prepare(next, await activePins(pinRoot, live));
+      await replaceLinks(next, object, plan.programs, build);
+    } catch (error) {
+      await removePins(next.path);
+      throw error;
+    }
+    await promoteNext(pinRoot, ABI_VERSION);
+    fileChecks.start(live);
+  };
+  try {
+    const target = createKernelMaps(maps, plan);
+    createNodeSettings(target.settings).reset();
+    const replaced = await activePins(pinRoot, live);
+    const isWhole = replaced === undefined || (await carryOver(options, replaced, target));
+    if (isWhole) await commit();
+    return {
+      maps,
+      object,
+      fileChecks,
+      adopted: replaced === undefined ? 'fresh' : 'replaced',
+      commit: isWhole ? undefined : commit,
+    };
+  } catch (error) {
+    object.close();
+    throw error;
+  }
+}
+
+/** The program looks up files of volumes by paths that earlier agents did not write. */
+async function completeLists(
+  { log, countFailure }: OpenOptions,
+  plan: LoadPlan,
+  maps: ReadonlyMap<string, NativeMap>,
+): Promise<void> {
+  try {
+    await addShortenedEntries(createKernelMaps(maps, plan).allowed);
+  } catch (error) {
+    countFailure('inherited_list_incomplete');
+    log.error(
+      { err: error },
+      'allowed files of ConfigMap and Secret volumes may be denied: their paths could not be added to the allow-lists; ' +
+        'if a table is full, start the agent with a higher --capacity',
+    );
+  }
+}
+
+/** Returns whether the new maps hold every container that is bound in the pinned ones. */
+async function carryOver(
+  { native, log, countFailure }: OpenOptions,
+  replaced: PinDirectory,
+  target: KernelMaps,
+): Promise<boolean> {
+  try {
+    const pinned = await openPinnedBindings(native, replaced);
+    try {
+      const { carried, left } = await carryOverBindings(pinned.maps, target);
+      log.info({ pins: replaced.path, containers: carried }, 'carried bound containers over into new maps');
+      if (left === 0) return true;
+      countFailure('carry_over');
+      log.warn(
+        { pins: replaced.path, containers: left },
+        'the allow-lists of some containers do not fit into the new maps; start the agent with a higher --capacity',
+      );
+    } finally {
+      pinned.close();
+    }
+  } catch (error) {
+    countFailure('carry_over');
+    log.error(
+      { err: error, pins: replaced.path },
+      'bound containers could not be carried over into new maps',
+    );
+  }
+  return false;
+}
+
+function load(options: OpenOptions, plan: LoadPlan, reuse?: ReadonlyMap<string, NativeMap>): NativeObject {
+  try {
+    return options.native.load(options.objectPath, toLoadOptions(plan, reuse));
+  } catch (error) {
+    logVerifierError(options, plan.programs, error);
+    throw error;
+  }
+}
+
+/** The file checks share the pinned maps, and have path buffers of their own. */
+function openFileChecks(
+  options: OpenOptions,
+  plan: LoadPlan,
+  maps: ReadonlyMap<string, NativeMap>,
+): OwnedFileChecks {
+  const { native, objectPath, attachment, log, countFailure } = options;
+  const maxEntries = { ...plan.maxEntries, scratches: Math.max(SCRATCHES_PER_CPU, FILE_HOOKS.length) };
+  return createFileChecks({
+    kind: attachment.kind,
+    log,
+    countFailure,
+    load: (programs) =>
+      native
+        .loadAsync(objectPath, toLoadOptions({ ...plan, programs, maxEntries }, maps))
+        .catch((error: unknown) => {
+          logVerifierError(options, programs, error);
+          throw error;
+        }),
+  });
+}
+
+function toLoadOptions(
+  { programs, constants, maxEntries, keySizes }: LoadPlan,
+  reuse?: ReadonlyMap<string, NativeMap>,
+): LoadOptions {
+  return {
+    programs,
+    constants: { ...constants, hash_seed: randomHashSeed() },
+    maxEntries,
+    keySizes,
+    reuseMaps: Object.fromEntries(reuse ?? []),
+  };
+}
+
+function logVerifierError(
+  { log, kernelRelease }: OpenOptions,
+  programs: readonly string[],
+  error: unknown,
+): void {
+  if (!isNativeError(error) || error.verifierLog === undefined) return;
+  log.error(
+    { kernel: kernelRelease, programs, verifierLog: error.verifierLog },
+    "the kernel's verifier rejected the program; report this with the log and the kernel's version",
+  );
+}
+
+/** The pinned maps, if all exist and match this object's definitions. */
+function openMatchingMaps(
+  options: OpenOptions,
+  plan: LoadPlan,
+  live: PinDirectory,
+  names: readonly string[],
+): Map<string, NativeMap> | undefined {
+  const { native, log } = options;
+  const made = native.load(options.objectPath, {
+    programs: [],
+    maxEntries: plan.maxEntries,
+    keySizes: plan.keySizes,
+  });
+  const opened = new Map<string, NativeMap>();
+  let why: string | undefined;
+  try {
+    for (const [name, map] of createSharedMaps(made)) {
+      const isAdded = OPTIONAL_MAPS.has(name) && !names.includes(name);
+      if (isAdded) map.pin(live.map(name));
+      const pinned = isAdded || names.includes(name) ? native.openPinnedMap(live.map(name)) : undefined;
+      if (pinned !== undefined) opened.set(name, pinned);
+      if (pinned === undefined || !isSameDefinition(pinned, map)) {
+        why ??= pinned === undefined ? `map ${name} is missing` : `map ${name} has another size or type`;
+      }
+    }
+  } catch (error) {
+    for (const map of opened.values()) map.close();
+    throw error;
+  } finally {
+    made.close();
+  }
+  if (why === undefined) return opened;
+  for (const map of opened.values()) map.close();
+  log.info({ pins: live.path, why }, 'the pinned maps cannot be kept; new ones will replace them');
+  return undefined;
+}
+
+/** Finishes a replacement that a killed agent had completely pinned, and discards a partial one. */
+async function finishInterrupted(pinRoot: string): Promise<void> {
+  const next = pinDirectory(pinRoot, ABI_VERSION, 'next');
+  const pins = await listPins(next);
+  if (pins === undefined) return;
+  if (pins.build === undefined) await removePins(next.path);
+  else await promoteNext(pinRoot, ABI_VERSION);
+}
+
+/** The pins that are in effect, if any. */
+async function activePins(pinRoot: string, live: PinDirectory): Promise<PinDirectory | undefined> {
+  if (((await listPins(live))?.links.length ?? 0) > 0) return live;
+  const other = (await pinnedAbis(pinRoot)).filter((abi) => abi !== live.abi).at(-1);
+  return other === undefined ? undefined : pinDirectory(pinRoot, other);
+}
+
+async function removeOthers({ pinRoot = DEFAULT_PIN_ROOT }: OpenOptions, live: PinDirectory): Promise<void> {
+  for (const abi of await pinnedAbis(pinRoot)) {
+    if (abi !== live.abi) await removePins(pinDirectory(pinRoot, abi).path);
+  }
+}
+
+/** Equal for programs that are the same on this kernel, whatever the seed. */
+function buildDigest(object: Uint8Array, plan: LoadPlan, kernelRelease: string): string {
+  const { programs, constants } = plan;
+  return createHash('sha256')
+    .update(object)
+    .update(JSON.stringify([programs, constants, kernelRelease]))
+    .digest('hex')
+    .slice(0, 32);
+}
+
+function describeAttachment(
+  { attachment, kernelRelease }: OpenOptions,
+  plan: LoadPlan,
+  adopted: EnforcerAttachment['adopted'],
+): EnforcerAttachment {
+  const { kind, programs, reason, degraded } = attachment;
+  return {
+    programs,
+    kind: kind === 'fmod_ret' && programs.length > 1 ? 'fmod_ret+copies' : kind,
+    reason,
+    ...(degraded !== undefined && { degraded }),
+    kernel: kernelRelease,
+    pathBytesMax: plan.pathBytesMax,
+    adopted,
+  };
+}

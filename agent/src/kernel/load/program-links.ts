@@ -1,0 +1,55 @@
+import { rename, rm } from 'node:fs/promises';
+import { isFileHook } from '../file-checks.ts';
+import type { NativeObject } from '../native.ts';
+import { listPins, markBuild, unmarkBuild, type PinDirectory } from './pins.ts';
+
+/**
+ * Attaches and pins the programs, then removes the old links, which stay on failure. Only the pins hold the
+ * links, so removing them detaches the programs even while the agent runs.
+ */
+export async function replaceLinks(
+  directory: PinDirectory,
+  object: NativeObject,
+  programs: readonly string[],
+  build: string,
+): Promise<void> {
+  const before = await listPins(directory);
+  await unmarkBuild(directory);
+  const waiting = programs.flatMap((name) => [
+    directory.replacingLink(name),
+    directory.replacingProgram(name),
+  ]);
+  // A killed agent may have left temporary pins.
+  await removeAll(waiting);
+  try {
+    // The kernel runs the most recently attached program first. The main program must run before its copies.
+    for (const name of programs.toReversed()) attachAndPin(object, name, directory);
+  } catch (error) {
+    await removeAll(waiting);
+    throw error;
+  }
+  for (const name of programs) await rename(directory.replacingLink(name), directory.link(name));
+  for (const name of programs) await rename(directory.replacingProgram(name), directory.program(name));
+  const ended = (names: readonly string[] = []): string[] =>
+    names.filter((name) => !programs.includes(name) && !isFileHook(name));
+  await removeAll(ended(before?.links).map((name) => directory.link(name)));
+  await removeAll(ended(before?.programs).map((name) => directory.program(name)));
+  await markBuild(directory, build);
+}
+
+async function removeAll(paths: readonly string[]): Promise<void> {
+  for (const path of paths) await rm(path, { force: true });
+}
+
+function attachAndPin(object: NativeObject, name: string, directory: PinDirectory): void {
+  const program = object.programs.get(name);
+  if (program === undefined)
+    throw new Error(`the kernel object has no program '${name}'; build it again: make -C bpf`);
+  const link = program.attach();
+  try {
+    link.pin(directory.replacingLink(name));
+    program.pin(directory.replacingProgram(name));
+  } finally {
+    link.close();
+  }
+}

@@ -1,0 +1,93 @@
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import { createBootClock } from '../boot-clock.ts';
+import { readU64, u32 } from '../bytes.ts';
+import type { EnforcerAttachment, KernelEnforcer } from '../enforcer.ts';
+import { readExecEvents } from '../exec-record.ts';
+import type { CountFailure } from '../failures.ts';
+import { FILE_HOOKS, type OwnedFileChecks } from '../file-checks.ts';
+import { CONTAINER_COUNTERS_LAYOUT } from '../gen/abi.ts';
+import type { KernelMaps } from '../maps.ts';
+import { isNativeError, type Native, type RecordReader } from '../native.ts';
+import { createNodeSettings } from '../node-settings.ts';
+import { readOutcomes } from '../outcomes.ts';
+import { listPins, removeAllPins, type PinDirectory } from './pins.ts';
+import { createSeenReading } from '../seen-reading.ts';
+import { testProgram } from './self-test.ts';
+
+export interface RunningEnforcerParts {
+  readonly native: Native;
+  readonly log: Logger;
+  readonly countFailure: CountFailure;
+  readonly attachment: EnforcerAttachment;
+  readonly maps: KernelMaps;
+  readonly fileChecks: OwnedFileChecks;
+  readonly pins: PinDirectory;
+  readonly pinRoot: string;
+  /** Set while new maps are not in effect yet. */
+  readonly commit: (() => Promise<void>) | undefined;
+  readonly close: () => void;
+}
+
+export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforcer {
+  const { native, log, attachment, maps, pins } = parts;
+  const clock = createBootClock();
+  const settings = createNodeSettings(maps.settings);
+  let { commit } = parts;
+  /** By program ID, so that the sum does not fall when a program is detached. */
+  const misses = new Map<number, bigint>();
+  let reading: RecordReader | undefined;
+
+  return {
+    attachment,
+    maps,
+    settings,
+    fileChecks: parts.fileChecks,
+    outcomes: () => readOutcomes(maps.outcomes),
+    recursionMisses() {
+      // The open hook only reports, so skipping it allows nothing.
+      const denying = [...attachment.programs, ...FILE_HOOKS.filter((hook) => hook !== 'open')];
+      for (const name of commit === undefined ? denying : []) {
+        try {
+          const program = native.pinnedProgram(pins.program(name));
+          misses.set(program.id, program.info().recursionMisses);
+        } catch (error) {
+          if (!isNativeError(error) || error.code !== 'ENOENT') throw error;
+        }
+      }
+      return misses.values().reduce((sum, count) => sum + count, 0n);
+    },
+    containerTotals(slot) {
+      const value = maps.containerCounters.lookup(u32(slot));
+      if (value === undefined) return { violations: 0n, learned: 0n };
+      const { violations, learned } = CONTAINER_COUNTERS_LAYOUT.offsets;
+      return { violations: readU64(value, violations), learned: readU64(value, learned) };
+    },
+    seen: createSeenReading(maps.seen, clock),
+    startEvents(lookup, handlers) {
+      if (reading !== undefined) throw new Error('the ring buffers already have a reader');
+      reading = readExecEvents(parts, clock, lookup, handlers);
+    },
+    async attached() {
+      const links = (await listPins(pins))?.links ?? [];
+      return attachment.programs.every((name) => links.includes(name));
+    },
+    selfTest: async () => await testProgram(native, settings),
+    override: () => settings.override(),
+    setOverride: (override) => settings.setOverride(override),
+    get pending() {
+      return commit !== undefined;
+    },
+    async commit() {
+      if (commit === undefined) return;
+      await commit();
+      commit = undefined;
+      log.info({ pins: pins.path }, 'activated the new program and maps, and removed the previous ones');
+    },
+    async stop({ release }) {
+      await reading?.stop();
+      await parts.fileChecks.stop();
+      if (release) await removeAllPins(parts.pinRoot);
+      parts.close();
+    },
+  };
+}

@@ -1,0 +1,44 @@
+import { randomBytes } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Native } from '../native.ts';
+import type { NodeSettings } from '../node-settings.ts';
+
+export const FTRACE_SWITCH = '/proc/sys/kernel/ftrace_enabled';
+/** A single exec can be skipped on kernels that preempt, and the command line may write the settings meanwhile. */
+const ATTEMPTS = 4;
+const PAUSE_MS = 50;
+
+/** Implements `KernelEnforcer.selfTest`. */
+export async function testProgram(
+  native: Pick<Native, 'executeItself'>,
+  settings: Pick<NodeSettings, 'setSelfTest' | 'selfTest'>,
+): Promise<string | undefined> {
+  let failure: Error | undefined;
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    if (attempt > 0) await delay(PAUSE_MS);
+    // Four ASCII characters, so that the complement is never a valid word.
+    const name = randomBytes(3).toString('base64url');
+    const word = Buffer.from(name).readUInt32LE();
+    settings.setSelfTest(word);
+    try {
+      await native.executeItself(name);
+    } catch (error) {
+      failure = error as Error;
+    }
+    const isCalled = settings.selfTest() === ~word >>> 0;
+    settings.setSelfTest(0);
+    if (isCalled) return undefined;
+  }
+  if (failure !== undefined) throw failure;
+  return describeNotCalled(await readFile(FTRACE_SWITCH, 'utf8').catch(() => undefined));
+}
+
+/** @param ftraceSwitch the text of /proc/sys/kernel/ftrace_enabled */
+export function describeNotCalled(ftraceSwitch: string | undefined): string {
+  const why =
+    ftraceSwitch?.trim() === '0'
+      ? 'kernel.ftrace_enabled is 0. On the node, run: sysctl -w kernel.ftrace_enabled=1'
+      : "the compiler may have optimized the hook away in this kernel. Use a distribution's stock kernel";
+  return `no exec is checked, because the kernel does not call the attached program: ${why}`;
+}

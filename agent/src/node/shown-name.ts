@@ -1,7 +1,0 @@
-import { quote } from '@runtime-enforcer/api/field-error';
-import { isDnsSubdomain } from '@runtime-enforcer/api/kubernetes-name';
-
-/** Makes a tenant's name safe to print: anything but a valid Kubernetes name is quoted and truncated. */
-export function shownName(name: string): string {
-  return isDnsSubdomain(name) ? name : quote(name);
-}

@@ -1,0 +1,109 @@
+import { hostname } from 'node:os';
+import {
+  type Address,
+  expected,
+  type FlagSpecs,
+  parseAddress,
+  parseFlags,
+  parseInteger,
+  UsageError,
+} from '@runtime-enforcer/flags/command-line';
+import { LOG_LEVELS, type LogLevel } from '@runtime-enforcer/telemetry/logger';
+import { CLUSTER_FLAGS, readClusterOptions, type ClusterOptions } from './cluster-options.ts';
+
+const ATTACHMENTS = ['auto', 'lsm', 'fmod_ret'] as const;
+const EXIT_ACTIONS = ['keep', 'release'] as const;
+
+/** Bounds of --capacity, in paths per table. */
+const MIN_CAPACITY = 1_024;
+const MAX_CAPACITY = 16_777_216;
+
+/** Unlike the default state directory, it survives a reboot. */
+const DATA_DIRECTORY = '/var/lib/runtime-enforcer';
+
+export const STANDALONE_FLAGS = {
+  'policy-dir': { value: 'DIR', help: 'watch DIR and enforce the WorkloadPolicies in its YAML files' },
+  'learn-dir': { value: 'DIR', help: 'learn containers without a policy and write proposals below DIR' },
+  'data-dir': {
+    value: 'DIR',
+    help: `keep the last good policies in DIR (default: ${DATA_DIRECTORY}, or a given --state-dir)`,
+  },
+} satisfies FlagSpecs;
+
+export const NODE_FLAGS = {
+  'nri-socket-path': { value: 'PATH', help: 'NRI socket of the runtime', default: '/var/run/nri/nri.sock' },
+  'nri-plugin-index': { value: 'NN', help: 'position in the order of NRI plugins', default: '00' },
+  'on-exit': { value: EXIT_ACTIONS.join('|'), help: 'enforcement after a graceful stop', default: 'keep' },
+  capacity: { value: 'PATHS', help: 'paths of common length that the BPF maps hold (default: 65536)' },
+  attachment: { value: ATTACHMENTS.join('|'), help: 'BPF hook; auto selects the strongest', default: 'auto' },
+  'metrics-bind-address': { value: 'HOST:PORT', help: 'enable Prometheus metrics at HOST:PORT/metrics' },
+  'violations-file': { value: 'FILE', help: 'also write violations to FILE, rotated at 10 MiB, five files' },
+  'state-dir': { value: 'DIR', help: 'state directory of the agent', default: '/run/runtime-enforcer' },
+  'node-name': { value: 'NAME', help: 'node name (default: NODE_NAME, or the host name)', mayBeEmpty: true },
+  'log-level': { value: LOG_LEVELS.join('|'), help: 'minimum log level', default: 'info' },
+} satisfies FlagSpecs;
+
+const RUN_FLAGS = { ...STANDALONE_FLAGS, ...CLUSTER_FLAGS, ...NODE_FLAGS };
+
+export interface RunOptions {
+  /** Present in cluster mode, which excludes the next three options. */
+  readonly cluster?: ClusterOptions;
+  readonly policyDirectory?: string;
+  readonly dataDirectory?: string;
+  readonly learnDirectory?: string;
+  readonly violationsFile?: string;
+  readonly nriSocketPath: string;
+  readonly nriPluginIndex: string;
+  readonly onExit: (typeof EXIT_ACTIONS)[number];
+  /** Paths per common table; absent: the default of the kernel side. */
+  readonly capacity?: number;
+  readonly attachment: (typeof ATTACHMENTS)[number];
+  readonly metricsAddress?: Address;
+  readonly stateDirectory: string;
+  readonly logLevel: LogLevel;
+  /** Whether a container that cannot be bound starts unenforced. */
+  readonly failOpen: boolean;
+  /** Overrides `failOpen` for a container whose policy does not exist. */
+  readonly policyFailOpen?: boolean;
+  readonly nodeName: string;
+}
+
+/** Reads the options of `agent` without a command. Throws a {@link UsageError}. */
+export function readRunOptions(args: readonly string[], environment: NodeJS.ProcessEnv): RunOptions {
+  const flags = parseFlags(args, RUN_FLAGS, { strict: true });
+  const policyDirectory = flags.given('policy-dir');
+  const learnDirectory = flags.given('learn-dir');
+  const violationsFile = flags.given('violations-file');
+  const isStandalone = policyDirectory !== undefined || learnDirectory !== undefined;
+  for (const name of Object.keys(CLUSTER_FLAGS) as (keyof typeof CLUSTER_FLAGS)[]) {
+    if (isStandalone && flags.given(name) !== undefined)
+      throw new UsageError(`--${name} is for Kubernetes and conflicts with --policy-dir and --learn-dir`);
+  }
+  return {
+    ...(!isStandalone && { cluster: readClusterOptions(flags, environment) }),
+    ...(policyDirectory && {
+      policyDirectory,
+      dataDirectory: flags.given('data-dir') ?? flags.given('state-dir') ?? DATA_DIRECTORY,
+    }),
+    ...(learnDirectory && { learnDirectory }),
+    ...(violationsFile && { violationsFile }),
+    ...(flags.given('capacity') && {
+      capacity: flags.parse('capacity', (text) => parseInteger(text, MIN_CAPACITY, MAX_CAPACITY)),
+    }),
+    ...(flags.given('metrics-bind-address') && {
+      metricsAddress: flags.parse('metrics-bind-address', parseAddress),
+    }),
+    nriSocketPath: flags.text('nri-socket-path'),
+    nriPluginIndex: flags.parse('nri-plugin-index', (text) =>
+      /^[0-9]{2}$/.test(text) ? text : expected('two digits, such as 00'),
+    ),
+    onExit: flags.choice('on-exit', EXIT_ACTIONS),
+    attachment: flags.choice('attachment', ATTACHMENTS),
+    stateDirectory: flags.text('state-dir'),
+    logLevel: flags.choice('log-level', LOG_LEVELS),
+    // Any other value fails closed.
+    failOpen: environment['NRI_FAILOPEN'] === 'true',
+    ...(environment['POLICY_FAILOPEN'] && { policyFailOpen: environment['POLICY_FAILOPEN'] === 'true' }),
+    nodeName: [flags.given('node-name'), environment['NODE_NAME']].find(Boolean) ?? hostname(),
+  };
+}

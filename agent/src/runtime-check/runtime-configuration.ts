@@ -1,0 +1,140 @@
+import { basename } from 'node:path';
+import {
+  type ContainerRuntime,
+  hasNriByDefault,
+  hasValidator,
+} from '@runtime-enforcer/api/platform/container-runtime';
+
+export type TomlTable = ReadonlyMap<string, unknown>;
+export type CgroupDriver = 'systemd' | 'cgroupfs';
+
+/** The effective settings of a container runtime. Undefined means not known. */
+export interface RuntimeConfiguration {
+  /** For pods without a RuntimeClass, such as `runc`. */
+  readonly ociRuntime: string | undefined;
+  readonly cgroupDriver: CgroupDriver | undefined;
+  /** Whether plugins can connect. */
+  readonly nri: boolean | undefined;
+  /** The remedy, if a setting other than the NRI switch blocks plugins. */
+  readonly nriRemedy: string | undefined;
+  /** Undefined for the default socket. */
+  readonly nriSocket: string | undefined;
+  readonly validator: boolean | undefined;
+}
+
+const CONTAINERD_NRI = 'io.containerd.nri.v1.nri';
+/** The name of the CRI plugin in configuration versions 3, 2 and 1. */
+const CONTAINERD_CRI = ['io.containerd.cri.v1.runtime', 'io.containerd.grpc.v1.cri', 'cri'] as const;
+const RUNC_TYPE = /^io\.containerd\.runc\.v\d$/;
+
+/** Applies the defaults of the runtime's version. Throws for an invalid boolean. */
+export function parseContainerdConfiguration(
+  file: TomlTable,
+  runtime: ContainerRuntime,
+): RuntimeConfiguration {
+  const plugins = tableAt(file, 'plugins');
+  const nri = tableAt(plugins, CONTAINERD_NRI);
+  const disabled = file.get('disabled_plugins');
+  const remedy =
+    Array.isArray(disabled) && disabled.includes(CONTAINERD_NRI)
+      ? `Remove ${CONTAINERD_NRI} from disabled_plugins`
+      : flagAt(nri, 'disable_connections') === true
+        ? `Set disable_connections = false in [plugins."${CONTAINERD_NRI}"]`
+        : undefined;
+  const disable = flagAt(nri, 'disable');
+  const isEnabled = disable === undefined ? hasNriByDefault(runtime) : !disable;
+  const cri = CONTAINERD_CRI.map((name) => tableAt(plugins, name, 'containerd')).find(({ size }) => size > 0);
+  const name = textAt(cri, 'default_runtime_name') ?? 'runc';
+  const handler = tableAt(cri, 'runtimes', name);
+  const options = tableAt(handler, 'options');
+  const type = textAt(handler, 'runtime_type') ?? 'io.containerd.runc.v2';
+  return {
+    ociRuntime: RUNC_TYPE.test(type)
+      ? basename(textAt(options, 'BinaryName') ?? 'runc')
+      : (/^io\.containerd\.([\w-]+)\.v\d+$/.exec(type)?.[1] ?? name),
+    // Only the runc shim has this option.
+    cgroupDriver: RUNC_TYPE.test(type)
+      ? flagAt(options, 'SystemdCgroup') === true
+        ? 'systemd'
+        : 'cgroupfs'
+      : undefined,
+    nri: remedy === undefined ? isEnabled : false,
+    nriRemedy: remedy,
+    nriSocket: textAt(nri, 'socket_path'),
+    validator: validatorOf(flagAt(tableAt(nri, 'default_validator'), 'enable'), runtime),
+  };
+}
+
+/** Applies the defaults of the runtime's version. Throws for an invalid boolean. */
+export function parseCrioConfiguration(file: TomlTable, runtime: ContainerRuntime): RuntimeConfiguration {
+  const settings = tableAt(file, 'crio', 'runtime');
+  const nri = tableAt(file, 'crio', 'nri');
+  const name = textAt(settings, 'default_runtime');
+  const path = name === undefined ? undefined : textAt(tableAt(settings, 'runtimes', name), 'runtime_path');
+  const isClosed = flagAt(nri, 'nri_disable_connections') === true;
+  const isEnabled = flagAt(nri, 'enable_nri') ?? hasNriByDefault(runtime);
+  return {
+    ociRuntime: path === undefined ? name : basename(path),
+    cgroupDriver: textAt(settings, 'cgroup_manager') === 'cgroupfs' ? 'cgroupfs' : 'systemd',
+    nri: isClosed ? false : isEnabled,
+    nriRemedy: isClosed ? 'Set nri_disable_connections = false in [crio.nri]' : undefined,
+    nriSocket: textAt(nri, 'nri_listen'),
+    validator: validatorOf(
+      flagAt(tableAt(nri, 'default_validator'), 'nri_enable_default_validator'),
+      runtime,
+    ),
+  };
+}
+
+/** A runtime without a validator ignores the setting. */
+function validatorOf(flag: boolean | undefined, runtime: ContainerRuntime): boolean | undefined {
+  return flag === true ? hasValidator(runtime) : false;
+}
+
+const EMPTY: TomlTable = new Map();
+
+function tableAt(table: TomlTable | undefined, ...names: readonly string[]): TomlTable {
+  return names.reduce((outer, name) => {
+    const inner = outer.get(name);
+    return isTable(inner) ? inner : EMPTY;
+  }, table ?? EMPTY);
+}
+
+/** Both runtimes treat an empty string as unset. */
+function textAt(table: TomlTable | undefined, name: string): string | undefined {
+  const value = table?.get(name);
+  return typeof value === 'string' && value !== '' ? value : undefined;
+}
+
+function flagAt(table: TomlTable, name: string): boolean | undefined {
+  const value = table.get(name);
+  if (value === undefined || typeof value === 'boolean') return value;
+  throw new Error(
+    `${name} in the configuration of the container runtime: expected true or false, without quotes`,
+  );
+}
+
+function isTable(value: unknown): value is TomlTable {
+  return value instanceof Map;
+}
+
+/** Merges recursively; `above` wins. `isReplaced` selects tables that are replaced instead of merged. */
+export function mergeTables(
+  below: TomlTable,
+  above: TomlTable,
+  isReplaced: (keys: readonly string[]) => boolean = () => false,
+  keys: readonly string[] = [],
+): TomlTable {
+  const merged = new Map(below);
+  for (const [key, value] of above) {
+    const before = merged.get(key);
+    const nested = [...keys, key];
+    merged.set(
+      key,
+      isTable(before) && isTable(value) && !isReplaced(nested)
+        ? mergeTables(before, value, isReplaced, nested)
+        : value,
+    );
+  }
+  return merged;
+}

@@ -1,0 +1,48 @@
+import { readdir, readFile, readlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { shownName } from '../base/shown-name.ts';
+
+const DOCKER = 'Docker';
+const CRI_NAMESPACE = 'k8s.io';
+/** The prefix of the annotations that containerd's CRI plugin writes into each bundle. */
+const CRI_ANNOTATION = '"io.kubernetes.cri.';
+
+/**
+ * Describes the running containers that were not created through CRI, and that NRI therefore does not report. Finds them
+ * by their monitor processes in the host's mount namespace. Returns undefined if there are none.
+ */
+export async function describeUnreportedContainers(proc = '/proc'): Promise<string | undefined> {
+  const mountsOf = async (id: string) => await readlink(join(proc, id, 'ns/mnt')).catch(() => undefined);
+  const hostMounts = await mountsOf('1');
+  if (hostMounts === undefined) return undefined;
+  const counts = new Map<string, number>();
+  for (const id of await readdir(proc)) {
+    if (!/^\d+$/.test(id) || (await mountsOf(id)) !== hostMounts) continue;
+    const creator = await readCreator(join(proc, id));
+    if (creator !== undefined) counts.set(creator, (counts.get(creator) ?? 0) + 1);
+  }
+  if (counts.size === 0) return undefined;
+  const found = Array.from(counts, ([creator, count]) => `${count} of ${creator}`).join(', ');
+  const docker = counts.has(DOCKER)
+    ? ' Docker has an experimental NRI socket of its own, off by default.'
+    : '';
+  return `The agent sees only containers created through CRI. Neither enforced nor learned: ${found}.${docker}`;
+}
+
+/** Returns undefined unless the process monitors a container outside CRI. */
+async function readCreator(directory: string): Promise<string | undefined> {
+  const read = async (name: string) => await readFile(join(directory, name), 'utf8').catch(() => '');
+  const command = (await read('comm')).trim();
+  if (command === 'conmon') return (await read('cmdline')).includes('libpod') ? 'Podman' : undefined;
+  if (command !== 'containerd-shim') return undefined;
+  const args = (await read('cmdline')).split('\0');
+  const namespace = args.find((_, index) => args[index - 1] === '-namespace');
+  if (namespace === undefined) return undefined;
+  if (namespace.includes('moby')) return DOCKER;
+  if (namespace === CRI_NAMESPACE) {
+    // ctr can use this namespace too. A shim runs in the directory of its bundle.
+    const bundle = await read('cwd/config.json');
+    if (bundle === '' || bundle.includes(CRI_ANNOTATION)) return undefined;
+  }
+  return `nerdctl or ctr (namespace ${shownName(namespace)})`;
+}

@@ -1,0 +1,129 @@
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { EXIT_ERROR, EXIT_USAGE, type ExitCode } from './exit-code.ts';
+import { PluginError, UsageError } from './plugin-error.ts';
+
+/** The message and exit code for an error. Never contains a stack trace. */
+export interface ErrorReport {
+  readonly text: string;
+  readonly exitCode: ExitCode;
+}
+
+const MAX_CHARACTERS = 4_000;
+const MAX_CAUSES = 5;
+
+/** Matches Node's TLS certificate errors. */
+const CERTIFICATE = /certificate|CERT_|SELF_SIGNED|UNABLE_TO_VERIFY/i;
+
+/** Recognizes API client errors by name, so that offline commands do not load the client. */
+export function reportError(error: unknown): ErrorReport {
+  if (error instanceof UsageError) return report(withRemedy(error.message, error.remedy), EXIT_USAGE);
+  if (error instanceof PluginError) return report(withRemedy(error.message, error.remedy), EXIT_ERROR);
+  if (!(error instanceof Error)) return report(`error: ${String(error)}`, EXIT_ERROR);
+  if (isApiError(error)) return report(apiErrorText(error), EXIT_ERROR);
+  if (error.name === 'ConnectionError') return report(connectionText(error), EXIT_ERROR);
+  return report(`error: ${error.message}`, EXIT_ERROR);
+}
+
+interface ApiErrorFields extends Error {
+  readonly code: number;
+  readonly reason: string;
+  readonly serverMessage: string;
+}
+
+function isApiError(error: Error): error is ApiErrorFields {
+  return (
+    error.name === 'ApiError' && 'code' in error && typeof error.code === 'number' && 'serverMessage' in error
+  );
+}
+
+function apiErrorText({ code, reason, serverMessage, message }: ApiErrorFields): string {
+  switch (code) {
+    case 401:
+      return withRemedy(
+        'you must be logged in to the server (Unauthorized)',
+        'log in again, or check the user of the context: kubectl config view --minify',
+      );
+    case 403:
+      return serverError(
+        'Forbidden',
+        serverMessage,
+        'ask an administrator for access; see: kubectl auth can-i --list',
+      );
+    case 404:
+      if (serverMessage.includes('"')) return serverError('NotFound', serverMessage);
+      return withRemedy(
+        `the server does not have this resource type (${message.split(':')[0] ?? ''})`,
+        'the Runtime Enforcer CRDs are not installed in this cluster; see: kubectl runtime-enforcer doctor',
+      );
+    case 409:
+      return serverError('Conflict', serverMessage, 'run the command again');
+    case 429:
+    case 503:
+      return serverError(
+        reason === '' ? String(code) : reason,
+        serverMessage,
+        'the server is busy: try again later',
+      );
+    default:
+      return serverError(
+        reason === '' ? String(code) : reason,
+        serverMessage === '' ? message : serverMessage,
+      );
+  }
+}
+
+/** Uses kubectl's format. */
+function serverError(reason: string, serverMessage: string, remedy?: string): string {
+  const hint = remedy === undefined ? '' : `\n${remedy}`;
+  return `Error from server (${reason}): ${serverMessage}${hint}`;
+}
+
+function connectionText(error: Error): string {
+  const causes = causesOf(error);
+  const codes = causes.flatMap((cause) => [cause.name, ...('code' in cause ? [String(cause.code)] : [])]);
+  const last = causes.at(-1)?.message ?? error.message;
+  if (codes.includes('TimeoutError')) {
+    return withRemedy(
+      'the request to the server timed out',
+      'check the server address (kubectl cluster-info), or increase --request-timeout',
+    );
+  }
+  if (codes.includes('SyntaxError')) {
+    return withRemedy(
+      `the response is not JSON (${last})`,
+      'check that the address points to an API server, not a proxy or login page: kubectl cluster-info',
+    );
+  }
+  if (codes.some((code) => CERTIFICATE.test(code)) || CERTIFICATE.test(last)) {
+    return withRemedy(
+      `unable to connect to the server: its certificate is not trusted (${last})`,
+      'check certificate-authority in the kubeconfig, or pass --certificate-authority FILE',
+    );
+  }
+  const code = codes.find((each) => /^E[A-Z]+$/.test(each));
+  const reason = code === undefined ? last : last === '' ? code : last;
+  return withRemedy(
+    `unable to connect to the server: ${reason}`,
+    'check that the address is right and the server is running: kubectl cluster-info',
+  );
+}
+
+function causesOf(error: Error): readonly Error[] {
+  const causes: Error[] = [];
+  let cause: unknown = error.cause;
+  while (cause instanceof Error && causes.length < MAX_CAUSES) {
+    causes.push(cause);
+    // An AggregateError has one error for each address of the host.
+    cause = cause instanceof AggregateError ? (cause.errors as readonly unknown[])[0] : cause.cause;
+  }
+  return causes;
+}
+
+function withRemedy(message: string, remedy?: string): string {
+  return remedy === undefined ? `error: ${message}` : `error: ${message}\n${remedy}`;
+}
+
+function report(text: string, exitCode: ExitCode): ErrorReport {
+  const lines = text.slice(0, MAX_CHARACTERS).split('\n').map(escapeUnprintable);
+  return { text: lines.join('\n'), exitCode };
+}

@@ -1,0 +1,35 @@
+import { type ExecutablePath, parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { parsePathPattern, type PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { UsageError } from './plugin-error.ts';
+
+/** Node replaces invalid UTF-8 in arguments with this character. */
+const REPLACEMENT = '\uFFFD';
+
+/** Parses an executable path from the command line. Throws a UsageError. */
+export function parseExecutableArgument(text: string): ExecutablePath {
+  if (text.includes(REPLACEMENT)) {
+    throw new UsageError(
+      `${quote(text)} is not valid UTF-8`,
+      String.raw`write each invalid byte as \xHH, in quotes: '/opt/\xff'`,
+    );
+  }
+  const path = parseExecutablePath(text);
+  if (path.ok) return path.value;
+  throw new UsageError(path.errors.map(formatFieldError).join('; '));
+}
+
+/** Parses a pattern from the command line. Throws a UsageError. */
+export function parsePatternArgument(text: string): PathPattern {
+  const pattern = parsePathPattern(parseExecutableArgument(text));
+  if (pattern.ok) return pattern.value;
+  throw new UsageError(
+    pattern.errors.map(formatFieldError).join('; '),
+    'quote patterns, so that the shell does not expand them',
+  );
+}
+
+/** Parses the values of `--ignore`, which are files or directories. Throws a UsageError. */
+export function parseIgnored(texts: readonly string[]): readonly string[] {
+  return texts.map((text) => parseExecutableArgument(text.replace(/(?<=.)\/\*{0,2}$/, '')));
+}

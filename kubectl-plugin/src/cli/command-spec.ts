@@ -1,0 +1,27 @@
+import type { RunCommand } from '../cluster/command-context.ts';
+import type { CompletionSource, OptionSpec } from './option-spec.ts';
+
+/** A positional argument. */
+export interface OperandSpec {
+  /** In capitals: `POLICY`. */
+  readonly name: string;
+  readonly optional?: boolean;
+  /** Consumes all remaining arguments. Valid only for the last operand. */
+  readonly repeated?: boolean;
+  readonly completes?: CompletionSource;
+}
+
+/** Defines a command or group for parsing, help, completion and documentation. */
+export interface CommandSpec {
+  readonly name: string;
+  /** One line without a full stop. */
+  readonly summary: string;
+  readonly details?: string;
+  readonly operands?: readonly OperandSpec[];
+  readonly options?: readonly OptionSpec[];
+  /** Commands omit the leading `kubectl runtime-enforcer`. */
+  readonly examples?: readonly (readonly [command: string, effect: string])[];
+  readonly subcommands?: readonly CommandSpec[];
+  /** Loads the command when it is run. */
+  readonly load?: () => Promise<RunCommand>;
+}

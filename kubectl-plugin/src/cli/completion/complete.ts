@@ -1,0 +1,73 @@
+import type { KubeFlags } from '../../cluster/kube-flags.ts';
+import type { CommandContext } from '../../cluster/command-context.ts';
+import { isPlainWord } from '../../output/shell-word.ts';
+import type { CommandSpec } from '../command-spec.ts';
+import { type Candidate, completable, type Completable } from './command-line.ts';
+
+/** Directives of cobra's completion protocol: disable or enable file name completion. */
+const NO_FILES = ':4\n';
+const FILES = ':0\n';
+
+/** The shell blocks during completion. */
+const REQUEST_TIMEOUT = '3s';
+const MAX_CANDIDATES = 1_000;
+/** Characters that a terminal interprets. */
+const SPECIAL = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+
+/**
+ * Implements cobra's completion protocol: one `candidate<TAB>description` per line, then a directive. Any
+ * error results in no candidates.
+ */
+export async function complete(
+  words: readonly string[],
+  root: CommandSpec,
+  openContext: (flags: KubeFlags) => CommandContext,
+): Promise<string> {
+  const found = completable(words, root);
+  if (found.source === 'files') return FILES;
+  const asked = await candidatesOf(found, openContext);
+  const candidates = [...found.candidates, ...asked]
+    // Tenants control some candidates, and the shell inserts them unquoted.
+    .filter(({ word }) => word.startsWith(found.prefix) && isPlainWord(word))
+    .slice(0, MAX_CANDIDATES);
+  return candidates.map(lineOf).join('') + NO_FILES;
+}
+
+async function candidatesOf(
+  found: Completable,
+  openContext: (flags: KubeFlags) => CommandContext,
+): Promise<readonly Candidate[]> {
+  const { source } = found;
+  if (source === undefined || source === 'files') return [];
+  const flags = flagsOf(found.values);
+  try {
+    if (source === 'contexts' || source === 'clusters' || source === 'users') {
+      const { readKubeconfig } = await import('../../cluster/kubeconfig.ts');
+      const { contexts, clusters, users } = readKubeconfig(flags.kubeconfig, process.env);
+      return {
+        contexts: contexts.map(({ name, cluster }) => ({ word: name, description: cluster })),
+        clusters: clusters.map(({ name, server }) => ({ word: name, description: server })),
+        users: users.map(({ user }) => ({ word: user.name })),
+      }[source];
+    }
+    const { clusterCandidates } = await import('./cluster-candidates.ts');
+    return await clusterCandidates(source, found, await openContext(flags).connect());
+  } catch {
+    return [];
+  }
+}
+
+function lineOf({ word, description }: Candidate): string {
+  const shown = description?.replaceAll(SPECIAL, ' ');
+  return shown === undefined ? `${word}\n` : `${word}\t${shown}\n`;
+}
+
+/** The kubectl flags typed so far. */
+function flagsOf(values: Completable['values']): KubeFlags {
+  const flags: Record<string, unknown> = { requestTimeout: REQUEST_TIMEOUT };
+  for (const [long, given] of values) {
+    const name = long.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+    flags[name] = long === 'as-group' || long === 'as-user-extra' ? given : given.at(-1);
+  }
+  return flags;
+}

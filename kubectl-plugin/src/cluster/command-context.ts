@@ -1,0 +1,74 @@
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import type { Connection } from './connection.ts';
+import type { KubeFlags } from './kube-flags.ts';
+import type { ExitCode } from '../base/exit-code.ts';
+import { UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
+
+export interface CommandContext {
+  readonly terminal: Terminal;
+  readonly flags: KubeFlags;
+  /** Loads the API client on first use. The connection is closed when the command ends. */
+  readonly connect: (options?: { readonly dryRun?: boolean }) => Promise<Connection>;
+  readonly now: () => Date;
+  /** Takes over SIGINT and SIGTERM: they abort the returned signal instead of ending the process. */
+  readonly interruption: () => AbortSignal;
+}
+
+/** Runs a command. Thrown errors are printed for the user. */
+export type RunCommand = (
+  context: CommandContext,
+  operands: readonly string[],
+  options: CommandOptions,
+) => Promise<ExitCode>;
+
+/** The options of a command, by long name. */
+export interface CommandOptions {
+  text(name: string): string | undefined;
+  /** The values of a repeatable option. */
+  texts(name: string): readonly string[];
+  flag(name: string): boolean;
+}
+
+/** @param given commander's option values, keyed in camel case */
+export function createCommandOptions(given: Readonly<Record<string, unknown>>): CommandOptions {
+  const value = (name: string) =>
+    given[name.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())];
+  return {
+    text(name) {
+      const found = value(name);
+      return typeof found === 'string' ? found : undefined;
+    },
+    texts: (name) => [value(name)].flat().filter((found) => typeof found === 'string'),
+    // commander stores `--no-wait` as `wait: false`.
+    flag: (name) => (name.startsWith('no-') ? value(name.slice(3)) === false : value(name) === true),
+  };
+}
+
+/** `client` sends no write. With `server`, the server validates a write without persisting it. */
+export type DryRun = 'none' | 'client' | 'server';
+
+/** @throws UsageError */
+export function dryRunOf(options: CommandOptions): DryRun {
+  const text = options.text('dry-run') ?? 'none';
+  if (text === 'none' || text === 'client' || text === 'server') return text;
+  throw new UsageError('invalid --dry-run, expected "none", "client" or "server"');
+}
+
+/** Parses `--mode`. Throws a UsageError. */
+export function modeOf(options: CommandOptions): PolicyMode | undefined {
+  const mode = options.text('mode');
+  if (mode === undefined || mode === 'monitor' || mode === 'protect') return mode;
+  throw new UsageError(`invalid mode ${JSON.stringify(mode)}, expected "monitor" or "protect"`);
+}
+
+/** Parses `--output`, whose default is the first format. Throws a UsageError. */
+export function outputOf<const Format extends string>(
+  options: CommandOptions,
+  formats: readonly Format[],
+): Format {
+  const text = options.text('output') ?? formats[0];
+  const format = formats.find((each) => each === text);
+  if (format !== undefined) return format;
+  throw new UsageError(`invalid output ${JSON.stringify(text)}, expected one of ${formats.join(', ')}`);
+}

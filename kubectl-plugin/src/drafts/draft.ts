@@ -1,0 +1,87 @@
+import { basename } from 'node:path/posix';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import { MAX_PATHS_PER_CONTAINER } from '@runtime-enforcer/api/resources/limits';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import {
+  MAX_POLICY_NAME_CHARACTERS,
+  parseWorkloadPolicy,
+} from '@runtime-enforcer/api/resources/workload-policy';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { parseDocument, type Scalar, type YAMLSeq } from 'yaml';
+import type { Image } from '../image/image-reader.ts';
+import { toImageReference } from '../image/reference.ts';
+import { printData } from '../output/print.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
+
+/** A policy that is about to be printed. */
+export interface Draft {
+  readonly name: string;
+  /** Empty leaves it to `kubectl apply`. */
+  readonly namespace: string;
+  readonly mode: PolicyMode;
+  readonly imageFiles?: 'All' | undefined;
+  /** By container: the allowed paths, each with a comment that may be empty. */
+  readonly containers: Map<string, ReadonlyMap<string, string>>;
+}
+
+/** The last part of the image's repository, as the name of a policy. */
+export function policyNameOf({ reference = '' }: Image): string | undefined {
+  const name = basename(toImageReference(reference)?.repository ?? '');
+  return (
+    name
+      .replaceAll(/_+/g, '-')
+      .slice(0, MAX_POLICY_NAME_CHARACTERS)
+      .replace(/[-.]+$/, '') || undefined
+  );
+}
+
+/** Prints YAML documents, or JSON with a `List` for several drafts. Throws a PluginError if a cluster would reject one. */
+export function printDrafts(terminal: Terminal, drafts: readonly Draft[], format: 'yaml' | 'json'): void {
+  for (const draft of drafts) validate(draft);
+  const items = drafts.map(toObject);
+  const only = items.length === 1 ? items[0] : undefined;
+  if (format === 'yaml') terminal.write(drafts.map(toYaml).join('---\n'));
+  else printData(terminal, { kind: 'json' }, only ?? { apiVersion: 'v1', kind: 'List', items });
+}
+
+function validate(draft: Draft): void {
+  for (const [container, { size }] of draft.containers) {
+    if (size <= MAX_PATHS_PER_CONTAINER) continue;
+    throw new PluginError(
+      `container ${quote(container)} would allow ${size} paths, and a policy holds at most ${MAX_PATHS_PER_CONTAINER}`,
+      'allow the whole image without a list: pass --image-files to kubectl runtime-enforcer generate',
+    );
+  }
+  const parsed = parseWorkloadPolicy(toObject(draft));
+  if (!parsed.ok)
+    throw new PluginError(`policy ${quote(draft.name)}: ${parsed.errors.map(formatFieldError).join('\n')}`);
+}
+
+function toObject({ name, namespace, mode, imageFiles, containers }: Draft): Record<string, unknown> {
+  const rules = Array.from(containers, ([container, paths]) => {
+    const allowed = [...paths.keys()].sort();
+    const executables = imageFiles ? { imageFiles, ...(allowed.length > 0 && { allowed }) } : { allowed };
+    return [container, { executables }] as const;
+  });
+  return {
+    apiVersion: API_VERSION,
+    kind: WORKLOAD_POLICY_KIND,
+    metadata: { name, ...(namespace !== '' && { namespace }) },
+    spec: { mode, rulesByContainer: Object.fromEntries(rules) },
+  };
+}
+
+function toYaml(draft: Draft): string {
+  const document = parseDocument(yamlText(toObject(draft)));
+  for (const [container, comments] of draft.containers) {
+    const allowed = document.getIn(['spec', 'rulesByContainer', container, 'executables', 'allowed']);
+    for (const item of (allowed as YAMLSeq<Scalar<string>> | undefined)?.items ?? []) {
+      const comment = comments.get(item.value);
+      if (comment) item.comment = ` ${escapeUnprintable(comment)}`;
+    }
+  }
+  return document.toString({ lineWidth: 0 });
+}

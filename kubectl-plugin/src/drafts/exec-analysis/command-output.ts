@@ -1,0 +1,59 @@
+import { basename, dirname } from 'node:path/posix';
+import { walk } from '../../image/file-tree.ts';
+import { expandGlob, isMatch, locate, type Scope, searchPath } from './file-search.ts';
+import { UNKNOWN, valueOf } from './values.ts';
+
+/** The possible outputs of the commands with which scripts compute paths. That of any other command is unknown. */
+export function predictOutput(
+  scope: Scope,
+  [program = '', ...args]: readonly string[],
+  input: readonly string[],
+): readonly string[] {
+  const operands = args.filter((word) => !word.startsWith('-'));
+  const [first = '.', second] = operands;
+  if (first.includes(UNKNOWN)) return [UNKNOWN];
+  switch (basename(program)) {
+    case 'echo':
+      return [args.filter((word) => !/^-[ne]$/.test(word)).join(' ')];
+    case 'printf':
+      return [/^%s(?:\\n|\n)?$/.test(first) ? (second ?? '') : UNKNOWN];
+    case 'dirname':
+      return [dirname(first)];
+    case 'basename':
+      return [basename(first, second)];
+    case 'pwd':
+      return valueOf(scope.variables, 'PWD');
+    case 'readlink':
+    case 'realpath':
+      return locate(scope, first).map(({ path }) => path);
+    case 'command':
+    case 'type':
+    case 'which':
+      return searchPath(scope, first).map(({ called }) => called);
+    case 'sort':
+      return operands.length === 0 ? input : [UNKNOWN];
+    case 'ls': {
+      const names = expandGlob(scope, `${first}/*`).map((path) => basename(path));
+      return [(names.length > 0 ? names : operands).join('\n')];
+    }
+    case 'find':
+      return [predictFind(scope, args).join('\n')];
+    default:
+      return [UNKNOWN];
+  }
+}
+
+/** The files that `find ARGS` lists. Of its tests, only a plain `-name` is applied. */
+export function predictFind(scope: Scope, args: readonly string[]): readonly string[] {
+  const directory = args.find((word) => !/^-[HLP]$/.test(word)) ?? '.';
+  const isPlain = args.includes('-name') && !args.some((word) => ['!', '-not', '-o', '-or'].includes(word));
+  const pattern = (isPlain ? args[args.indexOf('-name') + 1] : undefined) ?? '*';
+  // An unset variable, as in `find "$DIR/"`, must not make every program of the image a candidate.
+  const places = directory === '' ? [] : locate(scope, directory).filter(({ path }) => path !== '/');
+  if (places.length === 0) return [UNKNOWN];
+  return places.flatMap(({ path, node }) => {
+    if (node?.kind !== 'directory') return [];
+    if (node.isUnknown) return [UNKNOWN];
+    return Array.from(walk(node, path), ([file]) => file).filter((file) => isMatch(pattern, basename(file)));
+  });
+}

@@ -1,0 +1,85 @@
+import {
+  type Directory,
+  type FileNode,
+  isExecutable,
+  isUnknown,
+  type Resolved,
+  resolvePath,
+} from '../../image/file-tree.ts';
+import { UNKNOWN, valueOf, type Variables } from './values.ts';
+
+const MAX_GLOB_MATCHES = 10_000;
+
+/** The files and variables that a process sees. */
+export interface Scope {
+  readonly root: Directory;
+  readonly variables: Variables;
+}
+
+export interface FoundFile extends Resolved {
+  /** Absolute, but with its symbolic links: what a script gets as `$0`. */
+  readonly called: string;
+}
+
+/** A path from each possible working directory. Leaves out what is not known. */
+export function locate({ root, variables }: Scope, path: string): FoundFile[] {
+  const paths = path.startsWith('/')
+    ? [path]
+    : valueOf(variables, 'PWD').map((directory) => `${directory}/${path}`);
+  return paths
+    .filter((called) => !called.includes(UNKNOWN))
+    .map((called) => ({ called, ...resolvePath(root, called) }));
+}
+
+/** Searches like `execvp`, for each possible `PATH`. A volume of unknown content counts only if nothing else matches. */
+export function searchPath(
+  scope: Scope,
+  name: string,
+  isWanted: (node: FileNode | undefined) => boolean = isExecutable,
+): FoundFile[] {
+  if (name.includes('/')) return locate(scope, name).filter(({ node }) => isWanted(node) || isUnknown(node));
+  const found = valueOf(scope.variables, 'PATH').flatMap((directories) => {
+    const candidates = directories
+      .split(':')
+      .flatMap((directory) => locate(scope, `${directory || '.'}/${name}`));
+    return (
+      candidates.find(({ node }) => isWanted(node)) ?? candidates.find(({ node }) => isUnknown(node)) ?? []
+    );
+  });
+  return [...new Map(found.map((file) => [file.called, file])).values()];
+}
+
+/** The paths that a shell pattern matches. */
+export function expandGlob(scope: Scope, pattern: string): string[] {
+  let prefixes = [''];
+  for (const part of pattern.split('/')) {
+    const namesIn = ({ node }: Resolved): string[] => {
+      if (node?.kind !== 'directory') return [];
+      if (node.isUnknown) return [UNKNOWN];
+      return [...node.entries.keys()]
+        .filter((name) => (!name.startsWith('.') || part.startsWith('.')) && isMatch(part, name))
+        .sort();
+    };
+    prefixes = prefixes
+      .flatMap((prefix) =>
+        (/[*?[]/.test(part) ? locate(scope, prefix).flatMap(namesIn) : [part]).map(
+          (name) => `${prefix}${name}/`,
+        ),
+      )
+      .slice(0, MAX_GLOB_MATCHES);
+  }
+  return prefixes.map((prefix) => prefix.slice(0, -1));
+}
+
+/** Matches a shell pattern without exponential backtracking. A bracket expression matches any character. */
+export function isMatch(pattern: string, text: string): boolean {
+  const wanted = pattern.replaceAll(/\[[^[\]]+\]/g, '?');
+  let [at, star, resumeAt] = [0, -1, 0];
+  for (let index = 0; index < text.length;) {
+    if (wanted[at] === '*') [star, resumeAt] = [at++, index];
+    else if (wanted[at] === '?' || wanted[at] === text[index]) [at, index] = [at + 1, index + 1];
+    else if (star >= 0) [at, index] = [star + 1, ++resumeAt];
+    else return false;
+  }
+  return /^\**$/.test(wanted.slice(at));
+}

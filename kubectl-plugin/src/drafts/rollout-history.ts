@@ -1,0 +1,70 @@
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { Connection } from '../cluster/connection.ts';
+import { listObjects, PODS } from '../cluster/objects.ts';
+import { WORKLOADS } from '../cluster/workloads.ts';
+import { listAt, ownerOf, textAt } from '../base/json-field.ts';
+import { containersOf, templateOf, type WorkloadContainer } from './manifests.ts';
+import { isAutoBound } from './workload-check.ts';
+
+const REVISIONS = { kind: 'ControllerRevision', group: 'apps', version: 'v1', plural: 'controllerrevisions' };
+const STATUS_LISTS = ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'];
+
+export interface PastContainer extends WorkloadContainer {
+  /** For a started container whose runtime knows no digest of a manifest: that of its image's configuration. */
+  readonly imageId?: string;
+}
+
+/** The containers of all pods, workloads and stored revisions that a policy applies to, or would after a rollback. */
+export async function listRolloutHistory(
+  { client, namespace }: Connection,
+  policy: WorkloadPolicy,
+): Promise<readonly PastContainer[]> {
+  const lists = await Promise.all(
+    [...WORKLOADS, REVISIONS, { ...PODS, kind: 'Pod' }].map(async (resource) =>
+      (await listObjects(client, resource, namespace)).map((object) => ({
+        kind: resource.kind,
+        name: object.metadata.name,
+        owner: ownerOf(object),
+        template: resource.kind === 'Pod' ? object : templateOf(object),
+      })),
+    ),
+  );
+  const objects = lists.flat();
+  // The default of a namespace can apply to a container of any pod.
+  const bound = new Set(
+    objects.filter(
+      (object) =>
+        policy.spec.binding.namespaceDefault === true ||
+        textAt(object.template, 'metadata', 'labels', POLICY_LABEL) === policy.metadata.name ||
+        isAutoBound(policy, object),
+    ),
+  );
+  // Admission can label pods, and old revisions may lack the label, so the whole family of an owner counts.
+  const byOwner = Map.groupBy(
+    objects.filter(({ owner }) => owner !== ''),
+    ({ owner }) => owner,
+  );
+  const byName = Map.groupBy(objects, ({ kind, name }) => `${kind}/${name}`);
+  for (const { kind, name, owner } of bound) {
+    const family = [byName.get(owner), byOwner.get(owner), byOwner.get(`${kind}/${name}`)];
+    for (const relative of family.flatMap((members) => members ?? [])) bound.add(relative);
+  }
+  return [...bound].flatMap(({ template }) =>
+    containersOf(template).flatMap((container) => [container, ...findStarted(template, container)]),
+  );
+}
+
+/** A tag can move, so the image that a pod runs is identified by its digest. */
+function findStarted(pod: unknown, container: WorkloadContainer): readonly PastContainer[] {
+  const status = STATUS_LISTS.flatMap((list) => listAt(pod, 'status', list)).find(
+    (each) => textAt(each, 'name') === container.name,
+  );
+  const id = textAt(status, 'imageID').replace(/^[\w-]+:\/\//, '');
+  if (id === '') return [];
+  return [
+    id.includes('@')
+      ? { ...container, image: id }
+      : { ...container, imageId: id.replace(/^(?:sha256:)?/, 'sha256:') },
+  ];
+}

@@ -1,0 +1,133 @@
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Frame, Outcome, Route, View } from '../server/protocol.ts';
+import { Actions } from './components/action-button.tsx';
+import { ActionDialog, type Intent } from './components/action-dialog.tsx';
+import { Badge, Heading } from './components/elements.tsx';
+import { useFrame } from './plugin-client.ts';
+import { amendRoute, toHref, useRoute } from './routing.ts';
+import { Namespace, Namespaces } from './views/namespace.tsx';
+import { Overview } from './views/overview.tsx';
+import { Policies, Policy } from './views/policies.tsx';
+import { Proposal } from './views/proposal.tsx';
+import { Violations } from './views/violations.tsx';
+
+const RESULT_MS = 20_000;
+const SECTIONS = [
+  ['overview', 'Overview'],
+  ['violations', 'Violations'],
+  ['policies', 'Policies'],
+  ['namespaces', 'Namespaces'],
+] as const;
+
+export function App() {
+  const route = useRoute();
+  const { frame, shown, error } = useFrame(route);
+  const [intent, setIntent] = useState<Intent>();
+  const [result, setResult] = useState<Outcome>();
+  const main = useRef<HTMLElement>(null);
+  const failure =
+    error ?? (frame?.failure && `The connection to the cluster is lost; retrying (${frame.failure}).`);
+  const place = JSON.stringify([frame?.view.kind, shown?.namespace, shown?.name]);
+  const heading = () => main.current?.querySelector('h1');
+
+  // Screen readers announce the focused heading, as they would a new page.
+  useLayoutEffect(() => {
+    scrollTo(0, 0);
+    heading()?.focus({ preventScroll: true });
+  }, [place]);
+
+  useEffect(() => {
+    const timer = setTimeout(() => setResult(undefined), RESULT_MS);
+    return () => clearTimeout(timer);
+  }, [result]);
+
+  function close(outcome?: Outcome): void {
+    setIntent(undefined);
+    setResult(outcome);
+    if (document.activeElement?.closest('main') === null) heading()?.focus();
+  }
+
+  return (
+    <Actions.Provider value={{ open: setIntent, isOffline: failure !== undefined }}>
+      <TopBar frame={frame} route={route} isLive={failure === undefined} />
+      <main ref={main}>
+        {failure && (
+          <p class="callout red" role="alert">
+            <strong>What you see may be out of date.</strong> {failure}
+          </p>
+        )}
+        {frame?.notices.map((notice) => (
+          <p class="callout gray">{notice}</p>
+        ))}
+        <CurrentView key={place} view={frame?.view ?? { kind: 'loading' }} route={route} />
+        <div class="results" role="status">
+          {result && (
+            <div class="toast green">
+              <p class="lines" tabIndex={0}>
+                {result.output.join('\n')}
+              </p>
+              <button class="quiet" onClick={() => setResult(undefined)}>
+                Dismiss
+              </button>
+            </div>
+          )}
+        </div>
+      </main>
+      {intent && <ActionDialog intent={intent} onClose={close} />}
+    </Actions.Provider>
+  );
+}
+
+function TopBar({ frame, route, isLive }: { frame: Frame | undefined; route: Route; isLive: boolean }) {
+  return (
+    <header class="top">
+      <span class="brand">
+        <img src="/icon.svg" alt="" width={26} height={26} /> Runtime Enforcer
+      </span>
+      <nav aria-label="Main">
+        {SECTIONS.map(([view, title]) => (
+          <a href={toHref({ view })} aria-current={route.view === view ? 'page' : undefined}>
+            {title}{' '}
+            {view === 'violations' && frame && frame.violations > 0 && (
+              <Badge tone="red">{frame.violations}</Badge>
+            )}
+          </a>
+        ))}
+      </nav>
+      {frame && (
+        <span class="session">
+          <strong>{frame.context}</strong>
+          <span class="muted">{frame.scope === '' ? 'all namespaces' : `namespace ${frame.scope}`}</span>
+          <Badge tone={isLive ? 'green' : 'red'}>{isLive ? 'Live' : 'Offline'}</Badge>
+        </span>
+      )}
+    </header>
+  );
+}
+
+function CurrentView({ view, route }: { view: View; route: Route }) {
+  const promotedTo = view.kind === 'missing' && route.view === 'proposal' ? view.promotedTo : undefined;
+  useEffect(() => {
+    if (promotedTo) amendRoute({ view: 'policy', ...promotedTo });
+  }, [promotedTo]);
+  switch (view.kind) {
+    case 'loading':
+      return <Heading title="Waiting for data…" />;
+    case 'missing':
+      return <Heading title={view.promotedTo ? 'Promoted' : 'Not found'} lead={view.message} />;
+    case 'overview':
+      return <Overview view={view} route={route} />;
+    case 'violations':
+      return <Violations view={view} route={route} />;
+    case 'policies':
+      return <Policies view={view} />;
+    case 'policy':
+      return <Policy view={view} />;
+    case 'proposal':
+      return <Proposal view={view} />;
+    case 'namespaces':
+      return <Namespaces view={view} />;
+    case 'namespace':
+      return <Namespace view={view} route={route} />;
+  }
+}

@@ -1,0 +1,117 @@
+import type { ComponentChildren } from 'preact';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Action, Outcome } from '../../server/protocol.ts';
+import { sendAction } from '../plugin-client.ts';
+import { Preview } from './preview.tsx';
+
+const DEBOUNCE_MS = 250;
+
+/** An action that the user is about to confirm. */
+export interface Intent {
+  /** Names the action on its buttons. */
+  readonly label: string;
+  /** The object or path that it applies to. */
+  readonly subject: string;
+  readonly explanation: string;
+  readonly details?: ComponentChildren;
+  readonly action: Action;
+  /** A field of the action that the user types. */
+  readonly input?: {
+    readonly field: 'executable' | 'reason';
+    readonly label: string;
+    readonly initial?: string;
+  };
+}
+
+/** Shows the preview of an action, and applies it on confirmation. `onClose` gets the outcome if it was applied. */
+export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (outcome?: Outcome) => void }) {
+  const { label, subject, explanation, details, input } = intent;
+  const dialog = useRef<HTMLDialogElement>(null);
+  const applied = useRef<Outcome | undefined>(undefined);
+  const [text, setText] = useState(input?.initial ?? '');
+  const [failed, setFailed] = useState<Outcome>();
+  const [isApplying, setApplying] = useState(false);
+  const [preview, setPreview] = useState<{ text: string; failed: Outcome | undefined; outcome: Outcome }>();
+  const action = input ? { ...intent.action, [input.field]: text } : intent.action;
+  const isComplete = input === undefined || text !== '';
+  const isCurrent = preview?.text === text && preview.failed === failed;
+  const canConfirm = isCurrent && preview.outcome.error.length === 0 && !isApplying;
+
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+
+  // After a failure the preview is repeated, because the object may have changed.
+  useEffect(() => {
+    if (!isComplete) return undefined;
+    let isWanted = true;
+    const load = async () => {
+      const outcome = await sendAction('preview', action);
+      if (isWanted) setPreview({ text, failed, outcome });
+    };
+    const timer = setTimeout(() => void load(), input ? DEBOUNCE_MS : 0);
+    return () => {
+      isWanted = false;
+      clearTimeout(timer);
+    };
+  }, [text, failed]);
+
+  async function confirm(event: Event): Promise<void> {
+    event.preventDefault();
+    if (!canConfirm) return;
+    setApplying(true);
+    const outcome = await sendAction('apply', action, preview.outcome.changes);
+    setApplying(false);
+    if (outcome.error.length > 0) setFailed(outcome);
+    else {
+      applied.current = outcome;
+      dialog.current?.close();
+    }
+  }
+
+  /** A running command cannot be cancelled, so the dialog stays until its outcome is known. */
+  function closed(): void {
+    if (isApplying && applied.current === undefined) dialog.current?.showModal();
+    else onClose(applied.current);
+  }
+
+  return (
+    <dialog ref={dialog} aria-labelledby="dialog-title" onClose={closed}>
+      <form onSubmit={(event) => void confirm(event)}>
+        <h2 id="dialog-title">
+          {label} <code>{subject}</code>
+        </h2>
+        <p class="muted">{explanation}</p>
+        {details}
+        {input && (
+          <label>
+            {input.label}
+            <input
+              value={text}
+              autocomplete="off"
+              spellcheck={false}
+              onInput={(event) => setText(event.currentTarget.value)}
+            />
+          </label>
+        )}
+        {failed && (
+          <p class="callout red lines" role="alert">
+            {[...failed.output, ...failed.error].join('\n')}
+          </p>
+        )}
+        {isComplete && preview && <Preview outcome={preview.outcome} />}
+        <div class="actions decision">
+          <span class="muted" role="status">
+            {isApplying && 'Applying…'}
+            {isComplete && !isCurrent && 'Checking with the API server…'}
+            {canConfirm && 'Checked with a dry run.'}
+          </span>
+          <button type="button" aria-disabled={isApplying} onClick={() => dialog.current?.close()}>
+            Cancel
+          </button>
+          <button class="primary" aria-disabled={!canConfirm}>
+            {label}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}

@@ -1,0 +1,118 @@
+import type { ComponentChildren } from 'preact';
+import { useEffect, useId } from 'preact/hooks';
+import { formatAge } from '../../../base/duration.ts';
+import { toHref } from '../routing.ts';
+
+export type Tone = 'red' | 'amber' | 'blue' | 'violet' | 'green' | 'gray';
+
+export function Badge({ tone, children }: { tone: Tone; children: ComponentChildren }) {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+interface HeadingProps {
+  readonly title: string;
+  readonly above?: ComponentChildren;
+  readonly lead?: ComponentChildren;
+  /** The actions of the view. */
+  readonly children?: ComponentChildren;
+}
+
+/** The heading of a view, which also names the browser tab. */
+export function Heading({ title, above, lead, children }: HeadingProps) {
+  useEffect(() => {
+    document.title = `${title} · Runtime Enforcer`;
+  }, [title]);
+  return (
+    <div class="heading">
+      <div>
+        {above && <p class="muted">{above}</p>}
+        <h1 tabIndex={-1}>{title}</h1>
+        {lead && <p class="muted lead">{lead}</p>}
+      </div>
+      {children && <div class="actions">{children}</div>}
+    </div>
+  );
+}
+
+interface CardProps {
+  readonly title: string;
+  readonly lead?: ComponentChildren;
+  readonly tools?: ComponentChildren;
+  readonly children: ComponentChildren;
+}
+
+export function Card({ title, lead, tools, children }: CardProps) {
+  const id = useId();
+  return (
+    <section class="card" role="group" aria-labelledby={id}>
+      <header>
+        <div>
+          <h2 id={id}>{title}</h2>
+          {lead && <p class="muted">{lead}</p>}
+        </div>
+        {tools}
+      </header>
+      {children}
+    </section>
+  );
+}
+
+export function Warnings({ texts }: { texts: readonly string[] }) {
+  return (
+    <>
+      {texts.map((text) => (
+        <p class="callout amber">{toSentence(text)}</p>
+      ))}
+    </>
+  );
+}
+
+export function Ago({ time }: { time: string }) {
+  return (
+    <time dateTime={time} title={time}>
+      {formatAge(Date.now() - Date.parse(time))} ago
+    </time>
+  );
+}
+
+/** Labelled values in a row. Those without a value are left out. */
+export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChildren>> }) {
+  return (
+    <dl class="facts">
+      {Object.entries(facts).map(
+        ([name, value]) =>
+          value && (
+            <div key={name}>
+              <dt>{name}</dt> <dd>{value}</dd>
+            </div>
+          ),
+      )}
+    </dl>
+  );
+}
+
+/** The first name, and the others on request. */
+export function Names({ names: [first = 'unknown', ...others] }: { names: readonly string[] }) {
+  if (others.length === 0) return <>{first}</>;
+  return (
+    <details>
+      <summary>
+        {first} and {others.length} more
+      </summary>
+      {others.join(', ')}
+    </details>
+  );
+}
+
+export function NamespaceLink({ namespace }: { namespace: string }) {
+  return <a href={toHref({ view: 'namespace', namespace })}>{namespace}</a>;
+}
+
+export function PolicyLink({ namespace, name }: { namespace: string; name: string }) {
+  return <a href={toHref({ view: 'policy', namespace, name })}>{name}</a>;
+}
+
+/** The messages of commands start in lower case. CSS would also capitalize a leading path. */
+export function toSentence(text: string): string {
+  return text.replace(/^[a-z]+ /, (word) => word.charAt(0).toUpperCase() + word.slice(1));
+}

@@ -1,0 +1,26 @@
+import { useEffect, useState } from 'preact/hooks';
+import { parseRoute, type Route, toQuery } from '../server/protocol.ts';
+
+export function toHref(route: Partial<Route>): string {
+  return `#${toQuery(route)}`;
+}
+
+export function currentRoute(): Route {
+  return parseRoute(location.hash.slice(1));
+}
+
+/** Changes the current route without a new history entry. A changed filter returns to the first page. */
+export function amendRoute(changes: Partial<Route>): void {
+  location.replace(toHref({ ...currentRoute(), page: 0, ...changes }));
+}
+
+export function useRoute(): Route {
+  const [route, setRoute] = useState(currentRoute);
+  useEffect(() => {
+    const update = () => setRoute(currentRoute());
+    addEventListener('hashchange', update);
+    update();
+    return () => removeEventListener('hashchange', update);
+  }, []);
+  return route;
+}

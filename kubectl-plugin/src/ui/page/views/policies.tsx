@@ -1,0 +1,113 @@
+import type { PoliciesView, PolicyView, WorkloadRow } from '../../server/protocol.ts';
+import { ActionButton } from '../components/action-button.tsx';
+import { Ago, Card, Heading, NamespaceLink, PolicyLink, Warnings } from '../components/elements.tsx';
+import { Search, Table } from '../components/lists.tsx';
+import { DeniedCard, Mode, ModeSwitch, NodeList, Rollout } from '../components/policy-status.tsx';
+import { WorkloadTable } from '../components/workloads.tsx';
+import { toHref } from '../routing.ts';
+
+export function Policies({ view }: { view: PoliciesView }) {
+  return (
+    <>
+      <Heading title="Policies">
+        <Search label="Find a policy" />
+      </Heading>
+      <div class="card">
+        <Table
+          paged={view.policies}
+          empty="No policy found. Promote a proposal or protect a namespace to create one."
+          keyOf={({ namespace, name }) => `${namespace}/${name}`}
+          columns={{
+            Policy: ({ namespace, name }) => <PolicyLink namespace={namespace} name={name} />,
+            Namespace: ({ namespace }) => <NamespaceLink namespace={namespace} />,
+            Mode: ({ mode }) => <Mode mode={mode} />,
+            Nodes: (row) => <Rollout {...row} />,
+            Violations: ({ namespace, name, violations }) =>
+              violations === 0 ? (
+                <span class="muted">None</span>
+              ) : (
+                <a href={toHref({ view: 'violations', namespace, name })}>{violations} active</a>
+              ),
+          }}
+        />
+      </div>
+    </>
+  );
+}
+
+export function Policy({ view }: { view: PolicyView }) {
+  const { policy, denied, acknowledged } = view;
+  return (
+    <>
+      <Heading
+        title={policy.name}
+        above={
+          <>
+            Policy in <NamespaceLink namespace={policy.namespace} />
+          </>
+        }
+        lead={
+          <>
+            <Mode mode={policy.mode} /> <Rollout {...policy} />
+          </>
+        }
+      >
+        <ModeSwitch policy={policy} denied={denied} />
+      </Heading>
+      {view.unbound.map((workload) => (
+        <Unbound workload={workload} policy={policy.name} />
+      ))}
+      <Warnings texts={view.warnings} />
+      <div class="columns">
+        <div class="stack">
+          <DeniedCard policy={policy} denied={denied} />
+          <Card title="Workloads">
+            <WorkloadTable paged={view.workloads} empty="No workload uses this policy." />
+          </Card>
+          {acknowledged.length > 0 && (
+            <Card title="Acknowledged violations">
+              <ul class="rows">
+                {acknowledged.map(({ executable, reason, at }) => (
+                  <li>
+                    <div>
+                      <code>{executable}</code> <small>{reason}</small>
+                    </div>
+                    <Ago time={at} />
+                  </li>
+                ))}
+              </ul>
+            </Card>
+          )}
+        </div>
+        <div class="stack">
+          <Card title="Nodes">
+            <NodeList nodes={view.nodes} empty="No node has reported this policy yet." />
+          </Card>
+          <Card title="Definition">
+            <pre class="code" tabIndex={0}>
+              {view.yaml.join('\n')}
+            </pre>
+          </Card>
+        </div>
+      </div>
+    </>
+  );
+}
+
+function Unbound({ workload: { namespace, kind, name }, policy }: { workload: WorkloadRow; policy: string }) {
+  const workload = `${kind}/${name}`;
+  return (
+    <div class="callout amber spread">
+      <p>
+        <strong>One step is left.</strong> {kind} {name} does not use this policy yet.
+      </p>
+      <ActionButton
+        look="primary"
+        label="Bind"
+        subject={workload}
+        action={{ kind: 'bind', namespace, name: policy, workload }}
+        explanation="The pod template gets the label of the policy."
+      />
+    </div>
+  );
+}

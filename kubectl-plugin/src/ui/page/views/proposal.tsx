@@ -1,0 +1,168 @@
+import { counted } from '../../../output/named.ts';
+import type { Action, LearnedContainer, LearnedEntry, Place, ProposalView } from '../../server/protocol.ts';
+import { ActionButton } from '../components/action-button.tsx';
+import {
+  Ago,
+  Badge,
+  Card,
+  Facts,
+  Heading,
+  Names,
+  NamespaceLink,
+  Warnings,
+  toSentence,
+} from '../components/elements.tsx';
+
+type Edit = Extract<Action, { kind: 'editProposal' }>;
+
+export function Proposal({ view: { proposal, warnings, containers } }: { view: ProposalView }) {
+  const all = containers.flatMap(({ entries, groups }) => [
+    ...entries,
+    ...groups.flatMap((group) => group.entries),
+  ]);
+  const flagged = all.filter((entry) => entry.warnings.length > 0);
+  const concerns = [
+    ...containers.flatMap(({ name, gaps }) => gaps.map((gap) => `container ${name}: ${gap}`)),
+    // The command warns of patterns itself.
+    ...flagged
+      .filter(({ isPattern }) => !isPattern)
+      .map((entry) => `${entry.executable}: ${entry.warnings.join('; ')}`),
+  ];
+  return (
+    <>
+      <Heading
+        title={proposal.name}
+        above={
+          <>
+            Proposal in <NamespaceLink namespace={proposal.namespace} />
+          </>
+        }
+        lead={`${counted(all.length, 'program')}, ${flagged.length || 'none'} with warnings. What you keep becomes the allow-list.`}
+      >
+        <ActionButton
+          look="primary"
+          label="Promote to monitor"
+          subject={proposal.name}
+          action={{ kind: 'promote', ...proposal, mode: 'monitor' }}
+          details={<Warnings texts={concerns} />}
+          explanation="After you bind the workload, other programs are reported. Nothing is denied."
+        />
+        <ActionButton
+          label="Promote to protect"
+          subject={proposal.name}
+          action={{ kind: 'promote', ...proposal, mode: 'protect' }}
+          details={<Warnings texts={concerns} />}
+          explanation="After you bind the workload, other programs are denied, also those that learning missed."
+        />
+      </Heading>
+      <Warnings texts={warnings} />
+      {containers.map((container) => (
+        <Container key={container.name} proposal={proposal} container={container} />
+      ))}
+    </>
+  );
+}
+
+function Container({ proposal, container }: { proposal: Place; container: LearnedContainer }) {
+  const { name, coverage, gaps, entries, groups, isEditable } = container;
+  const edit: Edit = {
+    kind: 'editProposal',
+    ...proposal,
+    container: name,
+    verb: 'allow',
+    executable: '',
+    isPattern: false,
+  };
+  return (
+    <Card
+      title={`Container ${name}`}
+      lead={toSentence(coverage)}
+      tools={
+        <ActionButton
+          label="Add program"
+          subject={name}
+          action={edit}
+          input={{ field: 'executable', label: 'Path' }}
+          obstacle={isEditable ? undefined : 'This container has not been learned yet.'}
+          explanation="Enter the absolute path in the container, with symbolic links resolved."
+        />
+      }
+    >
+      <Warnings texts={gaps} />
+      <Entries entries={entries} edit={edit} />
+      {groups.map(({ pattern, risks, entries: similar }) => (
+        <div class="similar" key={pattern}>
+          <div class="spread">
+            <p class="subject">
+              <strong>
+                {similar.length === 1 ? 'A path that may change' : `${similar.length} similar paths`}
+              </strong>{' '}
+              <code>{pattern}</code>
+              {risks.map((risk) => (
+                <Badge tone="amber">{risk}</Badge>
+              ))}
+            </p>
+            <ActionButton label="Use pattern" {...patternIntent(edit, pattern)} />
+          </div>
+          <Entries entries={similar} edit={edit} />
+        </div>
+      ))}
+    </Card>
+  );
+}
+
+function Entries({ entries, edit }: { entries: readonly LearnedEntry[]; edit: Edit }) {
+  return (
+    <ul class="rows">
+      {entries.map(({ executable, isPattern, warnings, remarks, evidence }) => (
+        <li key={`${isPattern} ${executable}`}>
+          <div>
+            <p class="subject">
+              <code>{executable}</code>
+              {warnings.map((warning) => (
+                <Badge tone="amber">{warning}</Badge>
+              ))}
+              {remarks.map((remark) => (
+                <Badge tone="gray">{remark}</Badge>
+              ))}
+            </p>
+            {evidence && (
+              <Facts
+                facts={{
+                  'First seen': <Ago time={evidence.firstSeen} />,
+                  'Last seen': <Ago time={evidence.lastSeen} />,
+                  Starts: evidence.count.toLocaleString('en'),
+                  Origin: evidence.origins.join(', '),
+                  Pod: <Names names={evidence.pods} />,
+                  Image: <Names names={evidence.images ?? []} />,
+                }}
+              />
+            )}
+          </div>
+          <div class="actions">
+            {!isPattern && (
+              <ActionButton look="quiet" label="Make pattern" {...patternIntent(edit, executable)} />
+            )}
+            <ActionButton
+              look="quiet"
+              label="Remove"
+              subject={executable}
+              action={{ ...edit, verb: 'deny', executable, isPattern }}
+              explanation="The policy will not list it. Learning can add a path again if it runs before the promotion."
+            />
+          </div>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function patternIntent(edit: Edit, initial: string) {
+  return {
+    subject: initial,
+    action: { ...edit, isPattern: true },
+    input: { field: 'executable', label: 'Pattern', initial },
+    explanation:
+      'Write * for the part of a name that changes, or end with /** for a whole directory. The pattern replaces the paths that it matches.',
+  } as const;
+}

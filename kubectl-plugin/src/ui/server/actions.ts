@@ -1,0 +1,100 @@
+import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
+import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { dnsLabel, objectName } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { MAX_VIOLATION_RECORDS } from '@runtime-enforcer/api/resources/limits';
+import {
+  type Check,
+  flag,
+  list,
+  object,
+  oneOf,
+  parseWith,
+  text,
+  wholeNumber,
+} from '@runtime-enforcer/api/schema/validators';
+import type { KubeFlags } from '../../cluster/kube-flags.ts';
+import { parseWorkload } from '../../cluster/workloads.ts';
+import { parseExecutableArgument } from '../../base/executable-argument.ts';
+import { textAt } from '../../base/json-field.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { UsageError } from '../../base/plugin-error.ts';
+import type { Action } from './protocol.ts';
+
+/** The commands validate these texts. */
+const argument = text({ max: MAX_PATH_TEXT_CHARACTERS });
+const mode = oneOf(POLICY_MODES);
+const place = { namespace: dnsLabel, name: objectName() };
+const entry = { ...place, container: dnsLabel, executable: argument };
+const ids = list(wholeNumber({ min: 0 }), { max: MAX_VIOLATION_RECORDS });
+
+const CHECKS: Readonly<Record<Action['kind'], Check<Action>>> = {
+  editProposal: object(
+    { kind: oneOf(['editProposal']), ...entry, verb: oneOf(['allow', 'deny']), isPattern: flag },
+    {},
+  ),
+  allow: object({ kind: oneOf(['allow']), ...entry, addContainer: flag }, {}),
+  promote: object({ kind: oneOf(['promote']), ...place, mode }, {}),
+  setMode: object({ kind: oneOf(['setMode']), ...place, mode }, {}),
+  bind: object({ kind: oneOf(['bind']), ...place, workload: argument }, {}),
+  acknowledge: object({ kind: oneOf(['acknowledge']), ...place, ids, reason: argument }, {}),
+  protectNamespace: object({ kind: oneOf(['protectNamespace']), namespace: dnsLabel, mode }, {}),
+  unprotectNamespace: object({ kind: oneOf(['unprotectNamespace']), namespace: dnsLabel }, {}),
+};
+
+/** Validates an action that the page sent. Throws a UsageError. */
+export function parseAction(json: unknown): Action {
+  const [, check] = Object.entries(CHECKS).find(([kind]) => kind === textAt(json, 'kind')) ?? [];
+  if (check === undefined) throw new UsageError('unknown action');
+  const parsed = parseWith(check, json);
+  if (parsed.ok) return parsed.value;
+  throw new UsageError(parsed.errors.map(formatFieldError).join('; '));
+}
+
+/** The arguments of each command that makes up an action. No value can become an option. Throws a UsageError. */
+export function toCommands(action: Action): readonly (readonly string[])[] {
+  const where = ['-n', action.namespace];
+  switch (action.kind) {
+    case 'editProposal': {
+      const operands = [action.name, action.container, parseExecutableArgument(action.executable)];
+      return [['proposal', action.verb, ...operands, ...(action.isPattern ? ['--pattern'] : []), ...where]];
+    }
+    case 'allow': {
+      const operands = [action.name, action.container, parseExecutableArgument(action.executable)];
+      return [
+        ['policy', 'allow', ...operands, ...(action.addContainer ? ['--add-container'] : []), ...where],
+      ];
+    }
+    case 'promote':
+      return [['promote', action.name, '--mode', action.mode, ...where]];
+    case 'setMode':
+      return [['policy', action.mode, action.name, ...where]];
+    case 'bind': {
+      const { resource, name } = parseWorkload(action.workload);
+      return [['bind', `${resource.singular}/${name}`, action.name, '--yes', ...where]];
+    }
+    case 'acknowledge':
+      return action.ids.map((id) => [
+        'policy',
+        'ack',
+        action.name,
+        String(id),
+        `--reason=${action.reason}`,
+        ...where,
+      ]);
+    case 'protectNamespace':
+      // The page shows the progress of the nodes.
+      return [['protect-namespace', action.namespace, '--mode', action.mode, '--no-wait']];
+    case 'unprotectNamespace':
+      return [['unprotect-namespace', action.namespace]];
+  }
+}
+
+/** A command line for a POSIX shell. It repeats the flags that select the cluster and the user, but no credentials. */
+export function toCommandLine(args: readonly string[], flags: KubeFlags): string {
+  const target = (['kubeconfig', 'context', 'cluster', 'server', 'user', 'as'] as const).flatMap((name) =>
+    flags[name] === undefined ? [] : [`--${name}`, flags[name]],
+  );
+  const groups = (flags.asGroup ?? []).flatMap((group) => ['--as-group', group]);
+  return ['kubectl', 'runtime-enforcer', ...args, ...target, ...groups].map(shellWord).join(' ');
+}

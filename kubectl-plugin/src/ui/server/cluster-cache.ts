@@ -1,0 +1,166 @@
+import { EventEmitter, once } from 'node:events';
+import { isDeepStrictEqual } from 'node:util';
+import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { matchesLabels } from '@runtime-enforcer/kube/label-selector';
+import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
+import { EVENTS } from '@runtime-enforcer/kube/resource-path';
+import { componentSelector, isReady, nodeOf } from '../../cluster/components.ts';
+import { PODS, POLICIES, policyOf, proposalOf, PROPOSALS } from '../../cluster/objects.ts';
+import { toContainerEvents } from '../../cluster/protection-facts.ts';
+import { WORKLOADS } from '../../cluster/workloads.ts';
+import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';
+import { createResourceWatch } from './resource-watch.ts';
+import { TEMPLATE_HASH_LABEL, toWorkloadObject } from './workload-rows.ts';
+
+/** Changes within this time make one revision. */
+const DEBOUNCE_MS = 150;
+/** A canary window ends without an event, so models are computed again after this time. */
+const MODEL_LIFETIME_MS = 10_000;
+
+export interface ClusterSnapshot {
+  readonly revision: number;
+  /** Sorted by name. Undefined until all lists are read. */
+  readonly namespaces: readonly NamespaceModel[] | undefined;
+  /** Nodes with a ready agent; undefined if the user may not see agents. */
+  readonly agentNodes: ReadonlySet<string> | undefined;
+  /** The resources that the user may not watch. */
+  readonly forbidden: readonly string[];
+  readonly failure: string | undefined;
+}
+
+export interface ClusterCache {
+  start(): void;
+  stop(): Promise<void>;
+  snapshot(): ClusterSnapshot;
+  /** Resolves when the revision differs from the given one, or when the signal aborts. */
+  changedSince(revision: number, signal: AbortSignal): Promise<void>;
+}
+
+/** Watches one namespace, or all if `scope` is undefined. A change recomputes only the model of its namespace. */
+export function createClusterCache(client: ApiClient, scope: string | undefined): ClusterCache {
+  const revisions = new EventEmitter().setMaxListeners(0);
+  /** Undefined for a namespace that has changed. */
+  const models = new Map<string, NamespaceModel | undefined>();
+  let agentNodes: ReadonlySet<string> | undefined;
+  let expiresAtMs = 0;
+  let revision = 1;
+  let debounce: NodeJS.Timeout | undefined;
+
+  function onChange(namespace?: string): void {
+    if (namespace !== undefined) models.set(namespace, undefined);
+    debounce ??= setTimeout(() => {
+      debounce = undefined;
+      revision++;
+      revisions.emit('next');
+    }, DEBOUNCE_MS).unref();
+  }
+
+  const scoped = {
+    client,
+    onChange,
+    transform: (object: KubeObject) => object,
+    ...(scope !== undefined && { namespace: scope }),
+  };
+  const policies = createResourceWatch({ ...scoped, resource: POLICIES, transform: orError(policyOf) });
+  const proposals = createResourceWatch({ ...scoped, resource: PROPOSALS, transform: orError(proposalOf) });
+  const pods = createResourceWatch({
+    ...scoped,
+    resource: PODS,
+    fieldSelector: 'status.phase!=Succeeded,status.phase!=Failed',
+  });
+  const events = createResourceWatch({
+    ...scoped,
+    resource: EVENTS,
+    fieldSelector: `source=${AGENT_COMPONENT}`,
+  });
+  const workloads = WORKLOADS.map((resource) =>
+    createResourceWatch({
+      ...scoped,
+      resource,
+      transform: (object) => toWorkloadObject(object, resource),
+      // Each Deployment keeps ten old ReplicaSets.
+      ...(resource.kind === 'ReplicaSet' && { labelSelector: `!${TEMPLATE_HASH_LABEL}` }),
+    }),
+  );
+  const agents = createResourceWatch({
+    client,
+    resource: PODS,
+    labelSelector: componentSelector('agent'),
+    transform: (pod) => (isReady(pod) ? [nodeOf(pod)] : []),
+    onChange: () => onChange(),
+  });
+  const contents = [policies, proposals, pods, events, ...workloads];
+  const watches = [...contents, agents];
+
+  const agentSelector = parseLabelSelector(componentSelector('agent'));
+
+  function createModel(name: string): NamespaceModel {
+    const hasAgents = pods
+      .values(name)
+      .some((pod) => matchesLabels(agentSelector, pod.metadata.labels ?? {}));
+    return toNamespaceModel({
+      name,
+      policies: policies.values(name).filter(isParsed),
+      proposals: proposals.values(name).filter(isParsed),
+      unreadable: [...policies.values(name), ...proposals.values(name)].filter(
+        (each) => each instanceof Error,
+      ),
+      pods: pods.isForbidden() ? undefined : pods.values(name),
+      workloads: workloads.flatMap((watch) => watch.values(name)),
+      containerEvents: events.isForbidden() ? undefined : toContainerEvents(events.values(name)),
+      productNamespaces: new Set(hasAgents ? [name] : []),
+      agentNodes,
+    });
+  }
+
+  function currentModels(): readonly NamespaceModel[] {
+    const previous = agentNodes;
+    agentNodes = agents.isForbidden() ? undefined : new Set(agents.values().flat());
+    const isExpired = performance.now() > expiresAtMs || !isDeepStrictEqual(previous, agentNodes);
+    if (isExpired) expiresAtMs = performance.now() + MODEL_LIFETIME_MS;
+    return [...models.keys()].sort().map((name) => {
+      const model = (isExpired ? undefined : models.get(name)) ?? createModel(name);
+      models.set(name, model);
+      return model;
+    });
+  }
+
+  return {
+    start() {
+      for (const watch of watches) watch.start();
+    },
+    async stop() {
+      await Promise.all(watches.map(async (watch) => await watch.stop()));
+    },
+    snapshot() {
+      const namespaces = watches.some((watch) => watch.isLoading()) ? undefined : currentModels();
+      return {
+        revision,
+        namespaces,
+        agentNodes,
+        forbidden: contents.filter((watch) => watch.isForbidden()).map(({ resource }) => resource.plural),
+        failure: watches.map((watch) => watch.failure()).find((each) => each !== undefined),
+      };
+    },
+    async changedSince(known, signal) {
+      if (known === revision) await once(revisions, 'next', { signal }).catch(() => undefined);
+    },
+  };
+}
+
+/** If a transform throws, the store keeps the previous version, which the page must not show as current. */
+function orError<Value>(parse: (object: KubeObject) => Value): (object: KubeObject) => Value | Error {
+  return (object) => {
+    try {
+      return parse(object);
+    } catch (error) {
+      return error instanceof Error ? error : new Error(String(error));
+    }
+  };
+}
+
+function isParsed<Value>(value: Value | Error): value is Value {
+  return !(value instanceof Error);
+}

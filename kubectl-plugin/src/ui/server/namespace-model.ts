@@ -1,0 +1,64 @@
+import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
+import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { nodeOf } from '../../cluster/components.ts';
+import type { NodeRow, StateCounts, ViolationGroup, WorkloadRow } from './protocol.ts';
+import { groupViolations } from './violation-groups.ts';
+import { toWorkloadRows, type WorkloadFacts } from './workload-rows.ts';
+
+export interface NamespaceContents extends WorkloadFacts {
+  /** One error for each policy or proposal that cannot be parsed. */
+  readonly unreadable: readonly Error[];
+}
+
+/** The objects of a namespace, and what the views derive from them. */
+export interface NamespaceModel extends NamespaceContents {
+  readonly rows: readonly WorkloadRow[];
+  readonly counts: StateCounts;
+  readonly defaultPolicy: WorkloadPolicy | undefined;
+  readonly violations: readonly ViolationGroup[];
+  readonly nodeProblems: readonly NodeRow[];
+}
+
+export function toNamespaceModel(contents: NamespaceContents): NamespaceModel {
+  const { policies, pods = [], agentNodes } = contents;
+  const rows = toWorkloadRows(contents);
+  const withoutAgent = pods
+    .map(nodeOf)
+    .filter((name) => name !== '' && agentNodes?.has(name) === false)
+    .map((name) => ({ name, code: 'Missing', message: 'no agent is ready on the node' }));
+  return {
+    ...contents,
+    rows,
+    counts: countStates(rows),
+    defaultPolicy: findNamespaceDefault(policies),
+    violations: policies.flatMap(groupViolations),
+    nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
+  };
+}
+
+export function countStates(rows: readonly WorkloadRow[]): StateCounts {
+  const counts = { notEnforceable: 0, notCovered: 0, learning: 0, monitored: 0, protected: 0 };
+  for (const { state } of rows) counts[state]++;
+  return counts;
+}
+
+/** Keeps the last row of each node. */
+export function distinctNodes(rows: readonly NodeRow[]): NodeRow[] {
+  return [...new Map(rows.map((row) => [row.name, row])).values()];
+}
+
+/** The nodes on which a policy has failed or is degraded. */
+export function reportedProblems({ status }: WorkloadPolicy): readonly NodeRow[] {
+  if (status === undefined) return [];
+  const degraded = status.conditions.filter((each) => each.type === 'Degraded' && each.status === 'True');
+  return [
+    ...Array.from(status.nodesWithIssues, ([name, issue]) => toNodeRow(name, issue)),
+    ...degraded.map(({ type, message }) => ({ name: 'Some nodes', code: type, message })),
+  ];
+}
+
+export function toNodeRow(name: string, { code, message = '' }: NodeIssue): NodeRow {
+  return { name: name === MORE_NODES ? 'More nodes' : name, code, message };
+}

@@ -1,0 +1,54 @@
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { Resource } from '@runtime-enforcer/kube/resource-path';
+import { POLICIES, PROPOSALS } from '../../cluster/objects.ts';
+import { parseWorkload } from '../../cluster/workloads.ts';
+import { fieldOf } from '../../base/json-field.ts';
+import type { Action, Permission } from './protocol.ts';
+
+interface Write {
+  readonly verb: 'create' | 'update' | 'patch' | 'delete';
+  readonly resource: Resource;
+  readonly name?: string;
+}
+
+/** Asks the API server whether the user may make the writes of an action. */
+export async function reviewPermission(client: ApiClient, action: Action): Promise<Permission> {
+  const { namespace } = action;
+  for (const { verb, resource, name } of writesOf(action)) {
+    const resourceAttributes = { verb, group: resource.group, resource: resource.plural, namespace, name };
+    const review = await client.request({
+      method: 'POST',
+      path: '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews',
+      body: { spec: { resourceAttributes } },
+    });
+    if (fieldOf(review, 'status', 'allowed') !== true)
+      return { denial: `You may not ${verb} ${resource.plural} in namespace ${namespace}.` };
+  }
+  return {};
+}
+
+function writesOf(action: Action): readonly Write[] {
+  switch (action.kind) {
+    case 'editProposal':
+      return [{ verb: 'update', resource: PROPOSALS, name: action.name }];
+    case 'promote':
+      // Admission accepts the promote label only from users who may create policies.
+      return [
+        { verb: 'update', resource: PROPOSALS, name: action.name },
+        { verb: 'create', resource: POLICIES },
+      ];
+    case 'allow':
+    case 'setMode':
+    case 'acknowledge':
+      return [{ verb: 'update', resource: POLICIES, name: action.name }];
+    case 'bind':
+      return [{ verb: 'patch', ...parseWorkload(action.workload) }];
+    case 'protectNamespace':
+      return [{ verb: 'create', resource: POLICIES }];
+    case 'unprotectNamespace':
+      return [
+        { verb: 'update', resource: POLICIES },
+        { verb: 'delete', resource: POLICIES },
+      ];
+  }
+}

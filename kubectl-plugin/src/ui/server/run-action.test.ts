@@ -1,0 +1,80 @@
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
+import { describe, expect, it } from 'vitest';
+import { POLICIES, PROPOSALS } from '../../cluster/objects.ts';
+import { ROOT } from '../../cli/root-command.ts';
+import { parseAction, toCommands } from './actions.ts';
+import type { Action } from './protocol.ts';
+import { runAction, type Step } from './run-action.ts';
+import { isChanged } from './write-diff.ts';
+
+const WEB = { namespace: 'shop', name: 'web' };
+const POLICY = objectPath({ resource: POLICIES, ...WEB });
+const PROPOSAL = objectPath({ resource: PROPOSALS, ...WEB });
+const ALLOW: Action = {
+  kind: 'allow',
+  ...WEB,
+  container: 'app',
+  executable: '/bin/a b',
+  addContainer: false,
+};
+
+function createScene() {
+  const api = createMemoryApi();
+  const target = {
+    root: ROOT,
+    client: api.client,
+    flags: { context: 'prod', token: 'secret' },
+    signal: new AbortController().signal,
+  };
+  return {
+    api,
+    run: async (action: Action, step: Step = { kind: 'preview' }) => await runAction(target, action, step),
+  };
+}
+
+function withPaths(kind: string, allowed: readonly string[], spec = {}) {
+  return {
+    apiVersion: API_VERSION,
+    kind,
+    metadata: WEB,
+    spec: { ...spec, rulesByContainer: { app: { executables: { allowed } } } },
+  };
+}
+
+describe('an action', () => {
+  it('writes nothing in its preview, and then what the preview showed', async () => {
+    const { api, run } = createScene();
+    const before = api.put(POLICY, withPaths('WorkloadPolicy', ['/app'], { mode: 'protect' }));
+    const { commands, diff, changes } = await run(ALLOW);
+    expect(commands).toEqual([
+      "kubectl runtime-enforcer policy allow web app '/bin/a b' -n shop --context prod",
+    ]);
+    expect(diff.filter(isChanged).map(({ text }) => text.trim())).toEqual(['- /bin/a b']);
+    expect(api.get(POLICY)).toEqual(before);
+    expect(await run(ALLOW, { kind: 'apply', changes })).toMatchObject({ error: [] });
+    expect(api.get(POLICY)).toHaveProperty('spec.rulesByContainer.app.executables.allowed', [
+      '/app',
+      '/bin/a b',
+    ]);
+  });
+
+  it('does not promote a path that was learned after the preview', async () => {
+    const { api, run } = createScene();
+    const promote: Action = { kind: 'promote', ...WEB, mode: 'protect' };
+    api.put(PROPOSAL, withPaths('WorkloadPolicyProposal', ['/app']));
+    const { changes } = await run(promote);
+    const learned = api.put(PROPOSAL, withPaths('WorkloadPolicyProposal', ['/app', '/tmp/x']));
+    expect((await run(promote, { kind: 'apply', changes })).error[0]).toContain('changed since the preview');
+    expect(api.get(PROPOSAL)).toEqual(learned);
+  });
+
+  it.each(['kind', 'namespace', 'name', 'container', 'executable'])(
+    'rejects an option as its %s',
+    (field) => {
+      expect(toCommands(parseAction(ALLOW))).toHaveLength(1);
+      expect(() => toCommands(parseAction({ ...ALLOW, [field]: '--foreign-root' }))).toThrow();
+    },
+  );
+});

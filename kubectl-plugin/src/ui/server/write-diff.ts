@@ -1,0 +1,72 @@
+import { PROMOTE_LABEL, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import { decidePromotion } from '@runtime-enforcer/api/learning/promotion';
+import {
+  workloadPolicyObject,
+  workloadPolicyProposalObject,
+} from '@runtime-enforcer/api/resources/plain-object';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import type { ApiRequest } from '@runtime-enforcer/kube/api-client';
+import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
+import { diffArrays } from 'diff';
+import { policyOf, proposalOf } from '../../cluster/objects.ts';
+import { recordAt, textAt, textsAt } from '../../base/json-field.ts';
+import type { DiffLine } from './protocol.ts';
+
+/** Unchanged lines that are shown next to a change. */
+const CONTEXT_LINES = 8;
+
+/**
+ * What a write changes, as lines of YAML. For a promotion, the policy that the controller will create.
+ *
+ * @param before the version of the object that the write replaces
+ */
+export function diffOfWrite({ method, body }: ApiRequest, before: unknown): readonly DiffLine[] {
+  if (method === 'PATCH') return compare([], toLines({ spec: recordAt(body, 'spec') }));
+  const label = textAt(body, 'metadata', 'labels', PROMOTE_LABEL);
+  const promotion = decidePromotion({ ...recordAt(body), status: undefined }, label);
+  if (promotion.action === 'create') return compare([], policyLines(promotion.policy));
+  const diff = compare(objectLines(before), objectLines(body));
+  return diff.some(isChanged) ? diff : compare([], annotationLines(before, body));
+}
+
+export function isChanged({ change }: DiffLine): boolean {
+  return change === 'added' || change === 'removed';
+}
+
+/** The annotations that a write sets, such as an acknowledgement. */
+function annotationLines(before: unknown, after: unknown): string[] {
+  const added = [...textsAt(after, 'metadata', 'annotations')].filter(
+    ([key, value]) => textAt(before, 'metadata', 'annotations', key) !== value,
+  );
+  return added.length === 0 ? [] : toLines({ metadata: { annotations: Object.fromEntries(added) } });
+}
+
+/** The YAML of a policy's name and spec. */
+export function policyLines({ metadata, spec }: WorkloadPolicy): string[] {
+  const { name, namespace } = metadata;
+  return toLines({ ...workloadPolicyObject({ metadata, spec }), metadata: { name, namespace } });
+}
+
+function objectLines(json: unknown): string[] {
+  if (!isKubeObject(json)) return [];
+  if (json.kind === WORKLOAD_POLICY_KIND) return policyLines(policyOf(json));
+  return toLines({ spec: workloadPolicyProposalObject(proposalOf(json))['spec'] });
+}
+
+function toLines(data: Readonly<Record<string, unknown>>): string[] {
+  return yamlText(data).trimEnd().split('\n');
+}
+
+function compare(before: string[], after: string[]): readonly DiffLine[] {
+  return diffArrays(before, after).flatMap(({ added, removed, value }): DiffLine[] => {
+    const change = added ? 'added' : removed ? 'removed' : 'same';
+    const lines = value.map((text): DiffLine => ({ change, text }));
+    const skipped = lines.length - 2 * CONTEXT_LINES;
+    if (change !== 'same' || skipped < 2) return lines;
+    return lines.toSpliced(CONTEXT_LINES, skipped, {
+      change: 'skipped',
+      text: `… ${skipped} unchanged lines`,
+    });
+  });
+}

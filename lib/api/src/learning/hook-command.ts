@@ -1,0 +1,116 @@
+import type { ExecOrigin } from '../resources/exec-origin.ts';
+import type { ExecutablePath } from '../paths/executable-path.ts';
+import { MAX_HOOK_COMMAND_CHARACTERS, MAX_HOOK_COMMANDS } from '../resources/limits.ts';
+import { isObject } from '../schema/validators.ts';
+
+/** Limit on the containers read from one list; far above any real pod. */
+const MAX_PARTS = 1_000;
+const PROBES = ['livenessProbe', 'readinessProbe', 'startupProbe'] as const;
+const HOOKS = ['postStart', 'preStop'] as const;
+const CONTAINER_LISTS = ['containers', 'initContainers'] as const;
+
+/** Multi-call binaries: each command is a link to one file, which the kernel reports. */
+const MULTI_CALL = new Set(['busybox', 'coreutils', 'toybox']);
+/** Common targets of the `sh` symlink. */
+const SHELLS = new Set(['ash', 'bash', 'dash', 'ksh', 'mksh', 'yash', 'zsh']);
+/** `python3` is a link to `python3.12`. */
+const VERSION = /^[-.0-9]+$/;
+
+/** Only this much of an inline script is read. */
+const MAX_SCRIPT_CHARACTERS = 4_096;
+/** A comment, a redirection with its target, an operator, or a word with its quotations. */
+const SHELL_TOKEN = /#.*|[\d&]?[<>]+&? *[^\s;&|()]*|[;&|()\n`]|(?:"[^"]*"|'[^']*'|\\.|[^\s;&|()<>`"'\\])+/g;
+/** Words that are followed by a command. */
+const BEFORE_COMMAND = /^(?:if|then|elif|else|while|until|do|exec|time|[!{]|\w+=.*)$/s;
+const BUILTINS = new Set(
+  '. : [ [[ } $ break case cd command continue done echo esac eval exit export false fi for kill local printf pwd read return set shift source test trap true type ulimit umask unset wait'.split(
+    ' ',
+  ),
+);
+
+/** The regular and init containers of an untrusted pod spec, by name. Ephemeral containers are not among them. */
+export function containersOf(spec: unknown): ReadonlyMap<string, Readonly<Record<string, unknown>>> {
+  const byName = new Map<string, Readonly<Record<string, unknown>>>();
+  for (const list of CONTAINER_LISTS) {
+    const containers = isObject(spec) ? spec[list] : undefined;
+    if (!Array.isArray(containers)) continue;
+    for (const container of containers.slice(0, MAX_PARTS) as unknown[]) {
+      if (isObject(container) && typeof container['name'] === 'string')
+        byName.set(container['name'], container);
+    }
+  }
+  return byName;
+}
+
+/** The programs that exec probes and lifecycle hooks name, for each of the {@link containersOf} a pod spec. */
+export function hookCommands(spec: unknown): ReadonlyMap<string, readonly string[]> {
+  return new Map(
+    Array.from(containersOf(spec), ([name, container]) => {
+      const words = wordsOf(container).map((word) => word.slice(0, MAX_HOOK_COMMAND_CHARACTERS));
+      return [name, [...new Set(words)].slice(0, MAX_HOOK_COMMANDS)];
+    }),
+  );
+}
+
+/**
+ * The origin of a learned exec, given the container's {@link hookCommands}. The kernel reports only that an exec entered
+ * from outside. Probes are recognized by their program, so a user who runs the same program counts as a probe.
+ */
+export function learnedOrigin(
+  origin: ExecOrigin,
+  path: ExecutablePath,
+  commands: readonly string[],
+): ExecOrigin {
+  return origin === 'exec' && commands.some((command) => isProgramOf(command, path)) ? 'probe' : origin;
+}
+
+function wordsOf(container: Readonly<Record<string, unknown>>): string[] {
+  const { lifecycle } = container;
+  const handlers = [
+    ...PROBES.map((probe) => container[probe]),
+    ...(isObject(lifecycle) ? HOOKS.map((hook) => lifecycle[hook]) : []),
+  ];
+  return handlers.flatMap((handler) => {
+    const exec = isObject(handler) ? handler['exec'] : undefined;
+    const command: unknown = isObject(exec) ? exec['command'] : undefined;
+    const [program, ...rest] = Array.isArray(command) ? (command as unknown[]) : [];
+    if (typeof program !== 'string' || program === '') return [];
+    const isShell = baseName(program) === 'sh' || SHELLS.has(baseName(program));
+    const option = rest.findIndex(
+      (word) => typeof word === 'string' && /^-[a-z]+$/.test(word) && word.includes('c'),
+    );
+    const script = isShell && option >= 0 ? rest[option + 1] : undefined;
+    return typeof script === 'string' ? [program, ...programsOfScript(script)] : [program];
+  });
+}
+
+/** The first word of each simple command. Misses commands within quotations and those that other programs start. */
+function* programsOfScript(script: string): Generator<string> {
+  let isFirst = true;
+  for (const [token] of script
+    .slice(0, MAX_SCRIPT_CHARACTERS)
+    .replaceAll('\\\n', ' ')
+    .matchAll(SHELL_TOKEN)) {
+    if (/^(?:#|[\d&]?[<>])/.test(token)) continue;
+    if (/^[;&|()\n`]$/.test(token)) isFirst = token !== ')';
+    else if (isFirst && !BEFORE_COMMAND.test(token)) {
+      isFirst = false;
+      const word = token.replaceAll(/["']/g, '');
+      if (word !== '' && !BUILTINS.has(word)) yield word;
+    }
+  }
+}
+
+/** A command is resolved through `PATH` and symlinks; the kernel reports the final file. */
+export function isProgramOf(command: string, path: ExecutablePath): boolean {
+  if (command === path) return true;
+  const name = baseName(command);
+  const file = baseName(path);
+  if (file === name || MULTI_CALL.has(file)) return true;
+  if (name === 'sh') return SHELLS.has(file);
+  return name !== '' && file.startsWith(name) && VERSION.test(file.slice(name.length));
+}
+
+function baseName(path: string): string {
+  return path.slice(path.lastIndexOf('/') + 1);
+}

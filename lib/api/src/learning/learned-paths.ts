@@ -1,0 +1,327 @@
+import { setCondition } from '../resources/condition.ts';
+import { type RulesByContainer, withExecutables } from '../resources/container-rules.ts';
+import { withoutDatedDirectory } from '../paths/dated-directory.ts';
+import type { ExecOrigin } from '../resources/exec-origin.ts';
+import {
+  executablePathFromBytes,
+  type ExecutableKind,
+  type ExecutablePath,
+} from '../paths/executable-path.ts';
+import { isDnsLabel, isDnsSubdomain } from '../schema/kubernetes-name.ts';
+import {
+  MAX_CONTAINERS,
+  MAX_LEARNED_BYTES,
+  MAX_LEARNED_PATHS,
+  MAX_OBSERVED_NAMES,
+  MAX_IMAGE_CHARACTERS,
+  MAX_OBSERVED_HOST_FILES,
+  MAX_OBSERVED_IMAGES,
+} from '../resources/limits.ts';
+import { isCovered } from '../policy/matcher.ts';
+import type { OwnerReference } from '../resources/object-meta.ts';
+import { earlier, later } from '../schema/timestamp.ts';
+import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
+
+const encoder = new TextEncoder();
+
+/** The optional fields of an observation. */
+export type ExecTraits = Pick<Observation, 'images' | 'firstProcess' | 'foreignRoot'>;
+
+/** Execs of one executable in one container that learning saw. */
+export interface LearnedExec extends ExecTraits {
+  readonly containerName: string;
+  readonly path: Uint8Array;
+  readonly kind: ExecutableKind;
+  readonly origin: ExecOrigin;
+  readonly count: number;
+  /** RFC 3339. */
+  readonly firstSeen: string;
+  readonly lastSeen: string;
+  readonly podName: string;
+  readonly nodeName: string;
+}
+
+/** `full`: the proposal is at a limit. `unlistable`: the path or container name is invalid in an allow-list. */
+export type LearningRefusal = 'full' | 'unlistable';
+
+export interface LearnedPath {
+  readonly containerName: string;
+  readonly executablePath: ExecutablePath;
+}
+
+export interface LearningResult {
+  readonly proposal: WorkloadPolicyProposal;
+  /** The paths that are new in the proposal. */
+  readonly added: readonly LearnedPath[];
+  readonly refused: readonly { readonly exec: LearnedExec; readonly reason: LearningRefusal }[];
+}
+
+/** Condition of a proposal that reached a learning limit. */
+export const FULL_CONDITION = 'Full';
+
+export const FULL = {
+  type: FULL_CONDITION,
+  status: 'True',
+  reason: 'PathLimitReached',
+  message:
+    `The proposal has reached a limit: ${MAX_LEARNED_PATHS} paths, ${MAX_LEARNED_BYTES / 1024} KiB of text ` +
+    `or ${MAX_CONTAINERS} containers. Add the missing executables manually.`,
+} as const;
+
+/** A proposal without paths. The owner is written in part: admission completes it. */
+export function createEmptyProposal(
+  name: string,
+  namespace: string,
+  owner?: Pick<OwnerReference, 'kind' | 'name'>,
+): WorkloadPolicyProposal {
+  return {
+    metadata: {
+      name,
+      namespace,
+      labels: new Map(),
+      annotations: new Map(),
+      ownerReferences: owner === undefined ? [] : [owner],
+    },
+    spec: { rulesByContainer: new Map() },
+  };
+}
+
+/** Adds new paths like {@link addPaths}, and counts the execs of listed paths in at most 100 observations. */
+export function learn(proposal: WorkloadPolicyProposal, execs: Iterable<LearnedExec>): LearningResult {
+  const rules = openRules(proposal.spec.rulesByContainer);
+  const observations = new Map(
+    (proposal.status?.observations ?? []).map((each) => [observationKey(each), each]),
+  );
+  let conditions = proposal.status?.conditions ?? [];
+  const added: LearnedPath[] = [];
+  const refused: LearningResult['refused'][number][] = [];
+
+  for (const exec of execs) {
+    const { containerName } = exec;
+    const path = listablePath(exec);
+    if (path === undefined || !isDnsLabel(containerName)) {
+      refused.push({ exec, reason: 'unlistable' });
+      continue;
+    }
+    const outcome = exec.foreignRoot === true ? 'host' : rules.add(containerName, path);
+    if (outcome === 'full') {
+      refused.push({ exec, reason: 'full' });
+      conditions = setCondition(conditions, FULL, exec.lastSeen);
+      continue;
+    }
+    if (outcome === 'added') added.push({ containerName, executablePath: path });
+    const observation = observationOf(exec, path);
+    const key = observationKey(observation);
+    const known = observations.get(key);
+    observations.set(key, known === undefined ? observation : mergeObservation(known, observation));
+  }
+
+  const kept = boundedObservations([...observations.values()], rules.rules);
+  const rulesByContainer = new Map(rules.rules);
+  for (const name of containersNeedingHostFiles(rulesByContainer, kept))
+    rulesByContainer.set(name, withExecutables(rulesByContainer.get(name), { foreignRoot: 'Allow' }));
+  return {
+    proposal: {
+      ...proposal,
+      spec: { ...proposal.spec, rulesByContainer },
+      status: {
+        ...proposal.status,
+        observations: kept,
+        conditions,
+        mergedFrom: proposal.status?.mergedFrom ?? [],
+      },
+    },
+    added,
+    refused,
+  };
+}
+
+/** The containers that ran host files, and whose `foreignRoot` is not set yet. */
+export function containersNeedingHostFiles(
+  rules: RulesByContainer,
+  observations: readonly Observation[],
+): string[] {
+  const observed = new Set(
+    observations.filter((each) => each.foreignRoot === true).map((each) => each.containerName),
+  );
+  return [...observed].filter(
+    (name) => rules.has(name) && rules.get(name)?.executables.foreignRoot === undefined,
+  );
+}
+
+/**
+ * Limits observations. Prefers a few host files of each container, then listed paths. An agent can report a path before
+ * or after it adds the path to the allow-list.
+ */
+export function boundedObservations(
+  observations: readonly Observation[],
+  rules: RulesByContainer,
+): readonly Observation[] {
+  const hostFiles = new Map<string, number>();
+  const sampled = observations.filter(({ containerName, foreignRoot }) => {
+    if (foreignRoot !== true) return true;
+    const count = (hostFiles.get(containerName) ?? 0) + 1;
+    hostFiles.set(containerName, count);
+    return count <= MAX_OBSERVED_HOST_FILES;
+  });
+  if (sampled.length <= MAX_LEARNED_PATHS) return sampled;
+  const {
+    host = [],
+    listed = [],
+    other = [],
+  } = Object.groupBy(sampled, ({ containerName, executablePath, foreignRoot }) => {
+    if (foreignRoot === true) return 'host';
+    return rules.get(containerName)?.executables.allowed.includes(executablePath) === true
+      ? 'listed'
+      : 'other';
+  });
+  return [...host, ...listed, ...other].slice(0, MAX_LEARNED_PATHS);
+}
+
+/** Combines traits, oldest first, within the limits of an observation. Omits what is empty or false. */
+export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
+  const images = new Set<string>();
+  const merged: { images?: string[]; firstProcess?: true; foreignRoot?: true } = {};
+  for (const traits of all) {
+    for (const image of traits.images ?? [])
+      if (image !== '' && image.length <= MAX_IMAGE_CHARACTERS) images.add(image);
+  }
+  if (images.size > 0) merged.images = [...images].slice(-MAX_OBSERVED_IMAGES);
+  if (all.some(({ firstProcess }) => firstProcess === true)) merged.firstProcess = true;
+  if (all.some(({ foreignRoot }) => foreignRoot === true)) merged.foreignRoot = true;
+  return merged;
+}
+
+/**
+ * Appends new paths up to the learning limits. Existing paths stay, even beyond the limits, except that a path replaces its
+ * forms with a dated directory.
+ */
+export function addPaths(
+  before: RulesByContainer,
+  paths: Iterable<LearnedPath>,
+): {
+  readonly rules: RulesByContainer;
+  readonly added: readonly LearnedPath[];
+  /** Paths beyond the limits. */
+  readonly refused: readonly LearnedPath[];
+} {
+  const open = openRules(before);
+  const added: LearnedPath[] = [];
+  const refused: LearnedPath[] = [];
+  for (const path of paths) {
+    const outcome = open.add(path.containerName, path.executablePath);
+    if (outcome === 'added') added.push(path);
+    if (outcome === 'full') refused.push(path);
+  }
+  return { rules: open.rules, added, refused };
+}
+
+/** Merges observations of one path in one container. Keeps the first ten pod and node names. */
+export function mergeObservation(known: Observation, repeat: Observation): Observation {
+  return {
+    ...known,
+    count: Math.min(known.count + repeat.count, Number.MAX_SAFE_INTEGER),
+    firstSeen: earlier(known.firstSeen, repeat.firstSeen),
+    lastSeen: later(known.lastSeen, repeat.lastSeen),
+    origins: [...new Set([...known.origins, ...repeat.origins])],
+    pods: firstNames(known.pods, repeat.pods),
+    nodes: firstNames(known.nodes, repeat.nodes),
+    ...mergeTraits(known, repeat),
+  };
+}
+
+/**
+ * The observation of each listed path, by {@link observationKey}. Observations of a volume file under several dates are
+ * merged into the first listed path of that file.
+ */
+export function observationsOfRules({
+  spec,
+  status,
+}: Pick<WorkloadPolicyProposal, 'spec' | 'status'>): ReadonlyMap<string, Observation> {
+  const listed = new Map<string, ExecutablePath>();
+  for (const [containerName, { executables }] of spec.rulesByContainer) {
+    for (const path of executables.allowed) {
+      const short = `${containerName} ${withoutDatedDirectory(path) ?? path}`;
+      if (!listed.has(short)) listed.set(short, path);
+    }
+    for (const path of executables.allowed) listed.set(`${containerName} ${path}`, path);
+  }
+  const observations = new Map<string, Observation>();
+  for (const observation of status?.observations ?? []) {
+    const { containerName, executablePath: seen } = observation;
+    const executablePath =
+      listed.get(`${containerName} ${seen}`) ??
+      listed.get(`${containerName} ${withoutDatedDirectory(seen) ?? seen}`);
+    if (executablePath === undefined) continue;
+    const own = { ...observation, executablePath };
+    const known = observations.get(observationKey(own));
+    observations.set(observationKey(own), known === undefined ? own : mergeObservation(known, own));
+  }
+  return observations;
+}
+
+/** A copy of rules that paths can be added to. */
+function openRules(before: RulesByContainer): {
+  readonly rules: RulesByContainer;
+  add(containerName: string, path: ExecutablePath): 'added' | 'listed' | 'full';
+} {
+  const rules = new Map(before);
+  let count = 0;
+  let bytes = 0;
+  for (const { executables } of rules.values()) {
+    count += executables.allowed.length;
+    for (const path of executables.allowed) bytes += byteLength(path);
+  }
+  return {
+    rules,
+    add(containerName, path) {
+      const known = rules.get(containerName);
+      const allowed = known?.executables.allowed ?? [];
+      if (isCovered(known?.executables, path)) return 'listed';
+      const replaced = new Set(allowed.filter((listed) => withoutDatedDirectory(listed) === path));
+      let after = bytes + byteLength(path);
+      for (const listed of replaced) after -= byteLength(listed);
+      if (count - replaced.size >= MAX_LEARNED_PATHS || after > MAX_LEARNED_BYTES) return 'full';
+      if (known === undefined && rules.size >= MAX_CONTAINERS) return 'full';
+      const kept = replaced.size === 0 ? allowed : allowed.filter((listed) => !replaced.has(listed));
+      rules.set(containerName, withExecutables(known, { allowed: [...kept, path] }));
+      count += 1 - replaced.size;
+      bytes = after;
+      return 'added';
+    },
+  };
+}
+
+function byteLength(path: ExecutablePath): number {
+  return encoder.encode(path).length;
+}
+
+function firstNames(known: readonly string[], more: readonly string[]): readonly string[] {
+  return [...new Set([...known, ...more])].slice(0, MAX_OBSERVED_NAMES);
+}
+
+/** Equal for observations of one executable in one container. */
+export function observationKey({ containerName, executablePath }: Observation): string {
+  return `${containerName} ${executablePath}`;
+}
+
+function observationOf(exec: LearnedExec, executablePath: ExecutablePath): Observation {
+  const { containerName, count, firstSeen, lastSeen, origin, podName, nodeName } = exec;
+  return {
+    containerName,
+    executablePath,
+    count,
+    firstSeen,
+    lastSeen,
+    origins: [origin],
+    pods: [podName].filter((name) => isDnsSubdomain(name)),
+    nodes: [nodeName].filter((name) => isDnsSubdomain(name)),
+    ...mergeTraits(exec),
+  };
+}
+
+function listablePath({ path, kind }: LearnedExec): ExecutablePath | undefined {
+  if (kind !== 'file') return undefined;
+  const parsed = executablePathFromBytes(path);
+  return parsed.ok ? parsed.value : undefined;
+}

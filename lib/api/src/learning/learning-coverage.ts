@@ -1,0 +1,135 @@
+import type { ExecutableRules } from '../resources/container-rules.ts';
+import { lookedUpInVolume } from '../paths/dated-directory.ts';
+import { parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
+import { hookCommands, isProgramOf } from './hook-command.ts';
+import { FULL_CONDITION, observationsOfRules, type LearnedPath } from './learned-paths.ts';
+import { MAX_OBSERVED_NAMES } from '../resources/limits.ts';
+import { isCovered } from '../policy/matcher.ts';
+import type {
+  HookCommand,
+  Observation,
+  WorkloadPolicyProposal,
+} from '../resources/workload-policy-proposal.ts';
+
+/** What learning saw of a container, and what it missed. */
+export interface ContainerCoverage {
+  readonly containerName: string;
+  /** From the first observed exec to the last. */
+  readonly observedMs: number;
+  readonly pods: number;
+  /** Observations keep only some pod names, so there may have been more pods. */
+  readonly morePods: boolean;
+  readonly startSeen: boolean;
+  /** The proposal reached a limit. */
+  readonly full: boolean;
+  /** Programs of probes and hooks that are not allowed. Those without a path could not be resolved. */
+  readonly missingCommands: readonly MissingCommand[];
+}
+
+export interface MissingCommand {
+  readonly command: string;
+  readonly executablePath?: ExecutablePath;
+}
+
+/** Evaluates each container of a proposal and, if it is known, of its workload's pod spec. */
+export function learningCoverage(
+  { spec, status }: WorkloadPolicyProposal,
+  podSpec?: unknown,
+): readonly ContainerCoverage[] {
+  const declared = hookCommands(podSpec);
+  const full =
+    status?.conditions.some((each) => each.type === FULL_CONDITION && each.status === 'True') ?? false;
+  return [...new Set([...spec.rulesByContainer.keys(), ...declared.keys()])].map((containerName) => {
+    const observations = (status?.observations ?? []).filter((each) => each.containerName === containerName);
+    const times = observations.flatMap(({ firstSeen, lastSeen }) => [
+      Date.parse(firstSeen),
+      Date.parse(lastSeen),
+    ]);
+    const reported =
+      status?.hookCommands?.find((each) => each.containerName === containerName)?.commands ?? [];
+    const rules = spec.rulesByContainer.get(containerName)?.executables;
+    return {
+      containerName,
+      observedMs: times.length === 0 ? 0 : Math.max(...times) - Math.min(...times),
+      pods: new Set(observations.flatMap(({ pods }) => pods)).size,
+      morePods: observations.some(({ pods }) => pods.length >= MAX_OBSERVED_NAMES),
+      startSeen: isStartSeen(observations),
+      full,
+      missingCommands: missingCommands(declared.get(containerName), reported, rules),
+    };
+  });
+}
+
+function isStartSeen(observations: readonly Observation[]): boolean {
+  if (observations.some(({ firstProcess }) => firstProcess === true)) return true;
+  // Earlier agents do not mark the first process. They take a snapshot of each container that already runs.
+  const origins = new Set(observations.flatMap((each) => each.origins));
+  return origins.has('entrypoint') && !origins.has('snapshot');
+}
+
+/** `declared` is undefined for a container that the pod spec does not have, such as an injected one. */
+function missingCommands(
+  declared: readonly string[] | undefined,
+  reported: readonly HookCommand[],
+  rules: ExecutableRules | undefined,
+): MissingCommand[] {
+  return (declared ?? reported.map(({ command }) => command)).flatMap((command) => {
+    const report = reported.find((each) => each.command === command);
+    if (report === undefined && rules?.allowed.some((path) => isProgramOf(command, path)) === true) return [];
+    const path = parseExecutablePath(report?.executablePath ?? '');
+    if (!path.ok) return [{ command }];
+    return isCovered(rules, path.value) ? [] : [{ command, executablePath: path.value }];
+  });
+}
+
+/** A pod of the workload that has not finished. Times are milliseconds since 1970. */
+export interface RunningPod {
+  readonly name: string;
+  readonly createdMs: number;
+  /** The latest start of one of its containers. */
+  readonly startedMs: number;
+}
+
+/** Execs up to this long after the start of a container belong to that start. */
+const STARTUP_MS = 10 * 60_000;
+const CLOCK_SKEW_MS = 60_000;
+
+/**
+ * The paths that were last started before `sinceMs`. Excludes what a running pod needed to start or was found running,
+ * the programs of probes and hooks, and paths without an observation.
+ */
+export function unusedPaths(
+  proposal: WorkloadPolicyProposal,
+  running: readonly RunningPod[],
+  sinceMs: number,
+): LearnedPath[] {
+  const isOfHook = ({ containerName, executablePath }: Observation): boolean =>
+    (proposal.status?.hookCommands ?? []).some(
+      (each) =>
+        each.containerName === containerName &&
+        each.commands.some((hook) => hook.executablePath === executablePath),
+    );
+  const isUnused = (each: Observation): boolean =>
+    Date.parse(each.lastSeen) < sinceMs && !isOfHook(each) && !running.some((pod) => isNeededBy(pod, each));
+  // All dated forms of a volume's file stay or go together.
+  const byFile = Map.groupBy(
+    observationsOfRules(proposal).values(),
+    (each) => `${each.containerName} ${lookedUpInVolume(each.executablePath).path}`,
+  );
+  return [...byFile.values()]
+    .filter((forms) => forms.every(isUnused))
+    .flat()
+    .map(({ containerName, executablePath }) => ({ containerName, executablePath }));
+}
+
+function isNeededBy({ name, createdMs, startedMs }: RunningPod, observation: Observation): boolean {
+  const { pods, origins, firstSeen, lastSeen, firstProcess = false } = observation;
+  // The pods of a StatefulSet reuse their names.
+  const mayHaveRun =
+    Date.parse(lastSeen) >= createdMs - CLOCK_SKEW_MS &&
+    (pods.includes(name) || pods.length >= MAX_OBSERVED_NAMES);
+  return (
+    mayHaveRun &&
+    (firstProcess || origins.includes('snapshot') || Date.parse(firstSeen) <= startedMs + STARTUP_MS)
+  );
+}

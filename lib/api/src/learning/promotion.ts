@@ -1,0 +1,145 @@
+import { createHash } from 'node:crypto';
+import { POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
+import { type FieldError, formatFieldError, quote, type Parsed } from '../schema/field-error.ts';
+import {
+  EVIDENCE_ANNOTATION,
+  PROMOTE_LABEL,
+  PROMOTED_FROM_LABEL,
+  WORKLOAD_POLICY_KIND,
+  POLICY_NAME_ANNOTATION,
+} from '../resources/api-names.ts';
+import { objectNameError } from '../schema/kubernetes-name.ts';
+import { MAX_MESSAGE_CHARACTERS } from '../resources/limits.ts';
+import { escapeUnprintable } from '../schema/printable-text.ts';
+import { promotionEvidence } from './promotion-evidence.ts';
+import {
+  DEFAULT_UNLISTED_CONTAINERS,
+  MAX_POLICY_NAME_CHARACTERS,
+  type WorkloadPolicy,
+} from '../resources/workload-policy.ts';
+import {
+  parseWorkloadPolicyProposal,
+  type WorkloadPolicyProposal,
+} from '../resources/workload-policy-proposal.ts';
+import { customKind } from '../resources/workload-type.ts';
+import { workloadOfProposal, type WorkloadReference } from '../resources/workload.ts';
+
+/** Proposal condition: `True` while the requested promotion fails. */
+export const PROMOTION_FAILED_CONDITION = 'PromotionFailed';
+
+const NAME_HASH_CHARACTERS = 10;
+
+export interface PromotionFailure {
+  readonly reason: PromotionFailureReason;
+  /** One line of at most 1,024 characters, with the remedy. */
+  readonly message: string;
+}
+
+/** `PolicyRefused`: the API server or a third-party admission check rejects the policy. */
+export type PromotionFailureReason =
+  | 'InvalidMode'
+  | 'NameTooLong'
+  | 'InvalidName'
+  | 'InvalidProposal'
+  | 'PolicyExists'
+  | 'PolicyRefused';
+
+export type PromotionDecision =
+  | { readonly action: 'create'; readonly policy: WorkloadPolicy }
+  | { readonly action: 'fail'; readonly failure: PromotionFailure };
+
+/** The mode that a proposal's promote label asks for, or why there is none. */
+export function requestedMode(label: string): PolicyMode | PromotionFailure {
+  const mode = POLICY_MODES.find((each) => each === label);
+  if (mode !== undefined) return mode;
+  return promotionFailure(
+    'InvalidMode',
+    `the label ${PROMOTE_LABEL} has the value ${quote(label)}; expected ${POLICY_MODES.join(' or ')}; set one of them, or remove the label`,
+  );
+}
+
+/** Decides a promotion from the stored proposal and the value of its promote label. */
+export function decidePromotion(input: unknown, label: string): PromotionDecision {
+  const mode = requestedMode(label);
+  if (typeof mode !== 'string') return { action: 'fail', failure: mode };
+  const parsed = parseWorkloadPolicyProposal(input);
+  if (!parsed.ok) return failed('InvalidProposal', parsed.errors);
+  const promoted = promote(parsed.value, mode);
+  if (!promoted.ok) {
+    const name = parsed.value.metadata.annotations.get(POLICY_NAME_ANNOTATION) ?? '';
+    return failed(name.length > MAX_POLICY_NAME_CHARACTERS ? 'NameTooLong' : 'InvalidName', promoted.errors);
+  }
+  const { metadata, spec } = promoted.value;
+  const annotations = new Map([[EVIDENCE_ANNOTATION, promotionEvidence(parsed.value)]]);
+  return { action: 'create', policy: { metadata: { ...metadata, annotations }, spec } };
+}
+
+/** An unrelated policy already has the proposal's name. */
+export function policyExists(name: string): PromotionFailure {
+  return promotionFailure(
+    'PolicyExists',
+    `${WORKLOAD_POLICY_KIND} ${quote(name)} exists and was not made from this proposal; delete it to have the proposal ` +
+      `promoted, or remove the label ${PROMOTE_LABEL} and edit the policy`,
+  );
+}
+
+export function policyRefused(response: string): PromotionFailure {
+  return promotionFailure(
+    'PolicyRefused',
+    `the policy was refused: ${escapeUnprintable(response)}; the controller retries every few minutes`,
+  );
+}
+
+function failed(reason: PromotionFailureReason, errors: readonly FieldError[]): PromotionDecision {
+  return { action: 'fail', failure: promotionFailure(reason, errors.map(formatFieldError).join('; ')) };
+}
+
+function promotionFailure(reason: PromotionFailureReason, message: string): PromotionFailure {
+  const characters = Array.from(message);
+  if (characters.length <= MAX_MESSAGE_CHARACTERS) return { reason, message };
+  return { reason, message: `${characters.slice(0, MAX_MESSAGE_CHARACTERS - 1).join('')}…` };
+}
+
+/** A proposal's name as a label value, and the default name of its policy. A long name is cut and ends with a hash. */
+export function shortName(proposalName: string): string {
+  if (proposalName.length <= MAX_POLICY_NAME_CHARACTERS) return proposalName;
+  const hash = createHash('sha256').update(proposalName).digest('hex').slice(0, NAME_HASH_CHARACTERS);
+  const start = proposalName.slice(0, MAX_POLICY_NAME_CHARACTERS - NAME_HASH_CHARACTERS - 1);
+  return `${start.replace(/[.-]+$/, '')}-${hash}`;
+}
+
+/** The workload of a proposal. The prefix of a custom workload is configured, so only the owner identifies it. */
+export function proposalWorkload({ metadata }: WorkloadPolicyProposal): WorkloadReference | undefined {
+  const [owner] = metadata.ownerReferences;
+  const kind = owner && customKind(owner);
+  return owner && kind !== undefined ? { kind, name: owner.name } : workloadOfProposal(metadata.name);
+}
+
+/** Creates a policy with the proposal's allow-lists. If its name differs from the proposal's, it names the workload. */
+export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Parsed<WorkloadPolicy> {
+  const { name: source, namespace, annotations } = proposal.metadata;
+  const requested = annotations.get(POLICY_NAME_ANNOTATION);
+  const name = requested ?? shortName(source);
+  const workload = name === source ? undefined : proposalWorkload(proposal);
+  const field = requested === undefined ? ['name'] : ['annotations', POLICY_NAME_ANNOTATION];
+  const error = objectNameError(name, ['metadata', ...field], MAX_POLICY_NAME_CHARACTERS);
+  if (error !== undefined) return { ok: false, errors: [error] };
+  return {
+    ok: true,
+    value: {
+      metadata: {
+        name,
+        namespace,
+        labels: new Map([[PROMOTED_FROM_LABEL, shortName(source)]]),
+        annotations: new Map(),
+        ownerReferences: [],
+      },
+      spec: {
+        mode,
+        unlistedContainers: DEFAULT_UNLISTED_CONTAINERS,
+        binding: { autoBind: false, ...(workload && { workload }) },
+        rulesByContainer: new Map(proposal.spec.rulesByContainer),
+      },
+    },
+  };
+}

@@ -1,0 +1,98 @@
+import type { PolicyMode, ContainerRules } from '../resources/container-rules.ts';
+import { formatFieldError } from '../schema/field-error.ts';
+import { POLICY_LABEL, MODE_LABEL } from '../resources/api-names.ts';
+import { objectNameError } from '../schema/kubernetes-name.ts';
+import {
+  MAX_POLICY_NAME_CHARACTERS,
+  type WorkloadPolicySpec,
+  type WorkloadPolicy,
+} from '../resources/workload-policy.ts';
+
+/** The policy that a pod's label selects. */
+export type PolicyBinding =
+  | { readonly kind: 'unlabelled' }
+  /** An empty label explicitly selects no policy. */
+  | { readonly kind: 'empty' }
+  | { readonly kind: 'policy'; readonly policyName: string }
+  /** No policy can have this name. `message` is safe to print. */
+  | { readonly kind: 'invalid'; readonly message: string };
+
+/** Reads the policy label of a pod. Never throws on tenant input. */
+export function readPolicyBinding(labels: ReadonlyMap<string, string>): PolicyBinding {
+  const value = labels.get(POLICY_LABEL);
+  if (value === undefined) return { kind: 'unlabelled' };
+  if (value === '') return { kind: 'empty' };
+  const error = objectNameError(value, ['metadata', 'labels', POLICY_LABEL], MAX_POLICY_NAME_CHARACTERS);
+  return error === undefined
+    ? { kind: 'policy', policyName: value }
+    : { kind: 'invalid', message: formatFieldError(error) };
+}
+
+/** Whether a pod asks for monitor mode. */
+export function isCanary(labels: ReadonlyMap<string, string>): boolean {
+  return labels.get(MODE_LABEL) === 'monitor';
+}
+
+/** The mode of a container. With `pod`, an open monitor window counts too. */
+export function containerMode(
+  spec: Pick<WorkloadPolicySpec, 'mode' | 'rulesByContainer' | 'defaultRules' | 'allowPodMonitorUntil'>,
+  container: string,
+  pod?: { readonly labels: ReadonlyMap<string, string>; readonly nowMs: number },
+): PolicyMode {
+  if (pod && isCanary(pod.labels) && pod.nowMs < Date.parse(spec.allowPodMonitorUntil ?? ''))
+    return 'monitor';
+  return rulesOf(spec, container)?.mode ?? spec.mode;
+}
+
+/** The container's own rules, or else the policy's `defaultRules`. */
+export function rulesOf(
+  spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>,
+  container: string,
+): ContainerRules | undefined {
+  return spec.rulesByContainer.get(container) ?? spec.defaultRules;
+}
+
+/** Whether the policy checks the execs of the container. */
+export function isRestricted(spec: WorkloadPolicySpec, container: string): boolean {
+  return rulesOf(spec, container) !== undefined || spec.unlistedContainers === 'deny';
+}
+
+interface DefaultCandidate {
+  readonly metadata: { readonly name: string; readonly creationTimestamp?: unknown };
+  readonly spec: Pick<WorkloadPolicySpec, 'binding'>;
+}
+
+/** The default among the policies of one namespace: the oldest with `namespaceDefault`, then the first by name. */
+export function findNamespaceDefault<T extends DefaultCandidate>(policies: Iterable<T>): T | undefined {
+  const createdAt = ({ metadata }: T): number => Date.parse(String(metadata.creationTimestamp)) || 0;
+  return Array.from(policies)
+    .filter(({ spec }) => spec.binding.namespaceDefault === true)
+    .sort(
+      (one, other) => createdAt(one) - createdAt(other) || (one.metadata.name < other.metadata.name ? -1 : 1),
+    )[0];
+}
+
+/** The default of each namespace that has one. */
+export function findNamespaceDefaults(
+  policies: Iterable<WorkloadPolicy>,
+): ReadonlyMap<string, WorkloadPolicy> {
+  const defaults = new Map<string, WorkloadPolicy>();
+  for (const [namespace, candidates] of Map.groupBy(policies, ({ metadata }) => metadata.namespace)) {
+    const found = findNamespaceDefault(candidates);
+    if (found !== undefined) defaults.set(namespace, found);
+  }
+  return defaults;
+}
+
+/**
+ * Whether the namespace's default applies to a container. `named` is the policy that the pod's label names. If that is
+ * missing, the pod is refused and the default does not apply.
+ */
+export function isBoundByDefault(
+  { labels, container }: { readonly labels: ReadonlyMap<string, string>; readonly container: string },
+  named: WorkloadPolicySpec | undefined,
+  namespaceDefault: WorkloadPolicySpec | undefined,
+): boolean {
+  if (namespaceDefault === undefined || !isRestricted(namespaceDefault, container)) return false;
+  return (labels.get(POLICY_LABEL) ?? '') === '' || (named !== undefined && !isRestricted(named, container));
+}

@@ -1,0 +1,114 @@
+import { rulesOf } from './binding.ts';
+import { executablePath, POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
+import type { ExecutablePath } from '../paths/executable-path.ts';
+import { formatFieldPath, type Parsed } from '../schema/field-error.ts';
+import { FILE_FACT_FIELDS, toFileFacts, type FileFacts } from '../resources/file-state.ts';
+import { API_VERSION } from '../resources/api-names.ts';
+import { dnsLabel } from '../schema/kubernetes-name.ts';
+import { type Decision, decidePath, isCovered } from './matcher.ts';
+import { list, mapped, object, oneOf, parseWith, text, type Check, flag } from '../schema/validators.ts';
+import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
+
+export const POLICY_TEST_KIND = 'PolicyTest';
+
+/** `deny`: not on the allow-list, so denied in protect mode and reported in monitor mode. */
+export type ExpectedAnswer = 'allow' | 'deny';
+
+export interface ExpectedExec extends FileFacts {
+  readonly container: string;
+  readonly path: ExecutablePath;
+  readonly expect: ExpectedAnswer;
+  readonly mountNamespace: 'own' | 'other';
+  /** The path names a host file. */
+  readonly foreignRoot?: boolean;
+}
+
+/** Execs and their expected decisions. */
+export interface PolicyTest {
+  readonly name: string;
+  /** The file of the policy, relative to that of the test. */
+  readonly policy: string;
+  /** Which policy of the file; needed where it holds several. */
+  readonly policyName?: string;
+  readonly expectMode?: PolicyMode;
+  readonly execs: readonly ExpectedExec[];
+}
+
+const MAX_EXECS = 10_000;
+const name = text({ max: 253 });
+
+const expectedExec: Check<ExpectedExec> = mapped(
+  object(
+    { container: dnsLabel, path: executablePath, expect: oneOf(['allow', 'deny']) },
+    { mountNamespace: oneOf(['own', 'other']), foreignRoot: flag, ...FILE_FACT_FIELDS },
+  ),
+  (exec) => ({ ...exec, mountNamespace: exec.mountNamespace ?? 'own' }),
+);
+
+const policyTest: Check<PolicyTest> = mapped(
+  object(
+    {
+      apiVersion: oneOf([API_VERSION]),
+      kind: oneOf([POLICY_TEST_KIND]),
+      metadata: object({ name }, {}),
+      policy: text({ max: 4096 }),
+      execs: list(expectedExec, { max: MAX_EXECS }),
+    },
+    { policyName: name, expectMode: oneOf(POLICY_MODES) },
+  ),
+  ({ metadata, policy, policyName, expectMode, execs }) => ({
+    name: metadata.name,
+    policy,
+    execs,
+    ...(policyName !== undefined && { policyName }),
+    ...(expectMode !== undefined && { expectMode }),
+  }),
+);
+
+/** Reads a PolicyTest from what YAML yields. Every unknown field is an error. */
+export function parsePolicyTest(input: unknown): Parsed<PolicyTest> {
+  return parseWith(policyTest, input);
+}
+
+export interface PolicyTestCase {
+  readonly title: string;
+  /** The actual result; undefined if the case passed. */
+  readonly failure?: string;
+}
+
+/** Evaluates each exec of a test against a policy. */
+export function runPolicyTest(test: PolicyTest, policy: WorkloadPolicySpec): PolicyTestCase[] {
+  const cases = test.execs.map((exec, index): PolicyTestCase => {
+    const { container, path, expect, mountNamespace } = exec;
+    const decision = decidePath(policy, container, path, exec);
+    const owner = exec.foreignRoot === true ? ' of the host' : '';
+    const place = `${owner}${mountNamespace === 'other' ? ' from another mount namespace' : ''}`;
+    const facts = Object.values(toFileFacts(exec)).join(', ');
+    const title = `${container}: ${path}${facts && ` (${facts})`}${place} is ${expect === 'allow' ? 'allowed' : 'denied'}`;
+    const answer: ExpectedAnswer = decision.outcome === 'violation' ? 'deny' : 'allow';
+    if (answer === expect) return { title };
+    const isExempt =
+      decision.outcome === 'allowed' && !isCovered(rulesOf(policy, container)?.executables, path);
+    const why = isExempt
+      ? 'the rules allow such a file without listing its path'
+      : describe(decision, container);
+    return { title, failure: `${formatFieldPath(['execs', index])}: ${why}` };
+  });
+  if (test.expectMode === undefined) return cases;
+  const title = `the mode is ${test.expectMode}`;
+  const isRight = policy.mode === test.expectMode;
+  return [{ title, ...(!isRight && { failure: `the mode is ${policy.mode}` }) }, ...cases];
+}
+
+function describe(decision: Decision, container: string): string {
+  switch (decision.outcome) {
+    case 'allowed':
+      return 'the path is on the allow-list';
+    case 'unrestricted':
+      return `the policy does not name container ${container} and does not restrict such containers`;
+    case 'unchecked':
+      return `the rules of ${container} leave host files or other mount namespaces unchecked`;
+    case 'violation':
+      return `the exec is a violation (${decision.reason})`;
+  }
+}

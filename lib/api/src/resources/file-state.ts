@@ -1,0 +1,59 @@
+import { oneOf } from '../schema/validators.ts';
+
+/**
+ * How a file relates to the container's image.
+ * - `Image`: unchanged. `Volume`: on another file system, so it cannot be compared.
+ * - `Created`: new in the container.
+ * - `Modified`: a copy of an image's file, made by a write, `chmod`, `chown` or `touch`.
+ * - `Metadata`: its content is still the image's. Only overlay mounts with `metacopy=on` distinguish this.
+ */
+export type FileState = (typeof FILE_STATES)[number];
+export const FILE_STATES = ['Image', 'Volume', 'Created', 'Modified', 'Metadata'] as const;
+
+/** How a file was executed: by exec, from a script's first line, as a mapping, or as an interpreter's argument. */
+export type FileUse = (typeof FILE_USES)[number];
+export const FILE_USES = ['Program', 'Interpreter', 'Library', 'Script'] as const;
+
+/** Reported only under rules that compare files with the image. */
+export interface FileFacts {
+  readonly fileState?: FileState;
+  readonly loadedAs?: FileUse;
+}
+
+export const FILE_FACT_FIELDS = { fileState: oneOf(FILE_STATES), loadedAs: oneOf(FILE_USES) };
+
+export function isChanged(state: FileState | undefined): boolean {
+  return state !== undefined && state !== 'Image' && state !== 'Volume';
+}
+
+/** Copies the fields that have a known value. */
+export function toFileFacts(source: {
+  readonly fileState?: unknown;
+  readonly loadedAs?: unknown;
+}): FileFacts {
+  const fileState = FILE_STATES.find((known) => known === source.fileState);
+  const loadedAs = FILE_USES.find((known) => known === source.loadedAs);
+  return { ...(fileState && { fileState }), ...(loadedAs && { loadedAs }) };
+}
+
+const ALLOW_DRIFT = 'set drift: Allow for the container and list the path';
+
+/** The cause and remedy of a violation that listing its path does not resolve, as a clause. */
+export function describeFileViolation({
+  fileState,
+  loadedAs,
+  reason,
+}: FileFacts & { readonly reason?: string }): string | undefined {
+  if (loadedAs === 'Script')
+    return 'an interpreter read this script, which is not from the image; it is never denied';
+  if (loadedAs === 'Library' && reason === 'Memfd')
+    return 'it is a memory file mapped as executable; if that is intended, set memoryFiles: Allow';
+  if (loadedAs === 'Library')
+    return 'it is a library that is not from the image; if that is intended, add it to allowedLibraries';
+  if (reason !== 'Changed') return undefined;
+  if (fileState === 'Metadata')
+    return `its mode, owner or name was changed in the container; if that is intended, ${ALLOW_DRIFT}`;
+  if (fileState === 'Modified')
+    return `it was changed in the container; if the entrypoint does that, also by chmod or chown, ${ALLOW_DRIFT}`;
+  return `it was created in the container; if that is intended, ${ALLOW_DRIFT}`;
+}

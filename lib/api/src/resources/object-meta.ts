@@ -1,0 +1,75 @@
+import { DEFAULT_NAMESPACE } from './api-names.ts';
+import { dnsLabel, objectName } from '../schema/kubernetes-name.ts';
+import { flag, list, mapOf, mapped, object, text, wholeNumber, type Check } from '../schema/validators.ts';
+import { timestamp } from '../schema/timestamp.ts';
+
+/** The part of Kubernetes' ObjectMeta that the product reads or writes. */
+export interface ObjectMeta {
+  readonly name: string;
+  readonly namespace: string;
+  readonly uid?: string;
+  readonly resourceVersion?: string;
+  readonly generation?: number;
+  readonly creationTimestamp?: string;
+  readonly deletionTimestamp?: string;
+  readonly labels: ReadonlyMap<string, string>;
+  readonly annotations: ReadonlyMap<string, string>;
+  readonly ownerReferences: readonly OwnerReference[];
+}
+
+/** An agent writes kind and name only; admission completes the rest. */
+export interface OwnerReference {
+  readonly kind: string;
+  readonly name: string;
+  readonly apiVersion?: string;
+  readonly uid?: string;
+  readonly controller?: boolean;
+  readonly blockOwnerDeletion?: boolean;
+}
+
+/** The API server's limit for all annotations of an object together. */
+const MAX_VALUE_CHARACTERS = 262_144;
+const MAX_ENTRIES = 1000;
+
+const short = text({ max: 253 });
+const textMap = mapOf(text({ max: 317 }), text({ max: MAX_VALUE_CHARACTERS }), { max: MAX_ENTRIES });
+/** Fields that the product neither reads nor writes. */
+const ignored: Check<never> = () => null;
+/** Kubernetes tools print `creationTimestamp: null` for a new object. */
+const timestampOrNull: Check<string> = (input, at, findings) =>
+  input === null ? null : timestamp(input, at, findings);
+
+const ownerReference: Check<OwnerReference> = object(
+  { kind: short, name: short },
+  { apiVersion: short, uid: short, controller: flag, blockOwnerDeletion: flag },
+);
+
+/** @param maxName longest name of the kind, in characters */
+export function objectMeta(maxName?: number): Check<ObjectMeta> {
+  const check = object(
+    { name: objectName(maxName) },
+    {
+      namespace: dnsLabel,
+      uid: short,
+      resourceVersion: short,
+      generation: wholeNumber({ min: 0 }),
+      creationTimestamp: timestampOrNull,
+      deletionTimestamp: timestamp,
+      labels: textMap,
+      annotations: textMap,
+      ownerReferences: list(ownerReference, { max: MAX_ENTRIES }),
+      generateName: ignored,
+      deletionGracePeriodSeconds: ignored,
+      finalizers: ignored,
+      managedFields: ignored,
+      selfLink: ignored,
+    },
+  );
+  return mapped(check, (meta) => ({
+    ...meta,
+    namespace: meta.namespace ?? DEFAULT_NAMESPACE,
+    labels: meta.labels ?? new Map<string, string>(),
+    annotations: meta.annotations ?? new Map<string, string>(),
+    ownerReferences: meta.ownerReferences ?? [],
+  }));
+}

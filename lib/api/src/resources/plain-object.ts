@@ -1,0 +1,88 @@
+import {
+  DEFAULT_OTHER_MOUNT_NAMESPACES,
+  type RulesByContainer,
+  type ContainerRules,
+} from './container-rules.ts';
+import { API_VERSION, WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from './api-names.ts';
+import type { ObjectMeta } from './object-meta.ts';
+import { DEFAULT_UNLISTED_CONTAINERS, type WorkloadPolicy } from './workload-policy.ts';
+import type { WorkloadPolicyStatus } from './workload-policy-status.ts';
+import type { WorkloadPolicyProposal } from './workload-policy-proposal.ts';
+
+/** A plain object for JSON or YAML, its fields in the order in which people read them. */
+export type PlainObject = Readonly<Record<string, unknown>>;
+
+/** Serializes a policy. Omits defaults and sorts containers and paths, so that equal policies are equal objects. */
+export function workloadPolicyObject({ metadata, spec, status }: WorkloadPolicy): PlainObject {
+  return {
+    apiVersion: API_VERSION,
+    kind: WORKLOAD_POLICY_KIND,
+    metadata: metadataObject(metadata),
+    spec: {
+      mode: spec.mode,
+      ...(spec.unlistedContainers !== DEFAULT_UNLISTED_CONTAINERS && {
+        unlistedContainers: spec.unlistedContainers,
+      }),
+      ...(spec.allowPodMonitorUntil !== undefined && { allowPodMonitorUntil: spec.allowPodMonitorUntil }),
+      ...((spec.binding.autoBind || Object.keys(spec.binding).length > 1) && { binding: spec.binding }),
+      ...(spec.defaultRules && { defaultRules: containerRulesObject(spec.defaultRules) }),
+      rulesByContainer: rulesObject(spec.rulesByContainer),
+    },
+    ...(status && { status: workloadPolicyStatusObject(status) }),
+  };
+}
+
+export function workloadPolicyStatusObject(status: WorkloadPolicyStatus): PlainObject {
+  return { ...status, nodesWithIssues: Object.fromEntries(sortedEntries(status.nodesWithIssues)) };
+}
+
+/** Serializes a proposal like {@link workloadPolicyObject}. */
+export function workloadPolicyProposalObject({
+  metadata,
+  spec,
+  status,
+}: WorkloadPolicyProposal): PlainObject {
+  return {
+    apiVersion: API_VERSION,
+    kind: WORKLOAD_POLICY_PROPOSAL_KIND,
+    metadata: metadataObject(metadata),
+    spec: { rulesByContainer: rulesObject(spec.rulesByContainer) },
+    ...(status && { status: { ...status } }),
+  };
+}
+
+function rulesObject(rules: RulesByContainer): PlainObject {
+  return Object.fromEntries(
+    sortedEntries(rules).map(([container, each]) => [container, containerRulesObject(each)]),
+  );
+}
+
+function containerRulesObject({ mode, executables }: ContainerRules): PlainObject {
+  const { allowed, allowedPatterns, allowedLibraries, otherMountNamespaces, ...settings } = executables;
+  return {
+    ...(mode !== undefined && { mode }),
+    executables: {
+      allowed: allowed.toSorted(),
+      ...(allowedPatterns && { allowedPatterns: allowedPatterns.toSorted() }),
+      ...(allowedLibraries && { allowedLibraries: allowedLibraries.toSorted() }),
+      ...settings,
+      ...(otherMountNamespaces !== DEFAULT_OTHER_MOUNT_NAMESPACES && { otherMountNamespaces }),
+    },
+  };
+}
+
+function metadataObject(metadata: ObjectMeta): PlainObject {
+  const { name, namespace, labels, annotations, ownerReferences, ...rest } = metadata;
+  return {
+    name,
+    namespace,
+    ...(labels.size > 0 && { labels: Object.fromEntries(sortedEntries(labels)) }),
+    ...(annotations.size > 0 && { annotations: Object.fromEntries(sortedEntries(annotations)) }),
+    ...(ownerReferences.length > 0 && { ownerReferences }),
+    ...rest,
+  };
+}
+
+function sortedEntries<T>(map: ReadonlyMap<string, T>): [string, T][] {
+  return [...map].toSorted(([one], [other]) => (one < other ? -1 : 1));
+}

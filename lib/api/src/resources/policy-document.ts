@@ -1,0 +1,133 @@
+import { formatFieldPath, type FieldError, type Parsed, type PathSegment } from '../schema/field-error.ts';
+import { workloadPolicyObject, workloadPolicyProposalObject } from './plain-object.ts';
+import { parseWorkloadPolicy, type WorkloadPolicy } from './workload-policy.ts';
+import { parseWorkloadPolicyProposal, type WorkloadPolicyProposal } from './workload-policy-proposal.ts';
+import { readYaml, type YamlDocument, type YamlError } from '../schema/yaml-document.ts';
+import { yamlText } from '../schema/yaml-text.ts';
+
+export interface SourceFile {
+  readonly file: string;
+  readonly content: Uint8Array;
+}
+
+export interface DocumentError extends YamlError {
+  readonly file: string;
+  /** Such as `spec.mode`; empty for an error of the file or a whole document. */
+  readonly field: string;
+}
+
+export type Documents<T> =
+  | { readonly ok: true; readonly values: readonly T[] }
+  | { readonly ok: false; readonly errors: readonly DocumentError[] };
+
+/** One resource of a file. */
+export interface ResourceDocument extends YamlDocument {
+  /** Its path in the YAML document; not empty within a `List`. */
+  readonly at: readonly PathSegment[];
+}
+
+/** The resources of YAML documents in order, with lists flattened as kubectl does. */
+export function resourceDocuments(documents: readonly YamlDocument[]): readonly ResourceDocument[] {
+  return documents.flatMap((document) => withItems({ ...document, at: [] }));
+}
+
+function withItems(document: ResourceDocument): readonly ResourceDocument[] {
+  const items = listItems(document.data);
+  if (items === undefined) return [document];
+  return items.flatMap((data, index) => {
+    const place = ['items', index];
+    return withItems({
+      data,
+      locate: (segments) => document.locate([...place, ...segments]),
+      at: [...document.at, ...place],
+    });
+  });
+}
+
+function listItems(data: unknown): readonly unknown[] | undefined {
+  if (typeof data !== 'object' || data === null || !('kind' in data) || !('items' in data)) return undefined;
+  const { kind, items } = data;
+  return typeof kind === 'string' && kind.endsWith('List') && Array.isArray(items) ? items : undefined;
+}
+
+/** Reads the WorkloadPolicies of a file: at least one, no two of the same name and namespace. All or nothing. */
+export function parsePolicyDocuments(source: SourceFile): Documents<WorkloadPolicy> {
+  return parseDocuments(source, parseWorkloadPolicy);
+}
+
+/** Reads the WorkloadPolicyProposals of a file in the same way. */
+export function parseProposalDocuments(source: SourceFile): Documents<WorkloadPolicyProposal> {
+  return parseDocuments(source, parseWorkloadPolicyProposal);
+}
+
+/** The same text for equal policies: fields in reading order, containers and paths sorted, one path a line. */
+export function formatPolicy(policy: WorkloadPolicy): string {
+  return yamlText(workloadPolicyObject(policy));
+}
+
+export function formatProposal(proposal: WorkloadPolicyProposal): string {
+  return yamlText(workloadPolicyProposalObject(proposal));
+}
+
+/** One line: `web.yaml:12:7: spec.mode: "blok" is not known; expected one of monitor, protect`. */
+export function formatDocumentError(error: DocumentError): string {
+  const field = error.field === '' ? '' : ` ${error.field}:`;
+  const remedy = error.remedy === undefined ? '' : `; ${error.remedy}`;
+  const { file, line, column, message, expected } = error;
+  return `${file}:${line}:${column}:${field} ${message}; expected ${expected}${remedy}`;
+}
+
+interface Named {
+  readonly metadata: { readonly name: string; readonly namespace: string };
+}
+
+function parseDocuments<T extends Named>(
+  { file, content }: SourceFile,
+  parse: (input: unknown) => Parsed<T>,
+): Documents<T> {
+  const yaml = readYaml(content);
+  if (!yaml.ok) return { ok: false, errors: yaml.errors.map((error) => ({ file, field: '', ...error })) };
+  const values: T[] = [];
+  const errors: DocumentError[] = [];
+  const lineByName = new Map<string, number>();
+  for (const document of resourceDocuments(yaml.documents)) {
+    const parsed = parse(document.data);
+    if (!parsed.ok) {
+      errors.push(...ofOneKind(parsed.errors).map((error) => located(file, document, error)));
+      continue;
+    }
+    const { name, namespace } = parsed.value.metadata;
+    const { line, column } = document.locate(['metadata', 'name']);
+    const firstLine = lineByName.get(`${namespace}/${name}`);
+    if (firstLine !== undefined) {
+      errors.push({
+        file,
+        line,
+        column,
+        field: 'metadata.name',
+        message: `${namespace}/${name} is already defined in line ${firstLine}`,
+        expected: 'every name once',
+        remedy: 'remove one of the two documents, or rename it',
+      });
+    }
+    lineByName.set(`${namespace}/${name}`, firstLine ?? line);
+    values.push(parsed.value);
+  }
+  if (errors.length > 0) return { ok: false, errors };
+  if (values.length > 0) return { ok: true, values };
+  const empty = { message: 'the file holds no document', expected: 'at least one resource' };
+  return { ok: false, errors: [{ file, line: 1, column: 1, field: '', ...empty }] };
+}
+
+/** For a different kind, omits the errors about unknown fields. */
+function ofOneKind(errors: readonly FieldError[]): readonly FieldError[] {
+  const kindErrors = errors.filter(({ path }) => path === 'apiVersion' || path === 'kind');
+  return kindErrors.length > 0 ? kindErrors : errors;
+}
+
+function located(file: string, { locate, at }: ResourceDocument, error: FieldError): DocumentError {
+  const { line, column } = locate(error.segments);
+  const { message, expected, remedy } = error;
+  const field = formatFieldPath([...at, ...error.segments]);
+  return { file, line, column, field, message, expected, ...(remedy !== undefined && { remedy }) };
+}

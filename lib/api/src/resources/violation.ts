@@ -1,0 +1,153 @@
+import { MAX_PATH_TEXT_CHARACTERS } from '../paths/executable-path.ts';
+import { EXEC_ORIGINS, type ExecOrigin } from './exec-origin.ts';
+import { FILE_FACT_FIELDS, type FileFacts } from './file-state.ts';
+import {
+  mapped,
+  object,
+  oneOf,
+  text,
+  wholeNumber,
+  type Check,
+  type ObjectOf,
+  flag,
+} from '../schema/validators.ts';
+import { earlier, later, timestamp } from '../schema/timestamp.ts';
+
+/** The policy's mode at the time of the violation. */
+export type ViolationAction = (typeof VIOLATION_ACTIONS)[number];
+
+/** Why an exec was a violation. All but the first two mean that no list could have allowed it. */
+export type ViolationReason = (typeof VIOLATION_REASONS)[number];
+
+export const VIOLATION_ACTIONS = ['monitor', 'protect'] as const;
+export const VIOLATION_REASONS = [
+  'Unlisted',
+  'UnlistedContainer',
+  'Unresolved',
+  'TooLong',
+  'Unlinked',
+  'Memfd',
+  'ForeignMount',
+  'OtherMountNamespace',
+  'NoScratch',
+  'NoPolicy',
+  'Changed',
+] as const;
+
+/** Repeats of one violation in a policy's status. Optional fields describe the latest occurrence. */
+export interface ViolationRecord extends FileFacts {
+  /** Unique within the policy. */
+  readonly id: number;
+  readonly podName: string;
+  readonly containerName: string;
+  /** For display: also memfd, deleted and unresolved executables, which no list can hold. */
+  readonly executablePath: string;
+  readonly nodeName: string;
+  readonly action: ViolationAction;
+  readonly occurrences: number;
+  readonly firstObservedTimestamp: string;
+  readonly lastObservedTimestamp: string;
+  readonly reason?: ViolationReason;
+  /** The executable is a host file, which `foreignRoot: Allow` would allow. */
+  readonly foreignRoot?: boolean;
+  readonly origin?: ExecOrigin;
+  readonly workloadName?: string;
+  readonly workloadKind?: string;
+  /** Of the process, in the host's pid namespace. */
+  readonly pid?: number;
+  readonly uid?: number;
+  /** Command name of the parent process: chosen by the tenant. */
+  readonly parentName?: string;
+  readonly containerId?: string;
+  readonly image?: string;
+}
+
+/** Repeats of one violation as an agent reports them. */
+export interface Violation extends Omit<ViolationRecord, 'id'> {
+  readonly namespace: string;
+  readonly policyName: string;
+}
+
+/** The fields that identify a violation. Within a policy's status, the namespace is implied. */
+export type ViolationIdentity = Pick<
+  ViolationRecord,
+  'podName' | 'containerName' | 'executablePath' | 'action'
+> & { readonly namespace?: string };
+
+/** Equal exactly for repeats of one violation, whatever characters the names hold. */
+export function violationKey(violation: ViolationIdentity): string {
+  const { namespace = '', podName, containerName, executablePath, action } = violation;
+  return JSON.stringify([namespace, podName, containerName, executablePath, action]);
+}
+
+/** Whether the latest occurrence was a host file. A container's file of the same path shares the record. */
+export function isHostFile({
+  foreignRoot,
+  reason,
+}: Pick<ViolationRecord, 'foreignRoot' | 'reason'>): boolean {
+  return foreignRoot === true && (reason === 'ForeignMount' || reason === 'OtherMountNamespace');
+}
+
+/** Adds the occurrences and spans the times. Other fields come from the later record, the id from `known`. */
+export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, repeat: Omit<T, 'id'>): T {
+  const latest = later(known.lastObservedTimestamp, repeat.lastObservedTimestamp);
+  const details = latest === known.lastObservedTimestamp ? { ...repeat, ...known } : { ...known, ...repeat };
+  return {
+    ...details,
+    occurrences: known.occurrences + repeat.occurrences,
+    firstObservedTimestamp: earlier(known.firstObservedTimestamp, repeat.firstObservedTimestamp),
+    lastObservedTimestamp: latest,
+  };
+}
+
+/** The longest path plus `/memfd:` or ` (deleted)`. */
+const MAX_DISPLAY_CHARACTERS = MAX_PATH_TEXT_CHARACTERS + 16;
+
+const name = text({ max: 253 });
+
+const required = {
+  podName: name,
+  containerName: name,
+  executablePath: text({ max: MAX_DISPLAY_CHARACTERS }),
+  nodeName: name,
+  action: oneOf(VIOLATION_ACTIONS),
+  lastObservedTimestamp: timestamp,
+};
+
+const optional = {
+  occurrences: wholeNumber({ min: 0 }),
+  firstObservedTimestamp: timestamp,
+  reason: oneOf(VIOLATION_REASONS),
+  foreignRoot: flag,
+  ...FILE_FACT_FIELDS,
+  origin: oneOf(EXEC_ORIGINS),
+  workloadName: name,
+  workloadKind: text({ max: 63 }),
+  pid: wholeNumber({ min: 0, max: 4_194_304 }),
+  uid: wholeNumber({ min: 0, max: 4_294_967_295 }),
+  parentName: text({ max: 64 }),
+  containerId: name,
+  image: text({ max: 1024 }),
+};
+
+type Given = ObjectOf<typeof required, typeof optional>;
+
+/** A record of a policy's status. */
+export const violationRecord: Check<ViolationRecord> = mapped(
+  object({ id: wholeNumber({ min: 0 }), ...required }, optional),
+  withDefaults,
+);
+
+/** A violation as an agent reports it. */
+export const violation: Check<Violation> = mapped(
+  object({ namespace: name, policyName: name, ...required }, optional),
+  withDefaults,
+);
+
+function withDefaults<T extends Given>(record: T) {
+  return {
+    ...record,
+    occurrences: record.occurrences ?? 1,
+    firstObservedTimestamp: record.firstObservedTimestamp ?? record.lastObservedTimestamp,
+  };
+}

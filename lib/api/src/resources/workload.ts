@@ -1,0 +1,132 @@
+import { fieldError, quote, type Parsed } from '../schema/field-error.ts';
+import { objectNameError } from '../schema/kubernetes-name.ts';
+
+/** The owner of a pod. The kind is `Pod` for a bare pod and for inconsistent labels. */
+export interface Workload {
+  readonly kind: WorkloadKind;
+  readonly name: string;
+  /** Kubernetes truncated the pod's name, so the workload's full name is unknown. */
+  readonly truncated: boolean;
+}
+
+export type WorkloadKind = keyof typeof SHORT_KINDS;
+
+/** Prefix of a proposal's name by the kind of its workload. */
+export const SHORT_KINDS = {
+  Deployment: 'deploy',
+  ReplicaSet: 'rs',
+  DaemonSet: 'ds',
+  StatefulSet: 'sts',
+  CronJob: 'cronjob',
+  Job: 'job',
+  Pod: 'pod',
+} as const;
+
+/** The kinds of workloads that own pods. */
+export const OWNER_KINDS = [
+  'Deployment',
+  'ReplicaSet',
+  'DaemonSet',
+  'StatefulSet',
+  'CronJob',
+  'Job',
+] as const;
+
+export interface WorkloadReference {
+  /** Matches {@link REFERENCE_KIND}. */
+  readonly kind: string;
+  readonly name: string;
+}
+
+/** One of {@link OWNER_KINDS}, or a custom kind with its group, such as `Rollout.argoproj.io`. */
+export const REFERENCE_KIND = new RegExp(`^(${OWNER_KINDS.join('|')}|[A-Z][A-Za-z0-9]*([.][a-z0-9-]+){2,})$`);
+
+/** Marks a truncated workload name. */
+export const TRUNCATED_SUFFIX = '-trnc';
+
+/** Length of the random end that Kubernetes gives to a generated pod name. */
+const RANDOM_SUFFIX_CHARACTERS = 5;
+/** Shortest prefix of `-<hash>-` that is recognized at the end of a truncated name. */
+const MIN_HASH_CHARACTERS = 5;
+/** A CronJob names its Jobs after the scheduled minute since 1970. These are 2019 to 2065, so no YYYYMMDD matches. */
+const CRON_JOB_NAME = /^(.+)-(?:2[6-9]|[34]\d)\d{6}$/s;
+
+/**
+ * The workload of a pod, by its name and labels alone, which is all that a container runtime knows. Both are
+ * tenant input: nothing here proves that the workload exists, and no input makes this fail.
+ */
+export function workloadFromPod(podName: string, labels: ReadonlyMap<string, string>): Workload {
+  return (
+    deployment(podName, labels.get('pod-template-hash')) ??
+    statefulSet(podName, labels.get('statefulset.kubernetes.io/pod-name')) ??
+    daemonSet(podName, labels.get('controller-revision-hash')) ??
+    job(labels.get('job-name') ?? labels.get('batch.kubernetes.io/job-name')) ?? {
+      kind: 'Pod',
+      name: podName,
+      truncated: false,
+    }
+  );
+}
+
+/** The name of a workload's proposal, such as `deploy-web`. */
+export function proposalName(workload: Workload, barePods: 'refuse' | 'accept' = 'refuse'): Parsed<string> {
+  if (workload.kind === 'Pod' && barePods === 'refuse') {
+    return {
+      ok: false,
+      errors: [
+        fieldError(['kind'], {
+          message: `pod ${quote(workload.name)} belongs to no workload`,
+          expected: 'a Deployment, DaemonSet, StatefulSet, CronJob or Job',
+          remedy: 'write the policy by hand',
+        }),
+      ],
+    };
+  }
+  const name = `${SHORT_KINDS[workload.kind]}-${workload.name}`;
+  const error = objectNameError(name, ['metadata', 'name']);
+  return error === undefined ? { ok: true, value: name } : { ok: false, errors: [error] };
+}
+
+/** The inverse of {@link proposalName}. */
+export function workloadOfProposal(name: string): WorkloadReference | undefined {
+  const kind = OWNER_KINDS.find((each) => name.startsWith(`${SHORT_KINDS[each]}-`));
+  return kind && { kind, name: name.slice(SHORT_KINDS[kind].length + 1) };
+}
+
+function deployment(podName: string, hash: string | undefined): Workload | undefined {
+  if (hash === undefined) return undefined;
+  const base = podName.slice(0, -RANDOM_SUFFIX_CHARACTERS);
+  const pattern = `-${hash}-`;
+  const longest = Math.min(pattern.length, base.length - 1);
+  for (let length = longest; length >= MIN_HASH_CHARACTERS; length--) {
+    if (!base.endsWith(pattern.slice(0, length))) continue;
+    return { kind: 'Deployment', name: base.slice(0, -length), truncated: false };
+  }
+  return truncated('Deployment', base);
+}
+
+/** Kubernetes sets the label to the pod's name; any other value is ignored. */
+function statefulSet(podName: string, label: string | undefined): Workload | undefined {
+  const dash = label === podName ? label.lastIndexOf('-') : -1;
+  return dash > 0 ? { kind: 'StatefulSet', name: podName.slice(0, dash), truncated: false } : undefined;
+}
+
+function daemonSet(podName: string, label: string | undefined): Workload | undefined {
+  if (label === undefined) return undefined;
+  const base = podName.slice(0, -RANDOM_SUFFIX_CHARACTERS);
+  if (!base.endsWith('-') || base === '-') return truncated('DaemonSet', base);
+  return { kind: 'DaemonSet', name: base.slice(0, -1), truncated: false };
+}
+
+function job(label: string | undefined): Workload | undefined {
+  if (label === undefined || label === '') return undefined;
+  const cronJob = CRON_JOB_NAME.exec(label)?.[1];
+  return cronJob === undefined
+    ? { kind: 'Job', name: label, truncated: false }
+    : { kind: 'CronJob', name: cronJob, truncated: false };
+}
+
+function truncated(kind: WorkloadKind, base: string): Workload | undefined {
+  const name = base.replace(/-$/, '');
+  return name === '' ? undefined : { kind, name: `${name}${TRUNCATED_SUFFIX}`, truncated: true };
+}

@@ -1,0 +1,35 @@
+import { quote } from './field-error.ts';
+import { report, type Check } from './validators.ts';
+
+const RFC3339 =
+  /^(\d{4}-(?:0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01]))T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$/;
+/** Each month has these days. */
+const SHORTEST_MONTH = '28';
+const EXPECTED = 'a time such as 2026-01-31T12:00:00Z';
+
+/** Whether a text is an RFC 3339 time. */
+export function isTimestamp(input: string): boolean {
+  const [, date, day] = RFC3339.exec(input) ?? [];
+  if (date === undefined || day === undefined) return false;
+  if (day <= SHORTEST_MONTH) return true;
+  // Date.parse takes 30 February for 2 March.
+  const midnight = new Date(`${date}T00:00:00Z`);
+  return !Number.isNaN(midnight.getTime()) && midnight.toISOString().startsWith(date);
+}
+
+/** Validates a time and keeps its original text. */
+export const timestamp: Check<string> = (input, at, findings) => {
+  if (typeof input === 'string' && isTimestamp(input)) return input;
+  const shown = typeof input === 'string' ? quote(input) : 'the value';
+  return report(findings, at, { message: `${shown} is not a time`, expected: EXPECTED });
+};
+
+/** The earlier of two times, to the millisecond; the first of equals. */
+export function earlier(one: string, other: string): string {
+  return Date.parse(other) < Date.parse(one) ? other : one;
+}
+
+/** The later of two times, to the millisecond; the first of equals. */
+export function later(one: string, other: string): string {
+  return Date.parse(other) > Date.parse(one) ? other : one;
+}

@@ -1,0 +1,64 @@
+import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '../resources/api-names.ts';
+import { MAX_VIOLATION_RECORDS } from '../resources/limits.ts';
+import { statusMessage } from './status-message.ts';
+import { withinBytes } from './violation-status.ts';
+import type { AcknowledgedViolation, WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
+
+/** A request to acknowledge a violation, from an annotation of its policy. */
+export interface AcknowledgementRequest {
+  readonly annotation: string;
+  readonly id: number;
+  readonly reason: string;
+}
+
+const ID = /^\d{1,19}$/;
+
+/** Reads the acknowledge annotations. Ignores those without a numeric id. */
+export function acknowledgementRequests(
+  annotations: Readonly<Record<string, string>> = {},
+): AcknowledgementRequest[] {
+  return Object.entries(annotations).flatMap(([annotation, reason]) => {
+    if (!annotation.startsWith(ACKNOWLEDGE_ANNOTATION_PREFIX)) return [];
+    const id = annotation.slice(ACKNOWLEDGE_ANNOTATION_PREFIX.length);
+    return ID.test(id) ? [{ annotation, id: Number(id), reason: statusMessage(reason) }] : [];
+  });
+}
+
+type Lists = Pick<WorkloadPolicyStatus, 'violations' | 'acknowledgedViolations'>;
+
+export interface Acknowledged extends Lists {
+  /** Acknowledged by this call. */
+  readonly taken: readonly AcknowledgedViolation[];
+  /** Requests that match neither an active nor an acknowledged record. */
+  readonly unknown: readonly AcknowledgementRequest[];
+}
+
+/** Moves the requested records to the acknowledged list. `now` is RFC 3339. */
+export function acknowledge(
+  { violations, acknowledgedViolations }: Lists,
+  requests: readonly AcknowledgementRequest[],
+  now: string,
+): Acknowledged {
+  const taken: AcknowledgedViolation[] = [];
+  const unknown: AcknowledgementRequest[] = [];
+  const takenIds = new Set<number>();
+  const before = new Set(acknowledgedViolations.map(({ violation }) => violation.id));
+  for (const request of requests) {
+    const violation = violations.find(({ id }) => id === request.id);
+    if (violation !== undefined && !takenIds.has(request.id)) {
+      taken.push({ violation, reason: request.reason, acknowledgedAt: now });
+      takenIds.add(request.id);
+    } else if (violation === undefined && !before.has(request.id)) {
+      unknown.push(request);
+    }
+  }
+  if (taken.length === 0) return { violations, acknowledgedViolations, taken, unknown };
+  return {
+    violations: violations.filter(({ id }) => !takenIds.has(id)),
+    acknowledgedViolations: withinBytes(
+      [...taken, ...acknowledgedViolations].slice(0, MAX_VIOLATION_RECORDS),
+    ),
+    taken,
+    unknown,
+  };
+}

@@ -1,0 +1,170 @@
+import { acknowledge, type AcknowledgementRequest } from './acknowledgement.ts';
+import { setCondition, type Condition } from '../resources/condition.ts';
+import { nodeStatus, type NamedVerdict, type NodeStatus } from './node-status.ts';
+import { statusMessage } from './status-message.ts';
+import type { ViolationRecord } from '../resources/violation.ts';
+import {
+  boundedRecords,
+  isAllowedNow,
+  mergeViolationLogs,
+  type ViolationLogBatch,
+} from './violation-status.ts';
+import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import type { AcknowledgedViolation, WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
+
+export const NO_STATUS: WorkloadPolicyStatus = {
+  totalNodes: 0,
+  successfulNodes: 0,
+  failedNodes: 0,
+  transitioningNodes: 0,
+  nodesWithIssues: new Map(),
+  nodesTransitioning: [],
+  violationCount: 0,
+  activeViolationCount: 0,
+  violations: [],
+  acknowledgedViolations: [],
+  conditions: [],
+  mergedFrom: [],
+};
+
+/** A spec, or why it is invalid. The API server limits characters, so it can store a path with too many bytes. */
+export type SpecReading =
+  | { readonly ok: true; readonly spec: WorkloadPolicySpec }
+  | { readonly ok: false; readonly problem: string };
+
+export interface StatusInput {
+  readonly reading: SpecReading;
+  readonly generation: number | undefined;
+  readonly before: WorkloadPolicyStatus;
+  readonly verdicts: readonly NamedVerdict[];
+  /** Nodes that are ready and have no verdict of their own. */
+  readonly readyNodes?: number;
+  /** Nodes on which enforcement is weaker than it should be, and why. */
+  readonly weaknesses: ReadonlyMap<string, string>;
+  /** The name of an older policy that is the namespace's default. */
+  readonly supersededBy?: string | undefined;
+  readonly batches: readonly ViolationLogBatch[];
+  readonly requests: readonly AcknowledgementRequest[];
+  /** RFC 3339 */
+  readonly now: string;
+}
+
+/** A status and its changes. */
+export interface StatusOutcome {
+  readonly status: WorkloadPolicyStatus;
+  /** New records that are neither allowed nor acknowledged. */
+  readonly added: readonly ViolationRecord[];
+  readonly acknowledged: readonly AcknowledgedViolation[];
+  readonly unknownRequests: readonly AcknowledgementRequest[];
+}
+
+/** Computes a status: counts nodes, merges violations, clears those now allowed, and applies acknowledgements. */
+export function policyStatus(input: StatusInput): StatusOutcome {
+  const { reading, generation, before, requests, now } = input;
+  const nodes = nodeStatus(input.verdicts, before, now, input.readyNodes);
+  const merged = mergeViolationLogs(before, input.batches);
+  const active = merged.violations.filter((record) => !reading.ok || !isAllowedNow(record, reading.spec));
+  const acknowledged = acknowledge({ ...before, violations: active }, requests, now);
+  const violations = boundedRecords(acknowledged.violations);
+  const remaining = new Set(violations.map(({ id }) => id));
+  return {
+    status: {
+      ...before,
+      ...nodes,
+      ...(!reading.ok && { phase: 'Failed' as const }),
+      ...(generation !== undefined && { observedGeneration: generation }),
+      violations,
+      violationCount: merged.violationCount,
+      activeViolationCount: violations.length,
+      acknowledgedViolations: acknowledged.acknowledgedViolations,
+      mergedFrom: merged.mergedFrom,
+      conditions: policyConditions(input, nodes),
+    },
+    added: merged.added.filter(({ id }) => remaining.has(id)),
+    acknowledged: acknowledged.taken,
+    unknownRequests: acknowledged.unknown,
+  };
+}
+
+type ConditionState = Pick<Condition, 'status' | 'reason' | 'message'>;
+
+/** The conditions `Ready`, `Progressing`, `Degraded` and `NamespaceDefault`; others stay as they are. */
+function policyConditions(
+  { reading, before, weaknesses, supersededBy, generation, now }: StatusInput,
+  nodes: NodeStatus,
+): readonly Condition[] {
+  const isCandidate = reading.ok && reading.spec.binding.namespaceDefault === true;
+  const states = {
+    Ready: ready(reading, nodes),
+    Progressing: progressing(nodes),
+    Degraded: degraded(nodes, weaknesses),
+    ...(isCandidate && { NamespaceDefault: namespaceDefault(supersededBy) }),
+  };
+  const observedGeneration = generation === undefined ? {} : { observedGeneration: generation };
+  return Object.entries(states).reduce<readonly Condition[]>(
+    (conditions, [type, each]) => setCondition(conditions, { type, ...each, ...observedGeneration }, now),
+    before.conditions.filter(({ type }) => isCandidate || type !== 'NamespaceDefault'),
+  );
+}
+
+function namespaceDefault(supersededBy: string | undefined): ConditionState {
+  if (supersededBy === undefined)
+    return { status: 'True', reason: 'Selected', message: 'the policy applies to pods that name no policy' };
+  const message = `the older policy ${supersededBy} is the default; remove binding.namespaceDefault from one of them`;
+  return { status: 'False', reason: 'Superseded', message };
+}
+
+function ready(
+  reading: SpecReading,
+  { totalNodes, successfulNodes, failedNodes, transitioningNodes }: NodeStatus,
+): ConditionState {
+  if (!reading.ok) return { status: 'False', reason: 'InvalidPolicy', message: reading.problem };
+  if (totalNodes === 0) {
+    return { status: 'False', reason: 'NoNodes', message: 'no agent runs on any node' };
+  }
+  if (successfulNodes === totalNodes) {
+    return {
+      status: 'True',
+      reason: 'AllNodesReady',
+      message: `${nodesThat(totalNodes, 'enforces', 'enforce')} the policy`,
+    };
+  }
+  const reason = failedNodes > 0 ? 'NodesFailed' : 'NodesTransitioning';
+  const message =
+    `${successfulNodes} of ${ofNodes(totalNodes)} enforce the policy; ` +
+    `${failedNodes} have issues and ${transitioningNodes} are changing: see nodesWithIssues and nodesTransitioning`;
+  return { status: 'False', reason, message };
+}
+
+function progressing({ totalNodes, transitioningNodes }: NodeStatus): ConditionState {
+  if (totalNodes === 0) return { status: 'True', reason: 'NoNodes', message: 'waiting for an agent' };
+  return transitioningNodes > 0
+    ? {
+        status: 'True',
+        reason: 'NodesTransitioning',
+        message: `${nodesThat(transitioningNodes, 'is', 'are')} changing`,
+      }
+    : { status: 'False', reason: 'Settled', message: 'no node is changing' };
+}
+
+function degraded({ failedNodes }: NodeStatus, weaknesses: ReadonlyMap<string, string>): ConditionState {
+  const [first] = weaknesses;
+  if (failedNodes > 0) {
+    const message = `${nodesThat(failedNodes, 'does', 'do')} not enforce the policy: see nodesWithIssues`;
+    return { status: 'True', reason: 'NodesFailed', message };
+  }
+  if (first === undefined) return { status: 'False', reason: 'AsExpected', message: 'no node has issues' };
+  const [nodeName, why] = first;
+  const message = statusMessage(
+    `${nodesThat(weaknesses.size, 'enforces less than it', 'enforce less than they')} should: ${nodeName}: ${why}`,
+  );
+  return { status: 'True', reason: 'NodesWeakened', message };
+}
+
+function ofNodes(count: number): string {
+  return count === 1 ? '1 node' : `${count} nodes`;
+}
+
+function nodesThat(count: number, one: string, several: string): string {
+  return `${ofNodes(count)} ${count === 1 ? one : several}`;
+}

@@ -1,0 +1,138 @@
+import { rulesOf } from '../policy/binding.ts';
+import { parseExecutablePath } from '../paths/executable-path.ts';
+import { MAX_VIOLATION_RECORD_BYTES, MAX_VIOLATION_RECORDS } from '../resources/limits.ts';
+import { isCovered } from '../policy/matcher.ts';
+import {
+  advancePositions,
+  positionsByKey,
+  sequenceKey,
+  type MergePosition,
+} from '../resources/merge-position.ts';
+import { decideRecorded } from '../learning/simulation.ts';
+import { mergeViolation, violationKey, type ViolationRecord, isHostFile } from '../resources/violation.ts';
+import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import type { WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
+
+/** Counts saturate here, which leaves safe integers for further ids. */
+const MAX_COUNT = 2 ** 52;
+
+/** A cumulative entry of a violation log: its occurrences minus `previousCount` are new. */
+export interface ViolationLogEntry {
+  readonly sequence: number;
+  readonly violation: Omit<ViolationRecord, 'id'>;
+  readonly previousCount: number;
+}
+
+/** Entries of one sequence that concern one policy, in order. */
+export interface ViolationLogBatch {
+  readonly nodeName: string;
+  readonly incarnation: string;
+  readonly entries: readonly ViolationLogEntry[];
+}
+
+type Counted = Pick<WorkloadPolicyStatus, 'violations' | 'violationCount' | 'mergedFrom'>;
+
+/** Merges log entries, counting each once even if batches overlap. `added` are the new records. Applies no limits. */
+export function mergeViolationLogs(
+  before: Counted,
+  batches: Iterable<ViolationLogBatch>,
+): Counted & { readonly added: readonly ViolationRecord[] } {
+  const known = new Set(before.violations.map(({ id }) => id));
+  const records = new Map(before.violations.map((record) => [violationKey(record), record]));
+  const positions = positionsByKey(before.mergedFrom);
+  const moved: MergePosition[] = [];
+  // A manually lowered count must not cause an id to be reused.
+  let nextId = Math.max(0, ...[...known].map((id) => id + 1));
+  let count = before.violationCount;
+  for (const { nodeName, incarnation, entries } of batches) {
+    let sequence = positions.get(sequenceKey({ nodeName, incarnation })) ?? 0;
+    const start = sequence;
+    for (const entry of entries) {
+      if (entry.sequence <= sequence) continue;
+      sequence = entry.sequence;
+      const added = entry.violation.occurrences - entry.previousCount;
+      const key = violationKey(entry.violation);
+      const record = records.get(key);
+      if (record !== undefined) {
+        const merged = mergeViolation(record, { ...entry.violation, occurrences: added });
+        records.set(key, { ...merged, occurrences: Math.min(merged.occurrences, MAX_COUNT) });
+      } else if (added > 0) {
+        const id = Math.max(nextId, count);
+        nextId = id + 1;
+        records.set(key, { id, ...firstRecord(entry, added) });
+      }
+      count = Math.min(count + added, MAX_COUNT);
+    }
+    if (sequence > start) moved.push({ nodeName, incarnation, sequence });
+  }
+  const violations = [...records.values()];
+  return {
+    violations,
+    violationCount: count,
+    mergedFrom: advancePositions(before.mergedFrom, moved),
+    added: violations.filter(({ id }) => !known.has(id)),
+  };
+}
+
+/** If the previous record was removed, only the latest time is known to belong to the new occurrences. */
+function firstRecord({ violation, previousCount }: ViolationLogEntry, occurrences: number) {
+  if (previousCount === 0) return { ...violation, occurrences };
+  return { ...violation, occurrences, firstObservedTimestamp: violation.lastObservedTimestamp };
+}
+
+/** Whether the policy now allows the exec. A file of unknown state does not count as the image's. */
+export function isAllowedNow(
+  record: ViolationRecord,
+  spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'unlistedContainers'>,
+): boolean {
+  const { containerName, executablePath, reason = 'Unlisted' } = record;
+  if (record.fileState !== undefined)
+    return decideRecorded({ ...spec, mode: 'protect' }, record).outcome !== 'violation';
+  const rules = rulesOf(spec, containerName)?.executables;
+  if (isHostFile(record)) return rules?.foreignRoot === 'Allow';
+  if (reason !== 'Unlisted' && reason !== 'UnlistedContainer') return false;
+  if (rules === undefined) return spec.unlistedContainers === 'allow';
+  const path = parseExecutablePath(executablePath);
+  return path.ok && isCovered(rules, path.value);
+}
+
+/**
+ * Limits the records of a status, newest first. Selects round-robin across container, executable and action, so that a burst
+ * from many replicas does not displace other violations.
+ */
+export function boundedRecords(records: readonly ViolationRecord[]): readonly ViolationRecord[] {
+  const newestFirst = records.toSorted(byLastObserved);
+  const isWithin = newestFirst.length <= MAX_VIOLATION_RECORDS;
+  if (isWithin && bytesOf(newestFirst) <= MAX_VIOLATION_RECORD_BYTES) return newestFirst;
+  const ranks = new Map<string, number>();
+  const ranked = newestFirst.map((record) => {
+    const { containerName, executablePath, action } = record;
+    const group = JSON.stringify([containerName, executablePath, action]);
+    const rank = ranks.get(group) ?? 0;
+    ranks.set(group, rank + 1);
+    return { record, rank };
+  });
+  let bytes = 0;
+  const chosen: ViolationRecord[] = [];
+  for (const { record } of ranked.toSorted((one, other) => one.rank - other.rank)) {
+    bytes += bytesOf(record);
+    if (chosen.length === MAX_VIOLATION_RECORDS || bytes > MAX_VIOLATION_RECORD_BYTES) break;
+    chosen.push(record);
+  }
+  return chosen.toSorted(byLastObserved);
+}
+
+/** The longest prefix of a list that fits in a status. */
+export function withinBytes<T>(entries: readonly T[]): readonly T[] {
+  let bytes = 0;
+  const end = entries.findIndex((entry) => (bytes += bytesOf(entry)) > MAX_VIOLATION_RECORD_BYTES);
+  return end < 0 ? entries : entries.slice(0, end);
+}
+
+function bytesOf(value: unknown): number {
+  return Buffer.byteLength(JSON.stringify(value)) + 1;
+}
+
+function byLastObserved(one: ViolationRecord, other: ViolationRecord): number {
+  return Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp) || other.id - one.id;
+}

@@ -1,0 +1,179 @@
+import { Command, CommanderError } from 'commander';
+import { describeError } from '../../telemetry/src/error-text.ts';
+
+/** The command line is invalid; the message names what is expected. */
+export class UsageError extends Error {
+  override readonly name = 'UsageError';
+}
+
+export interface FlagSpec {
+  /** Placeholder of the value in the help; undefined for a boolean flag. */
+  readonly value?: string;
+  readonly short?: string;
+  readonly help: string;
+  readonly default?: string;
+  /** Environment variable that replaces the default, unless it is empty. */
+  readonly env?: string;
+  /** Allows an empty value in the strict syntax. */
+  readonly mayBeEmpty?: true;
+}
+
+/** Flags by their names without `--`. */
+export type FlagSpecs<Name extends string = string> = Readonly<Record<Name, FlagSpec>>;
+
+/** A listen address. An empty host means all addresses, port 0 any free port. */
+export interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+interface ParseOptions {
+  readonly environment?: Readonly<NodeJS.ProcessEnv>;
+  /** Rejects repeated flags, empty values, a flag in place of a value, and values of boolean flags. */
+  readonly strict?: boolean;
+  readonly maxOperands?: number;
+}
+
+export type Flags<Name extends string> = ReturnType<typeof parseFlags<Name>>;
+
+/**
+ * Parses flags like the Kubernetes components: `--name=value`, `--name value`, or `--name` for true. The last occurrence of a
+ * flag wins. A value is validated when it is read, so the flags of a disabled feature are ignored.
+ *
+ * @throws UsageError, as do the returned accessors
+ */
+export function parseFlags<Name extends string>(
+  args: readonly string[],
+  specs: FlagSpecs<Name>,
+  options: ParseOptions = {},
+) {
+  const { given, operands } = parseArguments(args, specs, options);
+  const inherited = (name: Name): string => options.environment?.[specs[name].env ?? ''] ?? '';
+  const text = (name: Name): string => given.get(name) ?? (inherited(name) || (specs[name].default ?? ''));
+  const parse = <T>(name: Name, convert: (text: string) => T): T => {
+    const source = given.has(name) || inherited(name) === '' ? '' : `${specs[name].env ?? ''}: `;
+    const value = given.has(name) || text(name) !== '' ? JSON.stringify(text(name)) : 'is missing';
+    return withUsageError(() => convert(text(name)), `${source}--${name} ${value}: `);
+  };
+  const choice = <Word extends string>(name: Name, words: readonly Word[]): Word =>
+    parse(name, (value) => words.find((word) => word === value) ?? expected(`one of ${words.join(', ')}`));
+  return {
+    operands,
+    /** The value on the command line. */
+    given: (name: Name): string | undefined => given.get(name),
+    /** The value of the flag, of its variable, or its default; otherwise empty. */
+    text,
+    /** Converts the text, and adds the flag and its value to an error. */
+    parse,
+    choice,
+    isTrue: (name: Name): boolean => choice(name, ['true', 'false']) === 'true',
+  };
+}
+
+function parseArguments(
+  args: readonly string[],
+  specs: FlagSpecs,
+  { strict = false, maxOperands = 0 }: ParseOptions,
+) {
+  const command = createCommand(specs, strict ? '' : ' [BOOL]');
+  const given = new Map<string, string>();
+  for (const [name, spec] of Object.entries(specs)) {
+    command.on(`option:${name}`, (argument?: string | null) => {
+      const value = argument ?? 'true';
+      if (strict && given.has(name)) throw new UsageError(`--${name} is set twice; set it once`);
+      const isNextFlag = /^-./.test(value) && !args.includes(`--${name}=${value}`);
+      if (strict && (isNextFlag || (value === '' && !spec.mayBeEmpty)))
+        throw new UsageError(`--${name} needs a value: --${name} ${spec.value ?? ''}`);
+      given.set(name, value);
+    });
+  }
+  try {
+    command.parse(args, { from: 'user' });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    throw new UsageError(error.message.replace(/^error: /, '').replaceAll(/\p{Cc}/gu, ' '));
+  }
+  const excess = command.args[maxOperands];
+  if (excess !== undefined) throw new UsageError(`unexpected argument ${JSON.stringify(excess)}`);
+  return { given, operands: command.args };
+}
+
+function createCommand(specs: FlagSpecs, booleanArgument = ''): Command {
+  const command = new Command().helpOption(false).allowExcessArguments().exitOverride();
+  for (const [name, { value, short, help, default: standard, env }] of Object.entries(specs)) {
+    command.option(
+      `${short ? `-${short}, ` : ''}--${name}${value ? ` <${value}>` : booleanArgument}`,
+      `${help}${standard ? ` (default: ${standard})` : ''}${env ? ` (env: ${env})` : ''}`,
+    );
+  }
+  return command.configureOutput({ outputError: () => undefined }).configureHelp({ helpWidth: 120 });
+}
+
+/** The flags as a section of a help text, without a heading. */
+export function formatFlags(specs: FlagSpecs): string {
+  return createCommand(specs)
+    .helpInformation()
+    .replace(/^.*?Options:\n/s, '');
+}
+
+/** Runs a parser of flag values and rethrows its error as a {@link UsageError}. */
+export function withUsageError<T>(parse: () => T, prefix = ''): T {
+  try {
+    return parse();
+  } catch (cause) {
+    throw new UsageError(prefix + describeError(cause), { cause });
+  }
+}
+
+/** Rejects a flag value. */
+export function expected(description: string): never {
+  throw new UsageError(`expected ${description}`);
+}
+
+export function parseInteger(text: string, min: number, max: number, kind = 'an integer'): number {
+  const value = /^[0-9]{1,15}$/.test(text) ? Number(text) : Number.NaN;
+  return value >= min && value <= max ? value : expected(`${kind} from ${min} to ${max}`);
+}
+
+export function parsePort(text: string): number {
+  return parseInteger(text, 0, 65_535, 'a port');
+}
+
+/** Parses `HOST:PORT`, `[HOST]:PORT` or `:PORT`. */
+export function parseAddress(text: string): Address {
+  const [, ipv6, host, port] = /^(?:\[([0-9a-fA-F:.]+)\]|([^:[\]]*)):([0-9]{1,5})$/.exec(text) ?? [];
+  if (port === undefined) expected('HOST:PORT, such as 127.0.0.1:9090 or [::1]:9090');
+  return { host: ipv6 ?? host ?? '', port: parsePort(port) };
+}
+
+/** Like {@link parseAddress}; `0` or an empty value disables the server. */
+export function parseOptionalAddress(text: string): Address | undefined {
+  return text === '0' || text === '' ? undefined : parseAddress(text);
+}
+
+const UNITS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
+/** Parses a duration of at least one millisecond, such as `30s` or `1m30s`. */
+export function parseDurationMs(text: string, maxMs = MAX_TIMER_MS): number {
+  let ms = 0;
+  if (text.length <= 32 && /^(\d+(\.\d+)?(ms|s|m|h))+$/.test(text)) {
+    for (const [, amount, unit] of text.matchAll(/([\d.]+)(ms|s|m|h)/g))
+      ms += Number(amount) * UNITS_MS[unit as keyof typeof UNITS_MS];
+  }
+  if (ms > maxMs) expected(`a duration of at most ${Math.floor(maxMs / UNITS_MS.h)}h`);
+  return ms >= 1 ? ms : expected('a positive duration, such as 30s or 1m30s');
+}
+
+function otlpFlag(value: string, help: string, variable: string): FlagSpec {
+  return { value, help, env: `OTEL_EXPORTER_OTLP_${variable}`, mayBeEmpty: true };
+}
+
+/** The flags that `readOtlpOptions` reads. */
+export const OTLP_FLAGS = {
+  'otlp-endpoint': otlpFlag('ADDRESS', 'collector that receives log records', 'ENDPOINT'),
+  'otlp-protocol': { ...otlpFlag('grpc|http/protobuf', 'export protocol', 'PROTOCOL'), default: 'grpc' },
+  'otlp-ca-cert': otlpFlag('FILE', 'CA certificate of the collector', 'CERTIFICATE'),
+  'otlp-client-cert': otlpFlag('FILE', 'client certificate for the collector', 'CLIENT_CERTIFICATE'),
+  'otlp-client-key': otlpFlag('FILE', 'key of the client certificate', 'CLIENT_KEY'),
+} satisfies FlagSpecs;

@@ -1,0 +1,99 @@
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
+import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { FOREIGN_ROOT_FEATURE } from '@runtime-enforcer/rpc/reported';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { chartObjects, createAll } from '../../harness/controller/chart-objects.ts';
+import { directRequest } from './direct-request.ts';
+import { NAMESPACE, type OneAgent, startOneAgent } from './one-agent.ts';
+import { objectOf, propose } from '../../harness/controller/proposals.ts';
+import { createBoundPod } from '../../harness/controller/simulated-agents.ts';
+
+const NAME = 'ds-tool';
+const POLL = { timeout: 60_000 };
+let scene: OneAgent;
+
+beforeAll(async () => {
+  scene = await startOneAgent();
+  const { client } = scene.plane.admin;
+  await propose(client, NAMESPACE, NAME);
+  await scene.createPolicy('web');
+  await createBoundPod(client, {
+    namespace: NAMESPACE,
+    name: 'tool-1',
+    nodeName: scene.agent.nodeName,
+    policy: 'web',
+  });
+  await scene.startController();
+});
+afterAll(async () => await scene.stop());
+
+const proposal = async () =>
+  await objectOf(scene.plane.admin.client, WORKLOAD_POLICY_PROPOSALS, NAMESPACE, NAME);
+
+/** Reports an observation, and waits until it is stored. */
+async function observe(path: string, more: Partial<NodeObservation> = {}): Promise<void> {
+  const time = new Date().toISOString();
+  scene.agent.observations.put(path, {
+    namespace: NAMESPACE,
+    proposal: NAME,
+    containerName: 'app',
+    executablePath: path as ExecutablePath,
+    count: 1,
+    firstSeen: time,
+    lastSeen: time,
+    origins: ['entrypoint'],
+    pods: ['tool-1'],
+    nodes: [],
+    ...more,
+  });
+  await expect.poll(async () => JSON.stringify((await proposal())?.['status'] ?? {}), POLL).toContain(path);
+}
+
+it('stores commands, and takes the image from the pod if the runtime reports none', async () => {
+  const commands = [{ command: 'sleep', executablePath: '/usr/bin/sleep' }, { command: 'missing' }];
+  await observe('/bin/sh', { hookCommands: commands, firstProcess: true });
+  await observe('/bin/other', { images: ['app:2'] });
+  expect((await proposal())?.['status']).toMatchObject({
+    observations: [{ images: ['app'], firstProcess: true }, { images: ['app:2'] }],
+    hookCommands: [{ containerName: 'app', commands }],
+  });
+  scene.violate({ policy: 'web', pod: 'tool-1', executablePath: '/bin/x', occurrences: 1 });
+  await expect.poll(async () => (await scene.statusNow('web'))?.violations[0]?.image, POLL).toBe('app');
+});
+
+it('sets foreignRoot only when every agent knows the field', async () => {
+  const field = 'spec.rulesByContainer.app.executables.foreignRoot';
+  await observe('/proc/1/root/usr/bin/systemctl', { foreignRoot: true });
+  await observe('/bin/later');
+  expect(await proposal()).not.toHaveProperty(field);
+  scene.agent.node = { ...scene.agent.node, features: [FOREIGN_ROOT_FEATURE] };
+  scene.agent.changed();
+  await expect.poll(proposal, POLL).toHaveProperty(field, 'Allow');
+});
+
+it('lets no agent choose the name of the policy', async () => {
+  const { plane } = scene;
+  const rbac = await chartObjects('agent/rbac.yaml');
+  await createAll(plane.admin.client, [
+    ...rbac,
+    ...(await chartObjects('admission/promote-validation.yaml')),
+  ]);
+  const { namespace = '', name = '' } = rbac.find(({ kind }) => kind === 'ServiceAccount')?.metadata ?? {};
+  const path = `${objectPath({ resource: WORKLOAD_POLICY_PROPOSALS, namespace: NAMESPACE, name: NAME })}?dryRun=All`;
+  const current = await proposal();
+  const body = {
+    ...current,
+    metadata: { ...current?.metadata, annotations: { [POLICY_NAME_ANNOTATION]: 'other' } },
+  };
+  const as = { user: `system:serviceaccount:${namespace}:${name}`, groups: [] };
+  await expect
+    .poll(
+      async () => (await directRequest(plane, { method: 'PUT', path, body, as })).body['message'] ?? '',
+      POLL,
+    )
+    .toContain(POLICY_NAME_ANNOTATION);
+  expect((await directRequest(plane, { method: 'PUT', path, body })).status).toBe(200);
+});

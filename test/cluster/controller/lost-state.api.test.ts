@@ -1,0 +1,139 @@
+import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { NAMESPACES, objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { eventually } from '../../harness/runner/eventually.ts';
+import { type FaultFixture, createFaultFixture } from './fault-fixture.ts';
+import { NAMESPACE } from './one-agent.ts';
+import { objectOf, propose } from '../../harness/controller/proposals.ts';
+
+const started = createFaultFixture();
+let place: FaultFixture;
+beforeAll(() => {
+  place = started();
+});
+
+const remove = async (resource: Resource, name: string) =>
+  await place.plane.admin.client.request({
+    method: 'DELETE',
+    path: objectPath({ resource, namespace: NAMESPACE, name }),
+  });
+
+describe('an API server', () => {
+  it('that restarts receives everything once', async () => {
+    const policy = await place.boundPolicy();
+    place.violate(policy, 1);
+    await place.isCounted(policy, 1);
+    const restarted = place.plane.restartApiServer(2_000);
+    for (let occurrences = 2; occurrences <= 10; occurrences++) {
+      place.violate(policy, occurrences);
+      await sleep(200);
+    }
+    await restarted;
+    const name = place.fresh();
+    await propose(place.plane.admin.client, NAMESPACE, name, 'monitor');
+    await place.isCounted(policy, 10);
+    await place.isPromoted(name);
+  });
+
+  it('that has compacted its history is listed again', async () => {
+    const deleted = await place.boundPolicy();
+    place.violate(deleted, 1);
+    await place.isCounted(deleted, 1);
+    place.proxy.setFault(() => 'cut');
+    place.proxy.cutAll();
+    await remove(WORKLOAD_POLICIES, deleted);
+    const [came, name] = [await place.boundPolicy(), place.fresh()];
+    place.violate(came, 3);
+    await propose(place.plane.admin.client, NAMESPACE, name, 'protect');
+    await place.plane.compact();
+    await place.plane.restartApiServer();
+    place.proxy.setFault(undefined);
+    await place.isCounted(came, 3);
+    await place.isPromoted(name);
+  });
+});
+
+describe('concurrent deletion', () => {
+  it('of a policy does not block its reports', async () => {
+    const policy = await place.boundPolicy();
+    for (let occurrences = 1; occurrences <= 40; occurrences++) {
+      place.violate(policy, occurrences);
+      if (occurrences % 10 === 0) await remove(WORKLOAD_POLICIES, policy);
+      if (occurrences % 10 === 5 && occurrences > 5) await place.createPolicy(policy);
+      await sleep(30);
+    }
+    await place.createPolicy(policy);
+    place.violate(policy, 41);
+    const status = await eventually('the last report is stored', async () => {
+      const current = await place.statusNow(policy);
+      return (current?.violationCount ?? 0) > 0 ? current : undefined;
+    });
+    expect(status.violationCount).toBeLessThanOrEqual(41);
+    await eventually('no entry is pending', () =>
+      place.agent.violations.acknowledged === place.agent.violations.sequence ? true : undefined,
+    );
+  });
+
+  it('of proposals leaves no partial promotion', async () => {
+    const names = Array.from({ length: 30 }, () => place.fresh());
+    for (const [at, name] of names.entries()) {
+      await propose(place.plane.admin.client, NAMESPACE, name, 'monitor');
+      await sleep(at % 6);
+      await remove(WORKLOAD_POLICY_PROPOSALS, name).catch(() => undefined);
+    }
+    const last = place.fresh();
+    await propose(place.plane.admin.client, NAMESPACE, last, 'monitor');
+    await place.isPromoted(last);
+    for (const name of names) {
+      const policy = await objectOf(place.plane.admin.client, WORKLOAD_POLICIES, NAMESPACE, name);
+      // The policy is complete or missing.
+      if (policy !== undefined) expect(policy['spec']).toHaveProperty('rulesByContainer');
+    }
+  });
+
+  it('of a namespace stops its promotions', async () => {
+    const { client } = place.plane.admin;
+    await place.plane.serviceAccount('ending', 'default');
+    await propose(client, 'ending', 'deploy-late');
+    await place.createPolicy('stays', 'ending');
+    // Without a controller manager, the namespace keeps its contents.
+    await client.request({ method: 'DELETE', path: objectPath({ resource: NAMESPACES, name: 'ending' }) });
+    await client.request({
+      method: 'PATCH',
+      path: objectPath({ resource: WORKLOAD_POLICY_PROPOSALS, namespace: 'ending', name: 'deploy-late' }),
+      patchType: 'application/merge-patch+json',
+      body: { metadata: { labels: { [PROMOTE_LABEL]: 'monitor' } } },
+    });
+    const name = place.fresh();
+    await propose(client, NAMESPACE, name, 'monitor');
+    await place.isPromoted(name);
+    const creations = (): number =>
+      place.proxy.requests.filter(
+        (each) => each.startsWith('POST') && each.includes('/namespaces/ending/workloadpolicies'),
+      ).length;
+    const before = await eventually('the promotion is attempted', () => creations() || undefined);
+    for (let count = 0; count < 10; count++) {
+      const later = place.fresh();
+      await propose(client, NAMESPACE, later, 'monitor');
+      await place.isPromoted(later);
+    }
+    expect(creations() - before).toBeLessThanOrEqual(2);
+    expect(await objectOf(client, WORKLOAD_POLICIES, 'ending', 'deploy-late')).toBeUndefined();
+  });
+});
+
+describe('a node whose clock', () => {
+  it.each([
+    ['an hour ahead', 3_600_000],
+    ['years ahead', 30 * 365 * 86_400_000],
+    ['half a minute behind', -30_000],
+  ])('is %s has its violations stored without future timestamps', async (_, skewMs) => {
+    const policy = await place.boundPolicy();
+    place.violate(policy, 1, new Date(Date.now() + skewMs));
+    await place.isCounted(policy, 1);
+    const [record] = (await place.statusNow(policy))?.violations ?? [];
+    expect(Date.parse(record?.lastObservedTimestamp ?? '')).toBeLessThanOrEqual(Date.now());
+  });
+});

@@ -1,0 +1,96 @@
+import {
+  API_VERSION,
+  NAMESPACE_DEFAULT_ANNOTATION,
+  REQUIRE_POLICY_LABEL,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import type { ApiRequest } from '@runtime-enforcer/kube/api-client';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
+import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
+import { chartObjects, createAll } from '../../harness/controller/chart-objects.ts';
+import {
+  type ControllerFixture,
+  type ControllerProcess,
+  createControllerFixture,
+} from '../../harness/controller/controller-process.ts';
+
+const POLICIES = `/apis/${API_VERSION}/namespaces/shop/workloadpolicies`;
+const REQUIRED = 'must name a WorkloadPolicy';
+const FORGED = { [NAMESPACE_DEFAULT_ANNOTATION]: 'base' };
+const WITHIN = { timeout: 60_000 };
+const MERGE = { method: 'PATCH', patchType: 'application/merge-patch+json' } as const;
+
+let plane: ControlPlane;
+let fixture: ControllerFixture;
+let controller: ControllerProcess;
+
+/** Returns `ok` or the error. */
+const send = (request: ApiRequest): Promise<string> =>
+  plane.admin.client.request(request).then(() => 'ok', String);
+
+function createPod(annotations = {}, query: ApiRequest['query'] = { dryRun: 'All' }): Promise<string> {
+  const body = {
+    metadata: { generateName: 'web-', annotations },
+    spec: { containers: [{ name: 'app', image: 'app' }] },
+  };
+  return send({ method: 'POST', path: '/api/v1/namespaces/shop/pods', query, body });
+}
+
+function createDefault(name: string, executables: object = { imageFiles: 'All' }): Promise<string> {
+  const spec = { mode: 'protect', binding: { namespaceDefault: true }, defaultRules: { executables } };
+  return send({
+    method: 'POST',
+    path: POLICIES,
+    body: { apiVersion: API_VERSION, kind: WORKLOAD_POLICY_KIND, metadata: { name }, spec },
+  });
+}
+
+beforeAll(async () => {
+  plane = await startControlPlane();
+  await installCustomResources(plane.admin.client);
+  await plane.serviceAccount('shop', 'default');
+  fixture = await createControllerFixture(plane);
+  controller = await fixture.start({ args: [] });
+  await controller.ready();
+  await fixture.installWebhooks(controller);
+  await createAll(plane.admin.client, await chartObjects('admission/require-policy.yaml'));
+  await send({
+    ...MERGE,
+    path: '/api/v1/namespaces/shop',
+    body: { metadata: { labels: { [REQUIRE_POLICY_LABEL]: 'deny' } } },
+  });
+});
+afterAll(async () => {
+  await fixture.stop();
+  await plane.stop();
+});
+
+it('a default satisfies require-policy, and a forged annotation does not', async () => {
+  await expect.poll(() => createPod(FORGED), WITHIN).toContain(REQUIRED);
+  expect(await createDefault('base')).toBe('ok');
+  await expect.poll(() => createPod({}, {}), WITHIN).toBe('ok');
+});
+
+it.each(['allowedPatterns', 'allowedLibraries'])(
+  'invalid %s of the default rules are refused',
+  async (field) => {
+    expect(await createDefault('invalid', { [field]: ['/tmp/**/x'] })).toContain(
+      `spec.defaultRules.executables.${field}`,
+    );
+  },
+);
+
+it('pods without a label keep the default from being deleted, but not a superseded one', async () => {
+  const remove = (name: string): Promise<string> => send({ method: 'DELETE', path: `${POLICIES}/${name}` });
+  expect([await createDefault('later'), await remove('later')]).toEqual(['ok', 'ok']);
+  expect(await remove('base')).toContain('1 pod(s)');
+  await send({ ...MERGE, path: `${POLICIES}/base`, body: { spec: { binding: null } } });
+  expect(await remove('base')).toBe('ok');
+});
+
+it('the annotation cannot be forged while the controller is unavailable', async () => {
+  await controller.stop();
+  expect(await createPod(FORGED)).toContain('failed calling webhook');
+  expect(await createPod()).toContain(REQUIRED);
+});

@@ -1,0 +1,36 @@
+import { join } from 'node:path';
+import { helmBinary } from '../../../tools/host/helm-binary.ts';
+import { etcdBinaries } from '../../harness/control-plane/etcd-binary.ts';
+import { kubernetesBinary } from '../../harness/control-plane/kubernetes-binary.ts';
+import type { SuiteReport, SuiteResult, SuiteScope, RunSuite } from '../../harness/runner/report.ts';
+import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
+import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { kubectlDirectory } from '../../harness/plugin/kubectl-binary.ts';
+import { setup as packagePlugin } from '../../harness/plugin/package-plugin.ts';
+
+const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler'] as const;
+
+/** The kubectl suite: the packaged plugin, run by a real kubectl against a real API server. */
+export const run: RunSuite = async (report, scope) => {
+  if (scope === 'part')
+    report.note('more policies and more repairs by doctor run by name: npm test -- kubectl');
+  return await runPluginTests(report, import.meta.dirname, scope);
+};
+
+/** Builds the required programs, then runs the vitest configuration of a directory. */
+export async function runPluginTests(
+  report: SuiteReport,
+  directory: string,
+  scope: SuiteScope = 'whole',
+): Promise<SuiteResult> {
+  // A build can take minutes, which must not count towards a test's timeout.
+  await etcdBinaries(printProgress);
+  for (const program of PROGRAMS) await kubernetesBinary(program, printProgress);
+  await kubectlDirectory(printProgress);
+  await helmBinary(printProgress);
+  await packagePlugin();
+  return await runVitestSuite(report, ['--config', join(directory, 'vitest.config.ts')], {
+    [SCOPE_VARIABLE]: scope,
+  });
+}

@@ -1,0 +1,70 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { listAt, textAt, fieldOf, textsAt } from '../../../kubectl-plugin/src/base/json-field.ts';
+import { beforeAll, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { createShopImage, SHOP_VERSIONS } from '../../harness/images/shop.ts';
+import { documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { LOGIN } from './registry-server.ts';
+import { useWorkstation } from './workstation.ts';
+
+const BLOCKS = documentBlocks(await readFile(join(REPOSITORY, 'docs/guides/policies-in-ci.md'), 'utf8'));
+const [DEPLOYMENT = '', GITHUB = '', GITLAB = ''] = BLOCKS.filter(({ language }) => language === 'yaml').map(
+  ({ text }) => text,
+);
+const [USER = '', PASSWORD = ''] = LOGIN.split(':');
+
+const { home, registries, run, write } = await useWorkstation();
+const { open, basic, certificates } = registries;
+
+beforeAll(async () => {
+  for (const version of SHOP_VERSIONS) {
+    const { tarPath } = await createShopImage(home, version);
+    await run(`skopeo copy --dest-tls-verify=false oci-archive:${tarPath} docker://${open}/shop:${version}`);
+  }
+  await write('deployment.yaml', DEPLOYMENT.replace('example.org', open));
+  await run('kubectl runtime-enforcer generate workload -f deployment.yaml > policy.yaml');
+});
+
+/** The values of the variables and secrets that the examples use. */
+function variablesFor(version: string): Readonly<Record<string, string>> {
+  return {
+    'vars.REGISTRY': basic,
+    'secrets.DOCKER_AUTH_CONFIG': JSON.stringify({ auths: { [basic]: { auth: btoa(LOGIN) } } }),
+    'github.sha': version,
+    CI_REGISTRY: basic,
+    CI_REGISTRY_IMAGE: `${basic}/shop`,
+    CI_REGISTRY_USER: USER,
+    CI_REGISTRY_PASSWORD: PASSWORD,
+    CI_COMMIT_SHA: version,
+  };
+}
+
+const step = listAt(parse(GITHUB), 'jobs', 'policy', 'steps').at(-1);
+const job = fieldOf(parse(GITLAB), 'policy');
+
+it.each([
+  ['GitHub workflow', textAt(step, 'run'), textsAt(step, 'env')],
+  ['GitLab job', listAt(job, 'script').join('\n'), textsAt(job, 'variables')],
+])('the %s passes for the drafted image, and fails for the next', async (_, script, variables) => {
+  for (const [code, version] of SHOP_VERSIONS.entries()) {
+    const env: Record<string, string> = { NODE_EXTRA_CA_CERTS: join(certificates, 'ca.crt') };
+    for (const [name, value] of variables)
+      env[name] = value.replaceAll(
+        /\$(?:\{\{ )?([\w.]+)(?: \}\})?/g,
+        (_, key: string) => variablesFor(version)[key] ?? '',
+      );
+    await run(script, code, env);
+    expect(await readFile(join(home, 'policy-report.xml'), 'utf8')).toContain(`failures="${2 * code}"`);
+  }
+});
+
+it('checks the output of Helm and kustomize', async () => {
+  await write('chart/Chart.yaml', 'apiVersion: v2\nname: shop\nversion: 1.0.0');
+  await write('chart/templates/deployment.yaml', await readFile(join(home, 'deployment.yaml')));
+  await write('kustomization.yaml', 'namespace: shop\nresources: [deployment.yaml, policy.yaml]');
+  const commands = BLOCKS.filter(({ language }) => language === 'sh').flatMap(typedCommands);
+  expect(commands).toHaveLength(2);
+  for (const command of commands) expect(await run(command)).toContain('12 passed, 0 failed, 0 warnings');
+});

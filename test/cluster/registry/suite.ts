@@ -1,0 +1,25 @@
+import { join } from 'node:path';
+import { helmBinary } from '../../../tools/host/helm-binary.ts';
+import { kubectlDirectory } from '../../harness/plugin/kubectl-binary.ts';
+import { setup as packagePlugin } from '../../harness/plugin/package-plugin.ts';
+import type { RunSuite } from '../../harness/runner/report.ts';
+import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { registryTool } from './registry-server.ts';
+
+/** No test can reach a public registry. */
+const LOOPBACK_ONLY = ['unshare', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
+
+/** The registry suite: the packaged plugin with real registries, and with archives and logins that skopeo writes. */
+export const run: RunSuite = async (report) => {
+  await registryTool('skopeo');
+  await kubectlDirectory(printProgress);
+  await helmBinary(printProgress);
+  await packagePlugin();
+  return await runVitestSuite(
+    report,
+    ['--config', join(import.meta.dirname, 'vitest.config.ts')],
+    {},
+    LOOPBACK_ONLY,
+  );
+};

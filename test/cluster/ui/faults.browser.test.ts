@@ -1,0 +1,194 @@
+import { existsSync } from 'node:fs';
+import { readFile, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { ACKNOWLEDGE_ANNOTATION_PREFIX, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { startFaultProxy } from '../../harness/control-plane/fault-proxy.ts';
+import { startPromotion, violation, violationStatus } from '../../harness/plugin/cluster-contents.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { useExample } from './example-cluster.ts';
+import { createUser, READ_POLICIES, startUi, VIEWER, WRITER } from '../../harness/plugin/ui-process.ts';
+import { visit } from './visitor.ts';
+
+const example = useExample();
+const open = async (url = example().ui.url) => await visit(example().browser, url);
+
+const startForTest: typeof startUi = async (...given) => {
+  const ui = await startUi(...given);
+  onTestFinished(ui.stop);
+  return ui;
+};
+
+describe('missing permissions', () => {
+  it('disable each action and name the reason', async () => {
+    const ui = await startForTest(await createUser(example().plane, 'viewer', { rules: VIEWER }));
+    const { page, see, press, dialog, inspect } = await open(ui.url);
+    const enabled = async () => await page.locator('[aria-haspopup][aria-disabled=false]').count();
+    await see('3 of 4 workloads are not protected');
+    for (const [link, denial] of [
+      ['Review proposal', 'update workloadpolicyproposals'],
+      ['shop', 'create workloadpolicies'],
+      ['Violations', 'update workloadpolicies'],
+    ] as const) {
+      await press(link);
+      await see(`You may not ${denial} in namespace shop.`);
+      await expect.poll(enabled).toBe(0);
+    }
+    await page.getByRole('button', { name: 'Allow /usr/bin/curl' }).press('Enter');
+    await inspect('read-only');
+    expect(await dialog.count()).toBe(0);
+  });
+
+  it('are named if they make the page incomplete', async () => {
+    const ui = await startForTest(await createUser(example().plane, 'auditor', { rules: [READ_POLICIES] }));
+    const { see, row } = await open(ui.url);
+    await see('You may not watch pods, events, deployments');
+    await see('not verified', row('web'));
+  });
+
+  it('end the command if policies cannot be listed', async () => {
+    await expect(startUi(await createUser(example().plane, 'guest', {}))).rejects.toThrow(
+      /Forbidden.*workloadpolicies/,
+    );
+  });
+});
+
+describe('a lost connection', () => {
+  it('to the cluster is shown, and the page catches up afterwards', async () => {
+    const { plane, shop } = example();
+    const proxy = await startFaultProxy(plane);
+    onTestFinished(async () => await proxy.stop());
+    const ui = await startForTest(await createUser(plane, 'remote', { rules: WRITER, server: proxy.url }));
+    const { see, press, inspect } = await open(ui.url);
+    await press('Violations');
+    await see('Parent server');
+    proxy.setFault(() => 'cut');
+    proxy.cutAll();
+    await see('The connection to the cluster is lost');
+    await see('Unavailable while offline.');
+    await inspect('offline');
+    await shop.policy('late', { app: [] }, { status: violationStatus([violation(0, '/bin/late')]) });
+    proxy.setFault(undefined);
+    await see('/bin/late');
+    await see(/^Live$/);
+  });
+
+  it('to the plugin is shown after Ctrl-C', async () => {
+    const ui = await startForTest(example().writer, '-n', 'payments');
+    const { see } = await open(ui.url);
+    await see('1 of 4 workloads is not protected');
+    await ui.stop();
+    expect(ui.exitCode()).toBe(0);
+    await see('The plugin does not respond.');
+  });
+});
+
+describe('hostile names', () => {
+  it('are shown as text, and are quoted in the copied command', async () => {
+    const { shop, writer } = example();
+    const path = `/tmp/<img src=x onerror=alert(1)>'"; $(echo x) --help`;
+    const names = {
+      parentName: '<b>sh</b>\u202E\u001B',
+      image: 'javascript:alert(1)',
+      workloadKind: '<i>',
+      workloadName: '__proto__',
+    };
+    await shop.policy(
+      'hostile',
+      { app: [] },
+      { status: violationStatus([violation(0, path, names), violation(1, `/${'w'.repeat(1_000)}`)]) },
+    );
+    const { page, see, row, press, inspect } = await open();
+    await press(path);
+    await see(String.raw`<b>sh</b>\u{202e}\u{1b}`);
+    await see('<i>/__proto__');
+    await inspect('hostile');
+    await press('Allow', row(path));
+    await press('Copy');
+    await see('Copied');
+    expect(await page.locator('img[onerror], b, i, a:not([href^="#"])').count()).toBe(0);
+    await runHostCommand(['/bin/sh', '-c', await page.evaluate<string>('navigator.clipboard.readText()')], {
+      env: writer,
+    });
+    expect(await shop.get(WORKLOAD_POLICIES, 'hostile')).toHaveProperty(
+      'spec.rulesByContainer.app.executables.allowed',
+      [path],
+    );
+  });
+});
+
+describe('two pages', () => {
+  it('keep both changes of one policy', async () => {
+    const [one, other] = [await open(), await open()];
+    for (const { press } of [one, other]) await press('/usr/bin/curl');
+    await one.press('Acknowledge', one.row('/usr/bin/curl'));
+    await one.type('Reason', '--known');
+    await one.see('Checked with a dry run.');
+    await other.press('Allow', other.row('/usr/bin/curl'));
+    await other.confirm('Allow');
+    await one.confirm('Acknowledge');
+    await one.see('The policy allows it now.', one.row('/usr/bin/curl'));
+    expect((await example().shop.get(WORKLOAD_POLICIES, 'deploy-checkout'))?.metadata.annotations).toEqual({
+      [`${ACKNOWLEDGE_ANNOTATION_PREFIX}0`]: '--known',
+      [`${ACKNOWLEDGE_ANNOTATION_PREFIX}1`]: '--known',
+    });
+  });
+
+  it('never promote a path that the preview did not show', async () => {
+    const { plane, shop } = example();
+    const [one, other] = [await open(), await open()];
+    for (const { press } of [one, other]) await press('Review proposal');
+    await one.press('Promote to monitor');
+    await one.see('Checked with a dry run.');
+    await other.press('Add program');
+    await other.type('Path', '/tmp/unseen');
+    await other.confirm('Add program');
+    await one.press('Promote to monitor', one.dialog);
+    await one.see('has changed since the preview');
+    await one.see('/tmp/unseen', one.dialog);
+    expect(await shop.get(WORKLOAD_POLICY_PROPOSALS, 'deploy-web')).not.toHaveProperty([
+      'metadata',
+      'labels',
+      PROMOTE_LABEL,
+    ]);
+
+    const promotion = startPromotion(plane.admin.client);
+    onTestFinished(async () => await promotion.stop());
+    await one.confirm('Promote to monitor');
+    await other.see('Deployment web does not use this policy yet.');
+    expect(await shop.get(WORKLOAD_POLICIES, 'deploy-web')).toHaveProperty('spec.mode', 'monitor');
+    await one.inspect('unbound');
+  });
+});
+
+describe('the token', () => {
+  it('is printed with instructions if there is no browser, and is required for data', async () => {
+    const { ui } = example();
+    expect(ui.stderr()).toMatch(/Open this address in a browser.*\n {2}ssh -L/);
+    const { page, see } = await open(new URL(ui.url).origin);
+    await see('This page has no valid token.');
+    await page.goto(ui.url);
+    await see('workloads are not protected');
+    expect(page.url()).not.toContain('token');
+  });
+
+  it('reaches the browser in a private file, which is removed some time after the page closes', async () => {
+    const { writer } = example();
+    const opener = join(writer['HOME'] ?? '', 'opener');
+    await writeFile(opener, '#!/bin/sh\nprintf %s "$*" > "$0.arguments"\n', { mode: 0o755 });
+    const ui = await startForTest({ ...writer, BROWSER: opener }, '--idle-timeout=5s');
+    const readArguments = async () => await readFile(`${opener}.arguments`, 'utf8');
+    await expect.poll(readArguments).toMatch(/^\S+\/open\.html$/);
+    const file = await readArguments();
+    for (const path of [file, dirname(file)]) expect((await stat(path)).mode & 0o077).toBe(0);
+    const { page, see } = await open(`file://${file}`);
+    await see('workloads are not protected');
+    // Five requests for the view span more than the timeout.
+    for (let count = 0; count < 5; count++) await page.waitForResponse(/api\/view/);
+    expect(ui.exitCode()).toBeNull();
+    await page.goto('about:blank');
+    await expect.poll(ui.exitCode).toBe(0);
+    expect(existsSync(file)).toBe(false);
+  });
+});

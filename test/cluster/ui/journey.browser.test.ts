@@ -1,0 +1,135 @@
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { DEPLOYMENTS } from '../../harness/plugin/cluster-contents.ts';
+import { type SimulatedNode, startSimulatedNode } from '../../harness/plugin/simulated-node.ts';
+import { launchChromium } from '../../harness/plugin/chromium.ts';
+import { createUser, startUi, type UiProcess, WRITER } from '../../harness/plugin/ui-process.ts';
+import { visit } from './visitor.ts';
+
+let node: SimulatedNode;
+let ui: UiProcess;
+let browser: Browser;
+beforeAll(async () => {
+  node = await startSimulatedNode('shop');
+  ui = await startUi(await createUser(node.plane, 'developer', { rules: WRITER }));
+  browser = await launchChromium();
+});
+afterAll(async () => {
+  await node.stop();
+  await ui.stop();
+  await browser.close();
+});
+
+const specOf = async (name: string) => (await node.cluster.get(WORKLOAD_POLICIES, name))?.['spec'];
+
+describe('a user of one namespace, with the keyboard alone', () => {
+  it('finds an unprotected workload, reviews and protects it, and allows a denied program', async () => {
+    await node.learned('web', [
+      '/app/server',
+      '/bin/sh',
+      '/opt/tool/1.2.0/run',
+      '/opt/tool/1.3.0/run',
+      '/srv/jobs/daily',
+    ]);
+    const { see, row, press, type, confirm, dialog } = await visit(browser, ui.url);
+    await see('not protected');
+    await see('Learning', row('web'));
+    await press('Review proposal', row('web'));
+
+    await press('Remove', row('/bin/sh'));
+    await confirm('Remove');
+    await press('Add program');
+    await type('Path', 'migrate');
+    await see('does not start with "/"', dialog);
+    await type('Path', '/app/migrate');
+    await confirm('Add program');
+    await press('Use pattern');
+    await confirm('Use pattern');
+    await press('Make pattern', row('/srv/jobs/daily'));
+    await type('Pattern', '/srv/jobs/*');
+    await confirm('Make pattern');
+
+    await press('Promote to protect');
+    await see('mode: protect', dialog);
+    expect(await specOf('deploy-web')).toBeUndefined();
+    await confirm('Promote to protect');
+    const executables = {
+      allowed: ['/app/migrate', '/app/server'],
+      allowedPatterns: ['/opt/tool/*/run', '/srv/jobs/*'],
+    };
+    expect(await specOf('deploy-web')).toMatchObject({
+      mode: 'protect',
+      rulesByContainer: { app: { executables } },
+    });
+    await node.loaded('deploy-web');
+    await press('Bind');
+    await see('All of its 3 pods are replaced', dialog);
+    await confirm('Bind');
+    expect(await node.cluster.get(DEPLOYMENTS, 'web')).toHaveProperty(
+      ['spec', 'template', 'metadata', 'labels', POLICY_LABEL],
+      'deploy-web',
+    );
+    await see('Protected', row('web'));
+
+    await press('Violations');
+    await see('No active violations.');
+    await node.violated('deploy-web', 'web', '/usr/bin/ps', 'protect');
+    await see('Denied', row('/usr/bin/ps'));
+    await press('Allow', row('/usr/bin/ps'));
+    await confirm('Allow');
+    expect(await specOf('deploy-web')).toHaveProperty('rulesByContainer.app.executables.allowed', [
+      ...executables.allowed,
+      '/usr/bin/ps',
+    ]);
+    await see('No active violations.');
+  });
+
+  it('acknowledges a violation and switches the mode', async () => {
+    const { see, row, press, type, confirm } = await visit(browser, ui.url);
+    await node.violated('deploy-web', 'web', '/usr/bin/cat', 'protect');
+    await press('/usr/bin/cat');
+    await press('Acknowledge');
+    await type('Reason', 'debug session');
+    await confirm('Acknowledge');
+    await see('No active violations.');
+    expect((await node.violationsOf('deploy-web')).acknowledgedViolations).toMatchObject([
+      { reason: 'debug session' },
+    ]);
+    await press('Policies');
+    await press('deploy-web');
+    await see('debug session', row('/usr/bin/cat'));
+    for (const mode of ['monitor', 'protect']) {
+      await press(`Switch to ${mode}`);
+      await confirm(`Switch to ${mode}`);
+      expect(await specOf('deploy-web')).toMatchObject({ mode });
+    }
+  });
+
+  it.each(['Monitor', 'Protect'])(
+    'chooses "%s by default" for the namespace, and takes it back',
+    async (verb) => {
+      const mode = verb.toLowerCase();
+      const workload = `to-${mode}`;
+      await node.cluster.deployment(workload);
+      const { see, row, press, confirm, dialog, inspect } = await visit(browser, ui.url);
+      await see('Not covered', row(workload));
+      await press('shop');
+      await press(`${verb} by default`);
+      await see('imageFiles: All', dialog);
+      await see(`protect-namespace shop --mode ${mode}`, dialog);
+      expect(await specOf('namespace-default')).toBeUndefined();
+      await confirm(`${verb} by default`);
+      expect(await specOf('namespace-default')).toMatchObject({ mode, binding: { namespaceDefault: true } });
+      await node.loaded('namespace-default');
+      await see(new RegExp(`^${verb}ed$`), row(workload));
+      await see('Not covered', row('agent'));
+      await inspect('namespace-default');
+      await press('Remove default');
+      await confirm('Remove default');
+      expect(await specOf('namespace-default')).toBeUndefined();
+      await see('Not covered', row(workload));
+    },
+  );
+});

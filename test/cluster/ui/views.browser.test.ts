@@ -1,0 +1,128 @@
+import { copyFile, readFile, stat } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { useExample } from './example-cluster.ts';
+import { screenshotPath, visit } from './visitor.ts';
+
+const example = useExample();
+const open = async () => await visit(example().browser, example().ui.url);
+
+describe('the views', () => {
+  it('show what is unprotected first', async () => {
+    const { page, see, row, press, type, inspect } = await open();
+    await see('5 of 9 workloads are not protected');
+    const states = {
+      ledger: 'Not enforceable',
+      agent: 'Not covered',
+      search: 'Not covered',
+      web: 'Learning',
+      cart: 'Monitored',
+      gateway: 'Protected',
+    };
+    for (const [index, [name, state]] of Object.entries(states).entries())
+      expect(
+        await page
+          .getByRole('row')
+          .nth(index + 1)
+          .textContent(),
+      ).toMatch(new RegExp(`^${name} .*${state}`));
+    await see('the allow-list map is full', row('node-1'));
+    await row('/app/migrate')
+      .getByRole('img', { name: /^First 2h3\dm ago, last 3\dm ago/ })
+      .waitFor();
+    await inspect('overview');
+
+    const rows = async () => await page.locator('tbody tr').count();
+    await press('Protected');
+    await expect.poll(rows).toBe(4);
+    await type('Find a workload', 'PAY gate');
+    await expect.poll(rows).toBe(1);
+  });
+
+  it('show the evidence, warnings and similar paths of a proposal', async () => {
+    const { see, row, press, dialog, inspect } = await open();
+    await press('Review proposal');
+    for (const text of [
+      'only from kubectl exec',
+      'starts any program',
+      /^5h.* ago/,
+      'web-7d4b9c6f58-x2x4l',
+      'registry.example/web:2.4',
+    ])
+      await see(text, row('/usr/bin/bash'));
+    await see('2 similar paths /opt/render/*/thumbnail');
+    await inspect('proposal');
+    await press('Promote to protect');
+    await see('mode: protect', dialog);
+    await see('kubectl runtime-enforcer promote deploy-web --mode protect -n shop --context staging');
+    await inspect('promote');
+  });
+
+  it('group violations by workload and program', async () => {
+    const { page, see, row, press, dialog, inspect } = await open();
+    await press('Violations');
+    for (const text of ['Parent server', 'Denied 42×', 'and 1 more', 'registry.example/checkout:1.7'])
+      await see(text, row('/usr/bin/curl'));
+    await see('Listing its path would not allow it.', row('/tmp/update'));
+    await see('It was created in the container', row('/tmp/update'));
+    await inspect('violations');
+    await press('Allow', row('/usr/bin/curl'));
+    await see('- /usr/bin/curl', dialog.getByRole('insertion'));
+    await inspect('allow');
+    await page.keyboard.press('Escape');
+    await expect
+      .poll(async () => await page.locator(':focus').getAttribute('aria-label'))
+      .toBe('Allow /usr/bin/curl');
+  });
+
+  it('show what each node reports, and what protect mode would deny', async () => {
+    const { page, see, row, press, dialog, inspect } = await open();
+    await press('Policies');
+    await see('in force on 2 of 3 nodes', row('deploy-ledger'));
+    await inspect('policies');
+    await press('deploy-ledger');
+    await see('Failed', row('node-1'));
+    await see('Ready', row('node-3'));
+    await page.goBack();
+    await press('deploy-cart');
+    await see('Found running', row('/app/exporter'));
+    await inspect('policy');
+    await press('Switch to protect');
+    await see('/app/exporter', dialog);
+    await see('mode: monitor', dialog.getByRole('deletion'));
+    await inspect('mode');
+  });
+
+  it('offer to protect a namespace', async () => {
+    const { see, press, inspect } = await open();
+    await press('Namespaces');
+    await see('Default policy');
+    await inspect('namespaces');
+    await press('shop');
+    await see('3 of 4 workloads are not protected');
+    await inspect('namespace');
+  });
+
+  it('page through long lists', async () => {
+    const { see, press } = await open();
+    await press('Policies');
+    for (let index = 10; index < 40; index++) await example().shop.policy(`extra-${index}`, {});
+    await see('Page 1 of 2 · 36 in total');
+    await press('Next');
+    await see('extra-39');
+  });
+
+  it('provide every screenshot of the manual', async () => {
+    const images =
+      (await readFile(join(REPOSITORY, 'docs/guides/browser-page.md'), 'utf8')).match(/ui\/[\w-]+\.png/g) ??
+      [];
+    expect(images.length).toBeGreaterThan(3);
+    for (const image of images) {
+      const taken = screenshotPath(basename(image));
+      expect((await stat(taken)).mtimeMs).toBeGreaterThan(performance.timeOrigin);
+      if (process.env['RUNTIME_ENFORCER_WRITE_SCREENSHOTS'] === 'true')
+        await copyFile(taken, join(REPOSITORY, 'docs/guides', image));
+    }
+  });
+});

@@ -1,0 +1,40 @@
+import { readFile, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { beforeAll, it } from 'vitest';
+import { narration } from '../../harness/runner/narration.ts';
+import { createShopImages } from '../../harness/images/shop.ts';
+import { documentBlocks } from '../../harness/checks/document-blocks.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
+import { install } from '../../harness/whole-cluster/installation.ts';
+import { pageSections, playSection } from '../../harness/whole-cluster/page-player.ts';
+
+const started = useCluster('shop');
+/** The cluster has no registry. */
+let archives: string;
+
+beforeAll(async () => {
+  const { cluster } = started();
+  const { directory } = cluster.user;
+  const [deployment] = documentBlocks(
+    await readFile(join(REPOSITORY, 'docs/guides/policies-in-ci.md'), 'utf8'),
+  );
+  await writeFile(join(directory, 'deployment.yaml'), deployment?.text ?? '');
+  await symlink('/usr/bin/cat', join(directory, 'cat'));
+  archives = (await createShopImages(directory)).map(({ tarPath }) => `--image-archive ${tarPath}`).join(' ');
+  await install(cluster, { telemetry: { collectorStrategy: 'none' } });
+});
+
+it.each(await pageSections('guides/policies-in-ci.md'))('$title', async ({ title, parts }) => {
+  const commands = parts
+    .filter((part) => typeof part !== 'string')
+    .map(({ command, expected }) => ({
+      command: `cd; PATH=$PATH:$HOME; ${command.replace(/ (generate workload|check|prune) /, `$&--image-src file ${archives} `)}`,
+      expected,
+    }));
+  await playSection(
+    started().cluster,
+    { title, parts: commands },
+    narration(() => undefined),
+  );
+});

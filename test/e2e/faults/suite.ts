@@ -1,0 +1,14 @@
+import type { RunSuite } from '../../harness/runner/report.ts';
+import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
+
+/**
+ * The long end-to-end suite: documented commands, workload and container kinds, and fault injection without and with
+ * the NRI validator. The shortest files run first, so that failures show early.
+ */
+export const run: RunSuite = async (report) => {
+  await runWholeCluster('quick-start', report);
+  await runWholeCluster('pipeline', report);
+  await runWholeCluster('workloads', report);
+  await runWholeCluster('no-validator', report);
+  return await runWholeCluster('faults', report, { newestContainerd: true, nextAgent: true });
+};

@@ -1,0 +1,19 @@
+import type { RunSuite } from '../../harness/runner/report.ts';
+import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
+
+/**
+ * Tests the first-use workflow from installation to uninstallation. When run by name, the suite also tests node
+ * diagnosis and repair with doctor and the debugger, the protection of a namespace, and updates of a protected workload.
+ */
+export const run: RunSuite = async (report, scope) => {
+  const walked = await runWholeCluster('walk-through', report, { scope });
+  if (scope === 'whole') {
+    await runWholeCluster('namespace', report, { applications: true });
+    await runWholeCluster('updates', report);
+    return await runWholeCluster('doctor', report);
+  }
+  report.note(
+    'to test agent rollouts, workload updates and node diagnosis too, run: npm test -- walk-through',
+  );
+  return walked;
+};

@@ -1,0 +1,58 @@
+import { copyFile, readdir, readFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { parse } from 'yaml';
+import { createObject } from '../control-plane/create-object.ts';
+import { goToolchain } from '../../../tools/host/go-toolchain.ts';
+import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import type { Progress } from '../../../tools/host/progress.ts';
+
+/** Go modules that contain the third-party CRDs that the chart uses. */
+const MODULES = [
+  {
+    module: 'github.com/cert-manager/cert-manager@v1.18.2',
+    files: ['crd-certificates.yaml', 'crd-issuers.yaml'].map((name) => join('deploy/crds', name)),
+  },
+  {
+    module: 'github.com/prometheus-operator/prometheus-operator@v0.92.0',
+    files: ['servicemonitors', 'podmonitors', 'prometheusrules'].map((plural) =>
+      join('example/prometheus-operator-crd', `monitoring.coreos.com_${plural}.yaml`),
+    ),
+  },
+] as const;
+const RECIPE = '1';
+
+/**
+ * Downloads the cert-manager and Prometheus operator CRDs that the chart uses.
+ *
+ * @returns their directory
+ */
+export async function foreignResources(progress: Progress): Promise<string> {
+  const asset: Asset = {
+    kind: 'foreign-resources',
+    key: contentKey([RECIPE, JSON.stringify(MODULES)]),
+    title: 'the resources of cert-manager and of the Prometheus operator',
+    make: async (directory) => {
+      const go = await goToolchain(progress);
+      for (const { module, files } of MODULES) {
+        const output = await runHostCommand([go, 'mod', 'download', '-json', module], { cwd: directory });
+        const { Dir: source } = JSON.parse(output) as { readonly Dir: string };
+        for (const file of files) await copyFile(join(source, file), join(directory, basename(file)));
+      }
+    },
+  };
+  return await cachedAsset(asset, progress);
+}
+
+/** Installs the third-party CRDs. */
+export async function installForeignResources(client: ApiClient, progress: Progress): Promise<void> {
+  const directory = await foreignResources(progress);
+  for (const file of await readdir(directory)) {
+    const definition = parse(await readFile(join(directory, file), 'utf8')) as KubeObject;
+    // The upstream labels contain Helm templates.
+    const { name } = definition.metadata;
+    await createObject(client, { ...definition, metadata: { name } });
+  }
+}

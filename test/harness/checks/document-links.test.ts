@@ -1,0 +1,44 @@
+import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, it } from 'vitest';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+
+const PAGES = globSync(['*.md', 'docs/**/*.md'], { cwd: REPOSITORY });
+/** Relative links to files and headings. */
+const LINKS = PAGES.flatMap((page) =>
+  Array.from(
+    readFileSync(join(REPOSITORY, page), 'utf8').matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g),
+    ([, file = '', heading]) => ({ page, file: file === '' ? page : join(dirname(page), file), heading }),
+  ),
+);
+
+/** The anchors of a page's headings. */
+function headingsOf(file: string): readonly string[] {
+  const titles = readFileSync(join(REPOSITORY, file), 'utf8').matchAll(/^#+ (.+)$/gm);
+  return Array.from(titles, ([, title = '']) =>
+    title
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\d\- ]/gu, '')
+      .replaceAll(' ', '-'),
+  );
+}
+
+it('links point to existing files and headings', () => {
+  expect(LINKS.length).toBeGreaterThan(50);
+  for (const { page, file, heading } of LINKS) {
+    expect(existsSync(join(REPOSITORY, file)), `${page}: ${file}`).toBe(true);
+    if (heading !== undefined) expect(headingsOf(file), page).toContain(heading);
+  }
+});
+
+it('every document is reachable from the README', () => {
+  const found = new Set(['README.md']);
+  for (const page of found) {
+    for (const link of LINKS.filter((each) => each.page === page)) {
+      const isDirectory = statSync(join(REPOSITORY, link.file)).isDirectory();
+      for (const file of isDirectory ? globSync(`${link.file}/*.md`, { cwd: REPOSITORY }) : [link.file])
+        found.add(join(file));
+    }
+  }
+  expect(PAGES.filter((page) => !found.has(page))).toEqual([]);
+});

@@ -1,0 +1,65 @@
+import { glob } from 'node:fs/promises';
+import { relative } from 'node:path';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import type { SuiteReport, SuiteResult } from '../runner/report.ts';
+import { runParts } from '../runner/reports-in-turn.ts';
+import { runTest } from '../runner/run-test.ts';
+
+const CONCURRENCY = 2;
+
+export interface Check {
+  name: string;
+  argv: readonly [string, ...string[]];
+  /** A command that fixes a failure. */
+  remedy?: string;
+}
+
+const SHELL_SCRIPTS = '{.ci/run,{test,tools}/**/*.sh}';
+/** With `--check`, a generator fails if its committed output is out of date. */
+const GENERATORS = '{agent,lib,test}/**/generate.ts';
+const EXCLUDED = ['node_modules', 'build', 'dist', 'coverage'];
+
+/** Runs each static check as one test. */
+export async function runStaticSuite(report: SuiteReport): Promise<SuiteResult> {
+  await runParts(await checks(), CONCURRENCY, report, runCheck);
+  return report.result();
+}
+
+async function checks(): Promise<Check[]> {
+  const generators = await sourceFiles(GENERATORS);
+  return [
+    { name: 'types (tsc)', argv: ['tsc', '--noEmit'] },
+    { name: 'types of the page (tsc)', argv: ['tsc', '--project', 'kubectl-plugin/src/ui/page'] },
+    { name: 'words', argv: ['node', 'test/harness/checks/word-check.ts'] },
+    { name: 'lint (oxlint)', argv: ['oxlint'] },
+    { name: 'formatting (oxfmt)', argv: ['oxfmt', '--check'], remedy: 'npm run format' },
+    {
+      name: 'shell scripts parse (bash)',
+      argv: [
+        'bash',
+        '-c',
+        'set -e; for script; do bash -n "$script"; done',
+        'bash',
+        ...(await sourceFiles(SHELL_SCRIPTS)),
+      ],
+    },
+    ...generators.map((generator): Check => ({
+      name: `generated code is current (${generator})`,
+      argv: ['node', generator, '--check'],
+      remedy: `node ${generator}`,
+    })),
+  ];
+}
+
+export async function sourceFiles(pattern: string): Promise<string[]> {
+  const found: string[] = [];
+  const exclude = (path: string): boolean => EXCLUDED.some((name) => path.split('/').includes(name));
+  for await (const path of glob(pattern, { cwd: REPOSITORY, exclude })) found.push(relative('', path));
+  return found.sort();
+}
+
+export async function runCheck({ name, argv, remedy }: Check, report: SuiteReport): Promise<void> {
+  const check = async (): Promise<unknown> => await runHostCommand(argv, { cwd: REPOSITORY });
+  await runTest(report, name, check, remedy && `to fix it, run: ${remedy}`);
+}

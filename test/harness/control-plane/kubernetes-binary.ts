@@ -1,0 +1,136 @@
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import type { Progress } from '../../../tools/host/progress.ts';
+import { goBuild, goModule, type GoModule } from '../../../tools/host/go-build.ts';
+import { goToolchain } from '../../../tools/host/go-toolchain.ts';
+
+/** The newest Kubernetes that the product is tested with. */
+export const NEWEST_KUBERNETES = '1.36.3';
+/** The default, because conda-forge has it. Building another version takes ten minutes. */
+export const PACKAGED_VERSION = '1.34.3';
+/** Names another Kubernetes to run the tests against. */
+export const KUBERNETES_VARIABLE = 'RUNTIME_ENFORCER_KUBERNETES';
+
+/** The version of the Kubernetes whose programs the tests run against, such as `1.36.3`. */
+export function testedKubernetesVersion(): string {
+  return process.env[KUBERNETES_VARIABLE] ?? PACKAGED_VERSION;
+}
+
+/** The second part of {@link testedKubernetesVersion}, such as 36. */
+export function testedKubernetesMinor(): number {
+  return Number(testedKubernetesVersion().split('.')[1]);
+}
+
+/** The `apiVersion` of MutatingAdmissionPolicies in a test cluster; undefined if it has none. */
+export function mutatingPolicyVersion(version = testedKubernetesVersion()): string | undefined {
+  const minor = Number(version.split('.')[1]);
+  return minor < 34 ? undefined : `admissionregistration.k8s.io/${minor < 36 ? 'v1beta1' : 'v1'}`;
+}
+
+export type KubernetesProgram =
+  | 'kube-apiserver'
+  | 'kube-controller-manager'
+  | 'kube-scheduler'
+  | 'kubectl'
+  | 'kubelet';
+
+const MODULE = 'k8s.io/kubernetes';
+const RECIPE = '1';
+const PACKAGES: Readonly<Record<KubernetesProgram, string>> = {
+  'kube-apiserver': 'kubernetes-server',
+  'kube-controller-manager': 'kubernetes-server',
+  'kube-scheduler': 'kubernetes-server',
+  kubectl: 'kubernetes-client',
+  kubelet: 'kubernetes-node',
+};
+
+/**
+ * Whether conda-forge's version of a program may run with an API server of `version`. By the version skew policy, only
+ * kubelet may be more than one minor version older: up to three.
+ */
+export function isPackageSuitable(program: KubernetesProgram, version: string): boolean {
+  const skew = Number(version.split('.')[1]) - Number(PACKAGED_VERSION.split('.')[1]);
+  return program === 'kubelet' ? skew >= 0 && skew <= 3 : version === PACKAGED_VERSION;
+}
+
+/**
+ * Returns the path of a Kubernetes program. It comes from conda-forge if a suitable version is packaged and
+ * micromamba is installed. Otherwise it is built from its Go module, which takes minutes. Both are cached.
+ * @param version of the API server
+ * @throws HostCommandError with the compiler's output
+ */
+export async function kubernetesBinary(
+  program: KubernetesProgram,
+  progress: Progress,
+  version: string = testedKubernetesVersion(),
+): Promise<string> {
+  if (isPackageSuitable(program, version)) {
+    try {
+      return join(await cachedAsset(createPackagedAsset(program), progress), program);
+    } catch (error) {
+      progress(`${program} is not available from conda-forge; using its source: ${String(error)}`);
+    }
+  }
+  const asset: Asset = {
+    kind: program,
+    key: contentKey([RECIPE, version]),
+    title: `${program} ${version} (from source, some minutes)`,
+    make: async (directory) => await build(await goToolchain(progress), program, version, directory),
+  };
+  return join(await cachedAsset(asset, progress), program);
+}
+
+function createPackagedAsset(program: KubernetesProgram): Asset {
+  return {
+    kind: `packaged-${program}`,
+    key: contentKey([RECIPE, PACKAGED_VERSION]),
+    title: `${program} ${PACKAGED_VERSION} (from conda-forge)`,
+    async make(directory) {
+      const prefix = join(directory, 'environment');
+      // The programs need no library except glibc.
+      const flags = ['--yes', '--quiet', '--no-deps', '--override-channels', '--channel', 'conda-forge'];
+      const spec = `${PACKAGES[program]}=${PACKAGED_VERSION}`;
+      await runHostCommand(['micromamba', 'create', ...flags, '--prefix', prefix, spec]);
+      await rename(join(prefix, 'bin', program), join(directory, program));
+      await rm(prefix, { recursive: true });
+    },
+  };
+}
+
+async function build(go: string, program: string, version: string, directory: string): Promise<void> {
+  const source = join(directory, 'source');
+  await mkdir(source);
+  const kubernetes = await goModule(go, `${MODULE}@v${version}`, source);
+  await writeFile(join(source, 'go.mod'), goModFor(kubernetes, version));
+  const args = ['-ldflags', linkerFlags(version), '-o', join(directory, program), `${MODULE}/cmd/${program}`];
+  await goBuild({ go, directory: source, args, completesModule: true });
+  await rm(source, { recursive: true });
+}
+
+/** A go.mod that requires Kubernetes and replaces its staging modules by their releases: v0.36.3 for 1.36.3. */
+export function goModFor(kubernetes: GoModule, version: string): string {
+  const staging = `v0.${version.replace(/^1\./, '')}`;
+  const replacements = (kubernetes.Replace ?? [])
+    .filter(({ New }) => New.Path.startsWith('./staging/'))
+    .map(({ Old }) => `\t${Old.Path} => ${Old.Path} ${staging}\n`);
+  return [
+    'module cluster-tools\n\n',
+    `go ${kubernetes.Go}\n\n`,
+    `require ${MODULE} v${version}\n\n`,
+    `replace (\n${replacements.join('')})\n`,
+  ].join('');
+}
+
+/** Without these flags a program reports version 0.0.0. */
+function linkerFlags(version: string): string {
+  const [major = '', minor = ''] = version.split('.');
+  const settings = {
+    'k8s.io/component-base/version.gitVersion': `v${version}`,
+    'k8s.io/component-base/version.gitMajor': major,
+    'k8s.io/component-base/version.gitMinor': minor,
+    'k8s.io/client-go/pkg/version.gitVersion': `v${version}`,
+  };
+  return ['-s', '-w', ...Object.entries(settings).map(([name, value]) => `-X ${name}=${value}`)].join(' ');
+}

@@ -1,0 +1,75 @@
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
+import { HostCommandError, runHostCommand } from '../../../tools/host/host-command.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import type { SuiteReport, SuiteResult } from './report.ts';
+import { type UnitFile, parseVitestReport } from './vitest-results.ts';
+
+export async function runUnitSuite(report: SuiteReport): Promise<SuiteResult> {
+  return await runVitestSuite(report, []);
+}
+
+/**
+ * Runs vitest. Reports one line for the passed tests of each file, and one for each other test.
+ *
+ * @param env added to the environment
+ * @param within a wrapper command, such as `unshare --net`
+ */
+export async function runVitestSuite(
+  report: SuiteReport,
+  args: readonly string[],
+  env: Readonly<Record<string, string>> = {},
+  within: readonly string[] = [],
+): Promise<SuiteResult> {
+  const start = performance.now();
+  const { failed: failedBefore } = report.result();
+  const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-unit-'));
+  const reportFile = join(directory, 'report.json');
+  try {
+    const failure = await runVitest(reportFile, args, env, within);
+    const text = await readFile(reportFile, 'utf8').catch(() => undefined);
+    if (text !== undefined)
+      for (const file of parseVitestReport(text)) reportFileResult(file, report, failure);
+    if (failure !== undefined && (text === undefined || report.result().failed === failedBefore)) {
+      report.failed('vitest', performance.now() - start, failure);
+    }
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+  return report.result();
+}
+
+async function runVitest(
+  reportFile: string,
+  args: readonly string[],
+  env: Readonly<Record<string, string>>,
+  within: readonly string[],
+): Promise<string | undefined> {
+  try {
+    // Only the default reporter prints the errors of hooks.
+    const output = ['--silent', '--reporter=json', `--outputFile.json=${reportFile}`, '--reporter=default'];
+    const [program = 'vitest', ...words] = [...within, 'vitest', 'run', ...output, ...args];
+    await runHostCommand([program, ...words], { cwd: REPOSITORY, env });
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof HostCommandError)) return String(error);
+    return stripVTControlCharacters(`${error.message}\n${error.stdout}`);
+  }
+}
+
+/** @param failure vitest's output, if it failed */
+function reportFileResult({ path, outcomes }: UnitFile, report: SuiteReport, failure = ''): void {
+  const file = relative(REPOSITORY, path);
+  const passed = outcomes.filter((test) => test.outcome === 'passed');
+  if (passed.length > 0) {
+    const durationMs = passed.reduce((sum, test) => sum + test.durationMs, 0);
+    report.passed(file, durationMs, passed.length);
+  }
+  for (const test of outcomes) {
+    if (test.outcome === 'failed') {
+      report.failed(`${file}: ${test.name}`, test.durationMs, test.message || failure);
+    } else if (test.outcome === 'skipped') report.skipped(`${file}: ${test.name}`, 'left out by its author');
+  }
+}

@@ -1,0 +1,74 @@
+import { startMetrics } from '@runtime-enforcer/agent/base/metrics';
+import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { createControllerMetrics } from '@runtime-enforcer/controller/metrics';
+import { createStatusMetrics } from '@runtime-enforcer/controller/status/status-metrics';
+import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
+
+/** All metrics of an agent, each with a value, in the Prometheus text format. */
+export async function agentMetricsText(): Promise<string> {
+  const metrics = startMetrics();
+  try {
+    const none = { records: 0, occurrences: 0 };
+    metrics.observe({
+      outcomes: () => Promise.resolve({ denied: 3n, violation_ring_full: 1n }),
+      recursionMisses: () => 7n,
+      attachment: { kind: 'lsm', programs: 'check_lsm', adopted: 'fresh', kernel: '6.12.0' },
+      degraded: false,
+      override: () => 'none',
+      policies: () => new Map([['ready', 2]]),
+      containers: () => new Map([['enforced', 1]]),
+      nriConnected: () => true,
+      oversizedPods: () => 1,
+      largestPods: () => [{ namespace: 'shop', podName: 'web-0', environmentBytes: 5_000_000 }],
+      containerRuntime: () => ({
+        runtime: 'containerd',
+        version: '2.1.9',
+        oci_runtime: '',
+        cgroup_driver: 'systemd',
+      }),
+      attached: () => true,
+      called: () => true,
+    });
+    metrics.observeReports({
+      logs: { violations: createCumulativeLog({ incarnation: 'x' }) },
+      store: { bytes: 1, waiting: 0 },
+      export: {
+        waiting: 0,
+        counts: () => ({
+          exported: none,
+          failures: 0,
+          lost: { queue_full: none, refused: none, partial_success: none, unconfirmed: none, stopped: none },
+        }),
+      },
+    });
+    metrics.observeCertificate(() => new Date());
+    metrics.failures('reconcile');
+    metrics.nri.increment('requests', 'StartContainer');
+    metrics.nri.answered?.('StartContainer', 0.001);
+    return await metrics.text();
+  } finally {
+    metrics.stop();
+  }
+}
+
+/** All metrics of a controller. */
+export async function controllerMetricsText(): Promise<string> {
+  const metrics = createControllerMetrics({ isLeader: () => true, promotionDepth: () => 2 });
+  const status = createStatusMetrics(metrics.registry, () => ({
+    agents: { reporting: 3, silent: 1 },
+    activeViolations: [['shop/web', 4]],
+    pending: 1,
+    oldestPendingMs: 1_500,
+    waitingPolicies: 2,
+  }));
+  observeCertificateEnds(metrics.registry, { webhook: () => new Date(), agents: () => undefined });
+  metrics.admission('/validate', 'allowed', 3);
+  metrics.promotion('promoted', 20);
+  metrics.promotion('error', 20);
+  status.round(100);
+  status.write('policy', 'written', 5);
+  status.write('proposal', 'failed', 5);
+  status.merged(7);
+  status.rejected('OtherNode', 2);
+  return await metrics.registry.metrics();
+}

@@ -1,0 +1,167 @@
+import { copyFile, mkdir, rename, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type ArchitectureName, architectureNamed } from '../../../tools/host/architecture.ts';
+import { nodeRuntime } from '../../../tools/release/images/node-runtime.ts';
+import { type Asset, cachedAsset, contentKey, fileDigest } from '../../../tools/host/cache.ts';
+import { bootstrapDebian } from '../../../tools/host/debian.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { type ImageTar, importImages } from './image-import.ts';
+import type { Progress } from '../../../tools/host/progress.ts';
+import { NODE_BINARY } from '../../../tools/host/repository.ts';
+
+const ROOT_RECIPE = '2';
+const DISK_RECIPE = '2';
+const PACKAGES = [
+  'containerd',
+  'runc',
+  'crun',
+  'containernetworking-plugins',
+  'iproute2',
+  'kmod',
+  'libbpf1',
+  'libstdc++6',
+  'procps',
+  'util-linux',
+];
+/** crun reaches systemd only through the system bus. */
+const SYSTEMD_PACKAGES = ['systemd', 'dbus'];
+/** The part of a minimal Debian that tests use, for a root file system that is unpacked and not installed. */
+const BASE_PACKAGES = [
+  'base-files',
+  'base-passwd',
+  'bash',
+  'coreutils',
+  'dash',
+  'diffutils',
+  'findutils',
+  'grep',
+  'gzip',
+  'hostname',
+  'mawk',
+  'mount',
+  'sed',
+  'tar',
+];
+/** The image is sparse, so free space costs nothing on the host. */
+const FREE_SPACE_MIB = 1_536;
+const FILE_SYSTEM_OVERHEAD = 1.1;
+
+export interface GuestSystem {
+  readonly suite: 'forky' | 'trixie';
+  readonly architecture: ArchitectureName;
+}
+
+const DEFAULT_SYSTEM: GuestSystem = { suite: 'forky', architecture: 'amd64' };
+
+/**
+ * Builds a guest's disk: Debian with containerd, runc, crun, Node, and the given images in containerd's store. Guests
+ * write to a temporary snapshot, never to the disk.
+ *
+ * @param kind names the disk in the cache
+ * @returns the path of a raw ext4 image
+ */
+export async function diskAsset(
+  images: readonly ImageTar[],
+  progress: Progress,
+  kind: string,
+  system = DEFAULT_SYSTEM,
+): Promise<string> {
+  const digests = await Promise.all(
+    images.map(async ({ ref, tarPath }) => `${ref} ${await fileDigest(tarPath)}`),
+  );
+  const node = await stat(NODE_BINARY);
+  const asset: Asset = {
+    kind: `${kind}-${system.suite}-${system.architecture}`,
+    key: contentKey([DISK_RECIPE, rootAsset(system).key, process.version, String(node.size), ...digests]),
+    title: `a guest disk with ${images.length} container images`,
+    make: async (directory) => await createDisk(system, images, directory, progress),
+  };
+  return join(await cachedAsset(asset, progress), 'disk.img');
+}
+
+function rootAsset({ suite, architecture }: GuestSystem): Asset {
+  const isNative = architecture === 'amd64';
+  const packages = [...PACKAGES, ...(isNative ? SYSTEMD_PACKAGES : BASE_PACKAGES)];
+  return {
+    kind: `guest-root-${suite}-${architecture}`,
+    key: contentKey([ROOT_RECIPE, ...packages]),
+    title: `the guest's root file system from Debian ${suite} for ${architecture}`,
+    make: async (directory) =>
+      await bootstrapDebian({
+        suite,
+        architecture,
+        variant: isNative ? 'minbase' : 'extract',
+        packages,
+        target: join(directory, 'root.tar'),
+      }),
+  };
+}
+
+async function unpackRoot(system: GuestSystem, root: string, progress: Progress): Promise<void> {
+  const tar = join(await cachedAsset(rootAsset(system), progress), 'root.tar');
+  const excluded = ['dev', 'var/cache/apt', 'var/lib/apt/lists'].map((path) => `--exclude=./${path}/*`);
+  await mkdir(root);
+  await runHostCommand(['tar', '-C', root, '-xpf', tar, ...excluded]);
+}
+
+/** Does the work of Debian's installation scripts, which cannot run for a foreign architecture. */
+async function configureForeignRoot(root: string): Promise<void> {
+  await mkdir(join(root, 'usr/local/bin'), { recursive: true });
+  await mkdir(join(root, 'mnt'), { recursive: true });
+  await rm(join(root, 'var/run'), { recursive: true, force: true });
+  await symlink('/run', join(root, 'var/run'));
+  await symlink('mawk', join(root, 'usr/bin/awk'));
+  for (const name of ['passwd', 'group']) {
+    await copyFile(join(root, `usr/share/base-passwd/${name}.master`), join(root, 'etc', name));
+  }
+  await writeFile(join(root, 'etc/resolv.conf'), '');
+}
+
+async function createDisk(
+  system: GuestSystem,
+  images: readonly ImageTar[],
+  directory: string,
+  progress: Progress,
+): Promise<void> {
+  const { suite, architecture } = system;
+  const root = join(directory, 'root');
+  await unpackRoot(system, root, progress);
+  if (architecture === 'amd64') {
+    await copyFile(NODE_BINARY, join(root, 'usr/local/bin/node'));
+    if (images.length > 0) await importImages(root, images, architecture);
+  } else {
+    await configureForeignRoot(root);
+    const node = await nodeRuntime(architectureNamed(architecture), progress);
+    await copyFile(node.program, join(root, 'usr/local/bin/node'));
+    if (images.length > 0) {
+      // The host can run only the amd64 containerd. Its store has the same format on both architectures.
+      const importer = join(directory, 'importer');
+      await unpackRoot({ suite, architecture: 'amd64' }, importer, progress);
+      await importImages(importer, images, architecture);
+      await rename(join(importer, 'var/lib/containerd'), join(root, 'var/lib/containerd'));
+      await rm(importer, { recursive: true });
+    }
+  }
+  await mkdir(join(root, 'usr/lib/modules'), { recursive: true });
+  await writeFile(join(root, 'etc/hostname'), 'guest\n');
+  await writeFile(join(root, 'etc/hosts'), '127.0.0.1 localhost guest\n');
+  await writeFile(join(root, 'etc/machine-id'), `${'0123456789abcdef'.repeat(2)}\n`);
+  const usedMib = Number((await runHostCommand(['du', '-sm', '--apparent-size', root])).split('\t')[0]);
+  const sizeMib = Math.ceil(usedMib * FILE_SYSTEM_OVERHEAD) + FREE_SPACE_MIB;
+  const disk = join(directory, 'disk.img');
+  await runHostCommand([
+    'mke2fs',
+    '-q',
+    '-t',
+    'ext4',
+    '-O',
+    '^has_journal',
+    '-m',
+    '0',
+    '-d',
+    root,
+    disk,
+    `${sizeMib}M`,
+  ]);
+  await rm(root, { recursive: true });
+}

@@ -1,0 +1,178 @@
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { issueCertificate, type CertifiedKey } from '@runtime-enforcer/certs/authority';
+import { kubernetesBinary } from '../control-plane/kubernetes-binary.ts';
+import { eventually } from '../runner/eventually.ts';
+import { IS_WHOLE_SUITE } from '../runner/scope.ts';
+import { bundleForGuest } from '../vm/guest-bundle.ts';
+import type { PayloadItem } from '../vm/guest-initramfs.ts';
+import { COARSE_TIMERS, guestCpus, runInGuest } from '../vm/guest.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { NODE_ADDRESS, TAP } from './cluster-network.ts';
+import { CONTROL_PORT, NODE_NAME, createNodeFiles, SUPERVISOR } from './node-files.ts';
+import type { NodeCommandResult } from './node-supervisor.ts';
+
+const MEMORY_MIB = 4_096;
+const RELEASE_LIMIT_MS = 5_000;
+const COMMAND_LIMIT_MS = 130_000;
+const BOOT_ID = '/proc/sys/kernel/random/boot_id';
+const QUESTION_LIMIT_MS = 5_000;
+const REBOOT_LIMIT_MS = 120_000;
+const POWER_OFF_LIMIT_MS = 15_000;
+/** The lifetime of the node and its certificates, long enough for an interactive demo. */
+const VALID_FOR_MS = 86_400_000;
+const CONTROL = `http://${NODE_ADDRESS}:${CONTROL_PORT}`;
+
+/** A virtual machine with containerd, kubelet and the product's images. */
+export interface GuestNode {
+  /** Runs a program on the node as root. */
+  run(...argv: readonly string[]): Promise<NodeCommandResult>;
+  /** Runs a program and returns its output. @throws Error with its stderr if it fails */
+  read(...argv: readonly string[]): Promise<string>;
+  /** @throws Error with the console output if the guest has exited */
+  assertRunning(): void;
+  /** The supervisor and kernel output so far. */
+  readonly output: readonly string[];
+  /** Resets the node without stopping its pods, and waits until it responds. */
+  reboot(): Promise<void>;
+  /**
+   * Replaces the machine with one that has a fresh disk, and waits until it responds.
+   *
+   * @param append additional kernel command-line arguments
+   */
+  replace(append: string): Promise<void>;
+  /** Powers the machine off, or kills it if it does not respond. */
+  stop(): Promise<void>;
+}
+
+export interface GuestNodeOptions {
+  /** See assets-disk.ts. */
+  readonly disk: string;
+  /** A directory with a containerd to use instead of Debian's. */
+  readonly containerd?: string;
+  /** Signs kubelet's serving certificate and the client certificates that it accepts. */
+  readonly kubeletAuthority: CertifiedKey;
+  /** kubelet's kubeconfig, as JSON. */
+  readonly kubeconfig: string;
+}
+
+/** Starts the guest without waiting for the node to become ready. */
+export async function startGuestNode(options: GuestNodeOptions): Promise<GuestNode> {
+  const kubelet = await kubernetesBinary('kubelet', printProgress);
+  const supervisor = await bundleForGuest(
+    `import ${JSON.stringify(join(import.meta.dirname, 'node-supervisor.ts'))};\n`,
+  );
+  const serving = await issueCertificate(options.kubeletAuthority, {
+    commonName: `system:node:${NODE_NAME}`,
+    dnsNames: [NODE_NAME],
+    ipAddresses: [NODE_ADDRESS],
+    usages: ['server'],
+    now: new Date(),
+    validForMs: VALID_FOR_MS,
+  });
+  const files = createNodeFiles(kubelet, options.containerd, supervisor, {
+    authority: options.kubeletAuthority.certificate,
+    ...serving,
+    kubeconfig: options.kubeconfig,
+  });
+  const output: string[] = [];
+  const start = (append: string): Machine => startMachine(options.disk, files, append, output);
+  let machine = start('');
+  const ask = async (argv: readonly string[], limitMs: number): Promise<NodeCommandResult> => {
+    const response = await fetch(`${CONTROL}/run`, {
+      method: 'POST',
+      body: JSON.stringify(argv),
+      signal: AbortSignal.timeout(limitMs),
+    });
+    return (await response.json()) as NodeCommandResult;
+  };
+  const run = async (...argv: readonly string[]): Promise<NodeCommandResult> =>
+    await ask(argv, COMMAND_LIMIT_MS);
+  const bootId = async (): Promise<string> => (await ask(['cat', BOOT_ID], QUESTION_LIMIT_MS)).stdout;
+  return {
+    run,
+    async reboot() {
+      const before = await bootId();
+      // Flush the disk and reset without signalling processes. The response is sent before the reset.
+      await run('sh', '-c', '(sync; sleep 1; echo b > /proc/sysrq-trigger) > /dev/null 2>&1 &');
+      await eventually(
+        'the node answers after its reboot',
+        async () => {
+          const now = await bootId();
+          return now !== '' && now !== before ? true : undefined;
+        },
+        REBOOT_LIMIT_MS,
+      );
+    },
+    async read(...argv) {
+      const { code, stdout, stderr } = await run(...argv);
+      if (code === 0) return stdout;
+      throw new Error(`on the node, ${argv.join(' ')} ended with code ${code}: ${stderr}`);
+    },
+    assertRunning() {
+      const end = machine.end();
+      if (end !== undefined) throw new Error(`the node ended ${end}`);
+    },
+    output,
+    async replace(append) {
+      await machine.stop();
+      machine = start(append);
+      await eventually(
+        'the replacement machine responds',
+        async () => ((await bootId()) === '' ? undefined : true),
+        REBOOT_LIMIT_MS,
+      );
+    },
+    stop: async () => await machine.stop(),
+  };
+}
+
+/** One run of QEMU. */
+interface Machine {
+  /** Describes the exit; undefined while QEMU runs. */
+  end(): string | undefined;
+  /** Powers the machine off, or kills it if it does not respond. */
+  stop(): Promise<void>;
+}
+
+function startMachine(
+  disk: string,
+  payload: readonly PayloadItem[],
+  append: string,
+  output: string[],
+): Machine {
+  const kill = new AbortController();
+  let end: string | undefined;
+  const ended = runInGuest({
+    kernel: '6.12',
+    mayReboot: true,
+    disk,
+    cpus: guestCpus(IS_WHOLE_SUITE ? 'whole' : 'part'),
+    memoryMib: MEMORY_MIB,
+    append: `${COARSE_TIMERS} ${append}`,
+    network: { tap: TAP },
+    payload,
+    command: ['node', SUPERVISOR],
+    timeoutMs: VALID_FOR_MS,
+    onLine: (line) => void output.push(line),
+    signal: kill.signal,
+  }).then(
+    ({ exitCode, consoleLog }) => (end = `with code ${exitCode}\n${consoleLog}`),
+    (error: unknown) => (end = `: ${String(error)}`),
+  );
+  return {
+    end: () => end,
+    async stop() {
+      const budget = AbortSignal.timeout(RELEASE_LIMIT_MS);
+      await fetch(`${CONTROL}/release`, { method: 'POST', signal: budget }).catch(() => undefined);
+      const forget = new AbortController();
+      await Promise.race([
+        ended,
+        sleep(POWER_OFF_LIMIT_MS, undefined, { signal: forget.signal }).catch(() => undefined),
+      ]);
+      forget.abort();
+      kill.abort();
+      await ended;
+    },
+  };
+}

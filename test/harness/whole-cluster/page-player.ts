@@ -1,0 +1,65 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Narration } from '../runner/narration.ts';
+import { TOOLBOX_IMAGE } from '../images/names.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { writeTestValues } from './installation.ts';
+import { missingLine, type PlayedCommand, type PlayedSection, parseSections } from './played-document.ts';
+import type { WholeCluster } from './whole-cluster.ts';
+
+/** The image used in the documents. The test image has the same program paths. */
+const PAGE_IMAGE = 'debian:stable-slim';
+const COMMAND_LIMIT_MS = 300_000;
+/** How long to retry a read-only command until it prints the documented output. */
+const SEEN_BUDGET_MS = 120_000;
+const RETRY_MS = 1_000;
+const QUESTION = new RegExp(
+  '^kubectl (-n \\S+ )?(get|exec|logs|runtime-enforcer ' +
+    '(status|doctor|violations|explain|proposal (list|review)|policy (list|show)))\\b',
+);
+
+/** Reads the sections of a file in `docs`. */
+export async function pageSections(file: string): Promise<readonly PlayedSection[]> {
+  return parseSections(await readFile(join(REPOSITORY, 'docs', file), 'utf8'));
+}
+
+/**
+ * Runs the commands of a section as the cluster administrator, and prints them.
+ *
+ * @throws Error with the command and its output if that differs from the page
+ */
+export async function playSection(
+  cluster: WholeCluster,
+  section: PlayedSection,
+  narrator: Narration,
+): Promise<void> {
+  narrator.step(section.title);
+  for (const part of section.parts) {
+    if (typeof part === 'string') narrator.print(part);
+    else narrator.show(part.command, await playCommand(cluster, part));
+  }
+}
+
+async function playCommand(cluster: WholeCluster, { command, expected }: PlayedCommand): Promise<string> {
+  const line = await forThisCluster(cluster, command);
+  const end = performance.now() + (QUESTION.test(command) ? SEEN_BUDGET_MS : 0);
+  for (;;) {
+    const { code, stdout, stderr } = await cluster.user.command(line, { limitMs: COMMAND_LIMIT_MS });
+    const printed = `${stdout}${stderr}`;
+    const missing = missingLine(expected, printed);
+    // Pages also show the output of failing commands.
+    if (missing === undefined && (code === 0 || expected.length > 0)) return printed;
+    if (performance.now() > end) {
+      const wanted = missing === undefined ? 'exit code 0' : `the line: ${missing}`;
+      throw new Error(`${command}\nended with code ${String(code)}; expected ${wanted}\n${printed}`);
+    }
+    await delay(RETRY_MS);
+  }
+}
+
+/** Tests have no registry, and an emulated machine needs more time than the chart's defaults allow. */
+async function forThisCluster(cluster: WholeCluster, command: string): Promise<string> {
+  const line = command.replaceAll(PAGE_IMAGE, TOOLBOX_IMAGE);
+  return line.startsWith('helm install ') ? `${line} --values ${await writeTestValues(cluster)}` : line;
+}

@@ -1,8 +1,0 @@
-import { dirname } from 'node:path';
-import { kubernetesBinary } from '../cluster/kubernetes-binary.ts';
-import type { Progress } from '../vm/progress.ts';
-
-/** A directory that contains only kubectl. */
-export async function kubectlDirectory(progress: Progress): Promise<string> {
-  return dirname(await kubernetesBinary('kubectl', progress));
-}

@@ -1,0 +1,36 @@
+import { join } from 'node:path';
+import { AGENT_PROGRAM } from '../../harness/runtime/agent-process.ts';
+import { agentPayload } from '../../harness/runtime/agent-payload.ts';
+import { bundleForGuest } from '../../harness/vm/guest-bundle.ts';
+import { type GuestResult, runInGuest } from '../../harness/vm/guest.ts';
+
+/** The kernel of Debian stable. */
+export const DEMO_KERNEL = '6.12';
+
+const GUEST_BUDGET_MS = 600_000;
+const DEMO_IN_GUEST = '/run/payload/demo.mjs';
+
+export interface DemoOptions {
+  onLine: (line: string) => void;
+  /** Forces monitor mode with `agent override`, so that a test can see the demo fail. */
+  forceMonitor?: boolean;
+}
+
+/** Runs the demo in a guest. The exit code is 0 only if every step succeeds. */
+export async function runDemoInGuest({ onLine, forceMonitor = false }: DemoOptions): Promise<GuestResult> {
+  const demo = join(import.meta.dirname, 'demo.guest.ts');
+  const payload = [
+    ...(await agentPayload()),
+    { path: DEMO_IN_GUEST, source: await bundleForGuest(`import ${JSON.stringify(demo)};`) },
+  ];
+  // The override fails until the agent has loaded the BPF program.
+  const hold = `until node ${AGENT_PROGRAM} override --mode monitor; do sleep 0.2; done >/dev/null 2>&1 &`;
+  return await runInGuest({
+    kernel: DEMO_KERNEL,
+    containerd: true,
+    payload,
+    command: forceMonitor ? ['sh', '-c', `${hold} exec node ${DEMO_IN_GUEST}`] : ['node', DEMO_IN_GUEST],
+    timeoutMs: GUEST_BUDGET_MS,
+    onLine,
+  });
+}

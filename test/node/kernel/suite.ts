@@ -1,0 +1,157 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { architectureNamed } from '../../../tools/host/architecture.ts';
+import { debianPackages } from '../../../tools/release/images/debian-packages.ts';
+import { runParts } from '../../harness/runner/reports-in-turn.ts';
+import type { SuiteReport, SuiteScope, RunSuite } from '../../harness/runner/report.ts';
+import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
+import type { PayloadItem } from '../../harness/vm/guest-initramfs.ts';
+import { guestSlots } from '../../harness/vm/guest-process.ts';
+import { type GuestSuiteOptions, runGuestSuite } from '../../harness/vm/guest-suite.ts';
+import { guestCpus } from '../../harness/vm/guest.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { firstAgentPayload, programPayload } from '../../harness/kernel/program-payload.ts';
+
+const GUEST_BUDGET_MS = 1_500_000;
+const TEST_BUDGET_MS = 600_000;
+const LIBRARIES = '/run/payload/lib';
+/** Only the boots whose title holds this text run. */
+const BOOT_VARIABLE = 'RUNTIME_ENFORCER_BOOT';
+/** Only the suites of these names run; several are separated by commas. */
+const SUITE_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
+
+interface Boot {
+  readonly title: string;
+  readonly guest: Pick<GuestSuiteOptions, 'kernel' | 'cgroups' | 'cpus' | 'append'>;
+  /** Names of test files here, without `.guest.test.ts`. */
+  readonly suites: readonly string[];
+  /** The suites that `npm test` runs. The default is none. */
+  readonly partly?: readonly string[];
+}
+
+/** The suites that `npm test` runs on each kernel. */
+const ON_EACH = ['decisions', 'containers'];
+/** The suites that `npm test` adds on the oldest kernel. Before Linux 6.2, the image check uses other code. */
+const ON_OLDEST = ['rules', 'drift'];
+/** The suites that `npm test` adds on the kernel of Debian's stable release. */
+const ON_STABLE = [
+  ...ON_OLDEST,
+  'outcomes',
+  'evasion',
+  'cgroups',
+  'changes',
+  'names',
+  'mounts',
+  'agreement',
+  'self-test',
+  'nested-node',
+];
+/** Needs the first agent, which is built for it. */
+const TAKEOVER = 'takeover';
+/** Each of these groups takes minutes and has its own guest. */
+const LIFE = ['lifecycle', TAKEOVER];
+const LONG = ['paths', 'preemption'];
+const STABLE = '6.12';
+
+const BOOTS: readonly Boot[] = [
+  {
+    title: `Linux ${STABLE}`,
+    // Races need two CPUs, so this guest has them in `npm test` too.
+    guest: { kernel: STABLE, cpus: 2 },
+    suites: [...ON_EACH, ...ON_STABLE],
+    partly: [...ON_EACH, ...ON_STABLE],
+  },
+  {
+    title: `agents that follow each other, on Linux ${STABLE}`,
+    guest: { kernel: STABLE },
+    suites: LIFE,
+    partly: [TAKEOVER],
+  },
+  { title: `long paths and storms, on Linux ${STABLE}`, guest: { kernel: STABLE }, suites: LONG },
+  ...(['5.10', '6.1', '7'] as const).map((kernel) => ({
+    title: `Linux ${kernel}`,
+    guest: { kernel },
+    suites: [
+      ...ON_EACH,
+      ...ON_STABLE,
+      ...LIFE,
+      ...LONG.filter((suite) => kernel !== '7' || suite !== 'preemption'),
+    ],
+    partly: [...ON_EACH, ...(kernel === '5.10' ? ON_OLDEST : [])],
+  })),
+  {
+    title: 'cgroups of version 1 and 2, on Linux 6.1',
+    guest: { kernel: '6.1', cgroups: 'hybrid' },
+    suites: ['cgroups', 'outcomes'],
+  },
+  ...(['6.1', '6.12'] as const).map((kernel) => ({
+    title: `full preemption, on Linux ${kernel}`,
+    guest: { kernel, cpus: 1, append: 'preempt=full' },
+    suites: ['preemption'],
+  })),
+  {
+    title: 'preemption as it is, on Linux 7',
+    guest: { kernel: '7', cpus: 1 },
+    suites: ['preemption'],
+  },
+];
+
+/**
+ * The kernel suite: the program, the addon and the agent's kernel side on Debian's stock kernels. Several guests run at
+ * a time; their results come in the order of BOOTS.
+ */
+export const run: RunSuite = async (report, scope) => {
+  const payload = [...(await programPayload()), await imageLibbpf()];
+  const title = process.env[BOOT_VARIABLE] ?? '';
+  const wanted = process.env[SUITE_VARIABLE]?.split(',');
+  if (scope === 'part') {
+    report.note(`most suites on Linux ${STABLE}, few on the others; all on every kernel: npm test -- kernel`);
+  }
+  const boots = BOOTS.filter((boot) => boot.title.includes(title))
+    .map((boot) => ({
+      ...boot,
+      suites: suitesOf(boot, scope).filter((name) => wanted?.includes(name) ?? true),
+    }))
+    .filter(({ suites }) => suites.length > 0);
+  if (boots.some(({ suites }) => suites.includes(TAKEOVER))) payload.push(...(await firstAgentPayload()));
+  await runParts(
+    boots,
+    guestSlots(),
+    report,
+    async (boot, part) => await runBoot(boot, scope, payload, part),
+  );
+  return report.result();
+};
+
+/** The libbpf of the agent's image. The guest's own is newer and accepts relocations that this one rejects. */
+async function imageLibbpf(): Promise<PayloadItem> {
+  const architecture = architectureNamed('amd64');
+  const directory = (await debianPackages(architecture, printProgress)).directoryOf('libbpf1');
+  const source = await readFile(join(directory, architecture.libraryDirectory, 'libbpf.so.1'));
+  return { path: `${LIBRARIES}/libbpf.so.1`, source };
+}
+
+function suitesOf({ suites, partly = [] }: Boot, scope: SuiteScope): readonly string[] {
+  return scope === 'whole' ? suites : partly;
+}
+
+async function runBoot(
+  boot: Boot,
+  scope: SuiteScope,
+  payload: readonly PayloadItem[],
+  report: SuiteReport,
+): Promise<void> {
+  report.heading(boot.title);
+  await runGuestSuite(
+    {
+      cpus: guestCpus(scope),
+      ...boot.guest,
+      payload,
+      env: { LD_LIBRARY_PATH: LIBRARIES, [SCOPE_VARIABLE]: scope },
+      files: boot.suites.map((suite) => join(import.meta.dirname, `${suite}.guest.test.ts`)),
+      timeoutMs: GUEST_BUDGET_MS,
+      testTimeoutMs: TEST_BUDGET_MS,
+    },
+    report,
+  );
+}

@@ -1,0 +1,19 @@
+import { join } from 'node:path';
+import type { RunSuite } from '../../harness/runner/report.ts';
+import { runCheck, sourceFiles } from '../../harness/checks/static-suite.ts';
+import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
+
+const C_SOURCES = '{bpf,agent/native/{src,test},test/harness/guest-programs}/*.{c,cc,h}';
+
+/** Tests beside the code that need root, the native addon, clang, or what `make` builds. */
+export const run: RunSuite = async (report) => {
+  await runCheck(
+    {
+      name: 'formatting of C and C++ (clang-format)',
+      argv: ['clang-format', '--dry-run', '-Werror', ...(await sourceFiles(C_SOURCES))],
+      remedy: 'npm run format',
+    },
+    report,
+  );
+  return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')]);
+};

@@ -1,0 +1,17 @@
+import { join } from 'node:path';
+import type { RunSuite } from '../../harness/runner/report.ts';
+import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import {
+  NRI_MODULES,
+  nriRuntimeBinary,
+  type NriVersion,
+} from '../../harness/nri-runtime/nri-runtime-binary.ts';
+
+/** The nri suite: the agent's plugin against the runtime side of NRI that containerd and CRI-O are built with. */
+export const run: RunSuite = async (report) => {
+  for (const version of Object.keys(NRI_MODULES) as NriVersion[]) {
+    await nriRuntimeBinary(version, printProgress);
+  }
+  return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')]);
+};

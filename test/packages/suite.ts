@@ -1,5 +1,0 @@
-import { runPluginTests } from '../kubectl/suite.ts';
-import type { RunSuite } from '../suites/report.ts';
-
-/** The packages suite: the npm package and the plugin's archives, installed outside the checkout. */
-export const run: RunSuite = async (report) => await runPluginTests(report, import.meta.dirname);

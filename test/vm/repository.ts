@@ -1,7 +1,0 @@
-import { resolve } from 'node:path';
-
-/** The root of this checkout. */
-export const REPOSITORY = resolve(import.meta.dirname, '../..');
-
-/** The pinned Node binary. amd64 guests run a copy of it. */
-export const NODE_BINARY = resolve(REPOSITORY, 'node_modules/node/bin/node');

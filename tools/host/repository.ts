@@ -1,0 +1,9 @@
+import { resolve } from 'node:path';
+
+/** The root of this checkout. */
+export const REPOSITORY = resolve(import.meta.dirname, '../..');
+
+export const CHART = resolve(REPOSITORY, 'charts/runtime-enforcer');
+
+/** The pinned Node binary. amd64 guests run a copy of it. */
+export const NODE_BINARY = resolve(REPOSITORY, 'node_modules/node/bin/node');

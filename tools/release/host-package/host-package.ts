@@ -1,0 +1,136 @@
+import { chmod, cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import type { Architecture } from '../../host/architecture.ts';
+import { withAddonFor } from '../images/build.ts';
+import { ADDON_FILE } from '../images/cross-build.ts';
+import { NODE_ENVIRONMENT, nodeRuntime } from '../images/node-runtime.ts';
+import { bundleProgram } from '../bundle/program-bundle.ts';
+import { writeTarGz } from '../bundle/archive.ts';
+import { licenseTexts } from '../bundle/licenses.ts';
+import manifest from '../../../package.json' with { type: 'json' };
+import { runHostCommand } from '../../host/host-command.ts';
+import { printProgress } from '../../host/progress.ts';
+import { REPOSITORY } from '../../host/repository.ts';
+import { AGENT } from '../bundle/agent-program.ts';
+
+const NAME = 'runtime-enforcer-agent';
+const LIBRARY = 'lib/runtime-enforcer';
+const CONFIGURATION = '/etc/runtime-enforcer/agent.conf';
+
+interface Layout {
+  readonly root: string;
+  readonly prefix: '/usr' | '/usr/local';
+  /** The directory of the maintainer scripts, relative to the root. */
+  readonly scripts: string;
+}
+
+export interface HostPackageOptions {
+  readonly architecture: Architecture;
+  /** The output directory. */
+  readonly directory: string;
+  /** `NAME <ADDRESS>` */
+  readonly maintainer: string;
+}
+
+/** Packages the agent with Node, a systemd unit and a configuration. Returns the paths of both packages. */
+export async function buildHostPackages(
+  options: HostPackageOptions,
+): Promise<{ deb: string; archive: string }> {
+  const { architecture, directory } = options;
+  const archiveName = `${NAME}_${manifest.version}_linux-${architecture.name}`;
+  const archive = join(directory, `${archiveName}.tar.gz`);
+  const deb = join(directory, `${NAME}_${manifest.version}_${architecture.name}.deb`);
+  await mkdir(directory, { recursive: true });
+  const work = await mkdtemp(join(tmpdir(), 'runtime-enforcer-package-'));
+  try {
+    const program = join(work, 'program');
+    await writeProgram(program, architecture);
+
+    const local: Layout = { root: join(work, archiveName), prefix: '/usr/local', scripts: 'scripts' };
+    await writeTree(local, program);
+    await writeTemplate(local, 'setup.sh');
+    await writeTarGz(archive, work, [archiveName]);
+
+    const root = join(work, 'debian');
+    await writeTree({ root, prefix: '/usr', scripts: 'DEBIAN' }, program);
+    await writeText(join(root, 'DEBIAN/conffiles'), `${CONFIGURATION}\n`);
+    await writeText(join(root, 'DEBIAN/control'), await createControl(program, options));
+    await runHostCommand(['dpkg-deb', '--root-owner-group', '-Zgzip', '-z6', '--build', root, deb]);
+    return { deb, archive };
+  } finally {
+    await rm(work, { recursive: true });
+  }
+}
+
+/** Writes the files that are the same below every prefix. */
+async function writeProgram(directory: string, architecture: Architecture): Promise<void> {
+  const agent = await withAddonFor(AGENT, architecture, printProgress);
+  const packages = await bundleProgram(agent, join(directory, LIBRARY));
+  const node = await nodeRuntime(architecture, printProgress);
+  await cp(node.program, join(directory, LIBRARY, 'node'));
+  const documents = join(directory, 'share/doc', NAME);
+  await writeText(join(documents, 'THIRD-PARTY-LICENSES'), await licenseTexts(packages));
+  await cp(node.license, join(documents, 'NODE-LICENSE'));
+  await cp(join(REPOSITORY, 'LICENSE'), join(documents, 'copyright'));
+  for (const path of ['LICENSES', 'docs/operate/standalone.md', 'docs/operate/packages.md']) {
+    await cp(join(REPOSITORY, path), join(documents, basename(path)), { recursive: true });
+  }
+}
+
+async function writeTree(layout: Layout, program: string): Promise<void> {
+  const { root, prefix, scripts } = layout;
+  await cp(program, join(root, prefix), { recursive: true });
+  const variables = Object.entries(NODE_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
+  await writeText(
+    join(root, prefix, 'bin', NAME),
+    `#!/bin/sh
+export ${variables.join(' ')}
+library=$(dirname "$(readlink -f "$0")")/../${LIBRARY}
+exec "$library/node" ${AGENT.nodeFlags?.join(' ') ?? ''} "$library/agent.mjs" "$@"
+`,
+  );
+  await writeTemplate(layout, `${prefix}/lib/systemd/system/${NAME}.service`);
+  await writeTemplate(layout, CONFIGURATION);
+  await mkdir(join(root, dirname(CONFIGURATION), 'policies'));
+  for (const script of ['postinst', 'prerm', 'postrm']) await writeTemplate(layout, join(scripts, script));
+  // The modes must not depend on the umask of the build.
+  await runHostCommand(['chmod', '-R', 'u=rwX,go=rX', root]);
+}
+
+async function writeTemplate({ root, prefix }: Layout, path: string): Promise<void> {
+  const template = await readFile(join(import.meta.dirname, 'files', basename(path)), 'utf8');
+  await writeText(join(root, path), template.replaceAll('@PREFIX@', prefix));
+}
+
+async function writeText(file: string, text: string): Promise<void> {
+  await mkdir(dirname(file), { recursive: true });
+  await writeFile(file, text);
+  await chmod(file, text.startsWith('#!') ? 0o755 : 0o644);
+}
+
+async function createControl(
+  program: string,
+  { architecture, maintainer }: HostPackageOptions,
+): Promise<string> {
+  // The addon needs the libraries of the machine that compiled it.
+  const cwd = join(program, LIBRARY);
+  const symbols = await runHostCommand(['readelf', '--version-info', 'node', ADDON_FILE], { cwd });
+  const glibc = Math.max(
+    ...Array.from(symbols.matchAll(/Name: GLIBC_2\.(\d+)/g), ([, minor]) => Number(minor)),
+  );
+  const [gcc = ''] = (await runHostCommand([`${architecture.triplet}-g++`, '-dumpversion'])).split(/\D/);
+  const [kibibytes = ''] = (await runHostCommand(['du', '-sk', '--apparent-size', program])).split(/\D/);
+  return `Package: ${NAME}
+Version: ${manifest.version}
+Architecture: ${architecture.name}
+Maintainer: ${maintainer}
+Installed-Size: ${kibibytes}
+Depends: libbpf1, libc6 (>= 2.${glibc}), libstdc++6 (>= ${gcc})
+Section: admin
+Priority: optional
+Description: allow-lists for the executables of containers
+ Decides in the Linux kernel which executables each container may start.
+ Policies are files. Needs containerd or CRI-O with NRI.
+`;
+}

@@ -1,0 +1,86 @@
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Architecture } from '../../host/architecture.ts';
+import type { UnpackedPackages } from './debian-packages.ts';
+import type { NodeRuntime } from './node-runtime.ts';
+import { packageFiles, packagesOf } from './package-files.ts';
+import { type PackagedFile, sharedLibraries } from './shared-libraries.ts';
+import { type TarEntry, withParents } from './tar.ts';
+
+export const NODE_IN_IMAGE = '/usr/local/bin/node';
+export const CA_CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
+/** The user and group ID of unprivileged programs. */
+export const NONROOT_ID = 65_532;
+
+const MOZILLA_CERTIFICATES = 'usr/share/ca-certificates/mozilla';
+const COMMON_LICENSES = 'usr/share/common-licenses';
+const DIRECTORIES = ['dev', 'etc', 'proc', 'run', 'sys', 'usr/lib', 'usr/lib64', 'var'];
+const LINKS = { lib: 'usr/lib', lib64: 'usr/lib64', 'var/run': '/run' };
+const TEXT_FILES = {
+  'etc/passwd': `root:x:0:0:root:/root:/nonexistent\nnonroot:x:${NONROOT_ID}:${NONROOT_ID}:nonroot:/nonexistent:/nonexistent\n`,
+  'etc/group': `root:x:0:\nnonroot:x:${NONROOT_ID}:\n`,
+  'etc/nsswitch.conf': 'passwd: files\ngroup: files\nhosts: files dns\n',
+};
+
+/** Files of an image, and the Debian packages that they come from. */
+export interface ImagePart {
+  readonly entries: readonly TarEntry[];
+  readonly packages: readonly string[];
+}
+
+/** The layer that all images share: Node's libraries, users and CA certificates. It has no shell. */
+export async function createBaseLayer(
+  node: NodeRuntime,
+  architecture: Architecture,
+  packages: UnpackedPackages,
+): Promise<ImagePart> {
+  const files: readonly PackagedFile[] = [
+    { packageName: 'base-files', path: 'etc/os-release' },
+    ...(await commonLicenses(packages)),
+    ...(await sharedLibraries([node.program], architecture, packages)),
+  ];
+  const entries: readonly TarEntry[] = [
+    ...DIRECTORIES.map((path): TarEntry => ({ kind: 'directory', path, mode: 0o755 })),
+    { kind: 'directory', path: 'root', mode: 0o700 },
+    { kind: 'directory', path: 'tmp', mode: 0o1777 },
+    ...Object.entries(LINKS).map(([path, target]): TarEntry => ({ kind: 'symlink', path, target })),
+    ...Object.entries(TEXT_FILES).map(([path, text]) => file(path, Buffer.from(text))),
+    file(CA_CERTIFICATES.slice(1), await authorities(packages)),
+    ...(await packageFiles([...files, CERTIFICATES_NOTICE], packages)),
+  ];
+  return { entries: withParents(entries), packages: packagesOf([...files, CERTIFICATES_NOTICE]) };
+}
+
+/** Node, without npm. */
+export async function createNodeLayer({ program, license }: NodeRuntime): Promise<readonly TarEntry[]> {
+  return withParents([
+    { ...file(NODE_IN_IMAGE.slice(1), await readFile(program)), mode: 0o755 },
+    file('usr/share/doc/node/LICENSE', await readFile(license)),
+  ]);
+}
+
+/** Including one file of the package adds its licence and version to the image. */
+const CERTIFICATES_NOTICE: PackagedFile = {
+  packageName: 'ca-certificates',
+  path: 'usr/share/doc/ca-certificates/README.Debian',
+};
+
+/** The licence texts that Debian's copyright files refer to. */
+async function commonLicenses(packages: UnpackedPackages): Promise<readonly PackagedFile[]> {
+  const names = await readdir(join(packages.directoryOf('base-files'), COMMON_LICENSES));
+  return names.toSorted().map((name) => ({ packageName: 'base-files', path: `${COMMON_LICENSES}/${name}` }));
+}
+
+/** The CA bundle, as update-ca-certificates writes it. */
+async function authorities(packages: UnpackedPackages): Promise<Buffer> {
+  const directory = join(packages.directoryOf('ca-certificates'), MOZILLA_CERTIFICATES);
+  const texts: string[] = [];
+  for (const name of (await readdir(directory)).toSorted()) {
+    texts.push(`${(await readFile(join(directory, name), 'utf8')).trimEnd()}\n`);
+  }
+  return Buffer.from(texts.join(''));
+}
+
+function file(path: string, content: Buffer): Extract<TarEntry, { kind: 'file' }> {
+  return { kind: 'file', path, mode: 0o644, content };
+}

@@ -1,0 +1,152 @@
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import manifest from '../../../package.json' with { type: 'json' };
+import { printProgress, type Progress } from '../../host/progress.ts';
+import { type Architecture, hostArchitecture } from '../../host/architecture.ts';
+import { createBaseLayer, CA_CERTIFICATES, NODE_IN_IMAGE, createNodeLayer } from './base-layer.ts';
+import { createBillOfMaterials } from './bill-of-materials.ts';
+import { ADDON_FILE, crossBuildAddon } from './cross-build.ts';
+import { debianPackages, type UnpackedPackages } from './debian-packages.ts';
+import { nodeRuntime, NODE_ENVIRONMENT } from './node-runtime.ts';
+import { type ImageDefaults, createImageLayer, createOciImage } from './oci-image.ts';
+import { packageFiles, packagesOf } from './package-files.ts';
+import { bundleProgram, type Program } from '../bundle/program-bundle.ts';
+import { programInImage, createProgramLayer } from './program-layer.ts';
+import type { ImageProgram } from './programs.ts';
+import { sharedLibraries } from './shared-libraries.ts';
+import { withParents } from './tar.ts';
+
+const PATH_IN_IMAGE = '/usr/local/bin:/usr/bin:/bin';
+
+export interface BuildOptions {
+  readonly architecture: Architecture;
+  /** The prefix of image names, such as `registry.example/runtime-enforcer`. */
+  readonly repository: string;
+  /** The output directory. */
+  readonly directory: string;
+  readonly progress?: Progress;
+}
+
+export interface BuiltImage {
+  readonly name: string;
+  /** The full reference, with its tag. */
+  readonly ref: string;
+  readonly digest: string;
+  /** An OCI layout. */
+  readonly tarPath: string;
+  /** The CycloneDX bill of materials. */
+  readonly billPath: string;
+  readonly unpackedBytes: number;
+  readonly compressedBytes: number;
+}
+
+/**
+ * Builds reproducible images without a container engine. Each holds Node, its libraries and one bundled program. Needs
+ * the network until the downloads are cached.
+ *
+ * @throws Error when a file that make builds is missing, or a cross build fails
+ */
+export async function buildImages(
+  programs: readonly ImageProgram[],
+  { architecture, repository, directory, progress = printProgress }: BuildOptions,
+): Promise<readonly BuiltImage[]> {
+  await mkdir(directory, { recursive: true });
+  const packages = await debianPackages(architecture, progress);
+  const node = await nodeRuntime(architecture, progress);
+  const base = await createBaseLayer(node, architecture, packages);
+  const parts = [];
+  for (const image of programs) {
+    progress(`bundling the ${image.program.name}`);
+    const program = await withAddonFor(image.program, architecture, progress);
+    const part = await programPart(program, architecture, packages, base.packages, node.version);
+    parts.push({ ...image, ...part });
+  }
+  const shared = [
+    createImageLayer(base.entries, 'gzip'),
+    createImageLayer(await createNodeLayer(node), 'gzip'),
+  ];
+  const basePaths = new Set(base.entries.map(({ path }) => path));
+  const built: BuiltImage[] = [];
+  for (const { program, description, userId, entries, bill } of parts) {
+    const own = withParents(entries).filter(({ path }) => !basePaths.has(path));
+    const layers = [...shared, createImageLayer(own, 'gzip')];
+    const ref = `${repository}/${program.name}:${manifest.version}`;
+    const { digest, tar } = createOciImage(ref, architecture, layers, {
+      ...imageDefaults(program, userId),
+      labels: {
+        'org.opencontainers.image.title': `runtime-enforcer-${program.name}`,
+        'org.opencontainers.image.description': description,
+        'org.opencontainers.image.version': manifest.version,
+        'org.opencontainers.image.licenses': manifest.license,
+      },
+    });
+    const file = join(directory, `${program.name}_${manifest.version}_linux-${architecture.name}`);
+    await writeFile(`${file}.oci.tar`, tar);
+    await writeFile(`${file}.cdx.json`, bill);
+    const sum = (sizes: readonly number[]): number => sizes.reduce((total, size) => total + size, 0);
+    built.push({
+      name: program.name,
+      ref,
+      digest,
+      tarPath: `${file}.oci.tar`,
+      billPath: `${file}.cdx.json`,
+      unpackedBytes: sum(layers.map((layer) => layer.unpackedBytes)),
+      compressedBytes: sum(layers.map(({ content }) => content.length)),
+    });
+  }
+  return built;
+}
+
+/** Only the addon needs a cross build: the BPF objects are the same on amd64 and arm64. */
+export async function withAddonFor(
+  program: Program,
+  architecture: Architecture,
+  progress: Progress,
+): Promise<Program> {
+  if (architecture.name === hostArchitecture().name) return program;
+  const builtFiles = await Promise.all(
+    program.builtFiles.map(async (file) =>
+      file.endsWith(ADDON_FILE) ? await crossBuildAddon(architecture, progress) : file,
+    ),
+  );
+  return { ...program, builtFiles };
+}
+
+function imageDefaults(program: Program, userId: number): ImageDefaults {
+  return {
+    entrypoint: [NODE_IN_IMAGE, ...(program.nodeFlags ?? []), programInImage(program)],
+    path: PATH_IN_IMAGE,
+    environment: { SSL_CERT_FILE: CA_CERTIFICATES, ...NODE_ENVIRONMENT },
+    user: `${userId}:${userId}`,
+  };
+}
+
+async function programPart(
+  program: Program,
+  architecture: Architecture,
+  packages: UnpackedPackages,
+  basePackages: readonly string[],
+  nodeVersion: string,
+) {
+  const bundle = await mkdtemp(join(tmpdir(), 'runtime-enforcer-bundle-'));
+  try {
+    const npmPackages = await bundleProgram(program, bundle);
+    const addons = program.builtFiles.filter((file) => file.endsWith(ADDON_FILE));
+    const libraries = await sharedLibraries(addons, architecture, packages);
+    const debian = [...new Set([...basePackages, ...packagesOf(libraries)])].toSorted();
+    const bill = await createBillOfMaterials(program.name, manifest.version, {
+      debian: packages.packages.filter(({ name }) => debian.includes(name)),
+      architecture: architecture.name,
+      nodeVersion,
+      npmPackages,
+    });
+    const entries = [
+      ...(await packageFiles(libraries, packages)),
+      ...(await createProgramLayer(program, bundle, npmPackages, bill)),
+    ];
+    return { entries, bill };
+  } finally {
+    await rm(bundle, { recursive: true, force: true });
+  }
+}

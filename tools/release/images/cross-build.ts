@@ -1,0 +1,77 @@
+import { cp, mkdir, readdir, readFile, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Asset, cachedAsset, contentKey } from '../../host/cache.ts';
+import { runHostCommand } from '../../host/host-command.ts';
+import type { Progress } from '../../host/progress.ts';
+import { REPOSITORY } from '../../host/repository.ts';
+import type { Architecture } from '../../host/architecture.ts';
+import { debianPackages } from './debian-packages.ts';
+
+const RECIPE = '1';
+export const ADDON_FILE = 'enforcer_native.node';
+
+interface CrossBuild {
+  /** Names the result in the cache. */
+  readonly name: string;
+  /** Holds a Makefile that writes to `build/`. */
+  readonly sources: string;
+  readonly architecture: Architecture;
+  /** Other inputs that affect the result. */
+  readonly inputs?: readonly string[];
+  /** Shared libraries to link against: the file name that the linker looks for, and its path. */
+  readonly libraries?: Readonly<Record<string, string>>;
+}
+
+/**
+ * Runs make with Debian's cross compiler on a copy of the sources in the cache.
+ *
+ * @returns the `build` directory
+ * @throws Error when the compiler is missing or fails
+ */
+export async function crossBuild(
+  { name, sources, architecture, inputs = [], libraries = {} }: CrossBuild,
+  progress: Progress,
+): Promise<string> {
+  const { triplet } = architecture;
+  const compiler = await runHostCommand([`${triplet}-g++`, '--version']).catch((cause: unknown) => {
+    const remedy = `apt-get install g++-${triplet.replace('_', '-')}`;
+    throw new Error(`the cross compiler for ${architecture.name} is missing; run \`${remedy}\``, { cause });
+  });
+  const files = (await readdir(sources, { recursive: true }))
+    .filter((file) => /^Makefile$|\.(c|cc|h)$/.test(file))
+    .toSorted();
+  const contents = await Promise.all(files.map(async (file) => await readFile(join(sources, file))));
+  const asset: Asset = {
+    kind: `${name}-${architecture.name}`,
+    key: contentKey([RECIPE, compiler, ...inputs, ...Object.values(libraries), ...files, ...contents]),
+    title: `the ${name} for ${architecture.name}`,
+    make: async (directory) => {
+      for (const file of files) await cp(join(sources, file), join(directory, file));
+      await mkdir(join(directory, 'lib'));
+      for (const [file, path] of Object.entries(libraries)) await symlink(path, join(directory, 'lib', file));
+      // A relative path keeps the location of the checkout out of the result.
+      await symlink(join(REPOSITORY, 'node_modules'), join(directory, 'node_modules'));
+      await runHostCommand(
+        ['make', '-s', '-j2', `CC=${triplet}-gcc`, `CXX=${triplet}-g++ -Llib`, 'NODE_MODULES=node_modules'],
+        { cwd: directory },
+      );
+    },
+  };
+  return join(await cachedAsset(asset, progress), 'build');
+}
+
+/** Builds the agent's addon for another architecture, linked against the libbpf of its image. Returns its path. */
+export async function crossBuildAddon(architecture: Architecture, progress: Progress): Promise<string> {
+  const libbpf = (await debianPackages(architecture, progress)).directoryOf('libbpf1');
+  const inputs = await Promise.all(
+    ['node-addon-api', 'node-api-headers'].map(
+      async (name) => await readFile(join(REPOSITORY, 'node_modules', name, 'package.json'), 'utf8'),
+    ),
+  );
+  const libraries = { 'libbpf.so': join(libbpf, architecture.libraryDirectory, 'libbpf.so.1') };
+  const sources = join(REPOSITORY, 'agent/native');
+  return join(
+    await crossBuild({ name: 'addon', sources, architecture, inputs, libraries }, progress),
+    ADDON_FILE,
+  );
+}

@@ -1,0 +1,66 @@
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Asset, cachedAsset, contentKey } from '../../host/cache.ts';
+import { type DebianPackage, openPrivateApt } from '../../host/debian.ts';
+import type { Progress } from '../../host/progress.ts';
+import type { Architecture } from '../../host/architecture.ts';
+
+const RECIPE = '1';
+/** Debian stable, which receives security updates. */
+export const DEBIAN_SUITE = 'trixie';
+const SUITES = [DEBIAN_SUITE, `${DEBIAN_SUITE}-security`];
+/** Each image takes only the files that it needs from these packages. */
+const PACKAGES = [
+  'base-files',
+  'ca-certificates',
+  'gcc-14-base',
+  'libbpf1',
+  'libc6',
+  'libelf1t64',
+  'libgcc-s1',
+  'libstdc++6',
+  'libzstd1',
+  'zlib1g',
+];
+const PACKAGE_LIST = 'packages.json';
+
+/** Debian packages of one architecture, each unpacked into a directory of its own. */
+export interface UnpackedPackages {
+  readonly packages: readonly DebianPackage[];
+  /** @throws Error for an unknown package */
+  directoryOf(name: string): string;
+}
+
+/**
+ * Fetches the current packages for the images. They stay cached until the value of `RUNTIME_ENFORCER_REFRESH_IMAGES`
+ * (any text, such as a date) changes.
+ */
+export async function debianPackages(
+  { name: architecture }: Pick<Architecture, 'name'>,
+  progress: Progress,
+): Promise<UnpackedPackages> {
+  const refresh = process.env['RUNTIME_ENFORCER_REFRESH_IMAGES'] ?? '';
+  const asset: Asset = {
+    kind: `image-packages-${architecture}`,
+    key: contentKey([RECIPE, ...SUITES, ...PACKAGES, refresh]),
+    title: `the images' packages from Debian ${DEBIAN_SUITE} for ${architecture}`,
+    make: async (directory) => {
+      const work = join(directory, 'apt');
+      await mkdir(work);
+      const apt = await openPrivateApt(work, SUITES, architecture);
+      const unpacked = await apt.unpackEach(PACKAGES, directory);
+      await rm(work, { recursive: true });
+      const inOrder = unpacked.toSorted((left, right) => (left.name < right.name ? -1 : 1));
+      await writeFile(join(directory, PACKAGE_LIST), JSON.stringify(inOrder));
+    },
+  };
+  const directory = await cachedAsset(asset, progress);
+  const packages = JSON.parse(await readFile(join(directory, PACKAGE_LIST), 'utf8')) as DebianPackage[];
+  return {
+    packages,
+    directoryOf(name) {
+      if (packages.some((found) => found.name === name)) return join(directory, name);
+      throw new Error(`the Debian package ${name} is not among those that images are made from`);
+    },
+  };
+}

@@ -1,0 +1,43 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Asset, cachedAsset, contentKey } from '../../host/cache.ts';
+import { runHostCommand } from '../../host/host-command.ts';
+import type { Progress } from '../../host/progress.ts';
+import type { Architecture } from '../../host/architecture.ts';
+
+const RECIPE = '1';
+
+/**
+ * By default glibc keeps freed memory in one arena per thread: 17 MiB in an idle agent, a third of its private memory.
+ */
+export const NODE_ENVIRONMENT = { MALLOC_ARENA_MAX: '1', MALLOC_TRIM_THRESHOLD_: '131072' };
+
+/** Node for an image: the program and its licence, without npm. */
+export interface NodeRuntime {
+  readonly version: string;
+  readonly program: string;
+  readonly license: string;
+}
+
+/** Fetches the running version of Node from npm, and strips its debug symbols. */
+export async function nodeRuntime(
+  { nodePackage }: Pick<Architecture, 'nodePackage'>,
+  progress: Progress,
+): Promise<NodeRuntime> {
+  const version = process.versions.node;
+  const asset: Asset = {
+    kind: `image-${nodePackage}`,
+    key: contentKey([RECIPE, version]),
+    title: `Node ${version} (${nodePackage})`,
+    make: async (directory) => {
+      await runHostCommand(['npm', 'pack', '--silent', `${nodePackage}@${version}`], { cwd: directory });
+      const archive = join(directory, `${nodePackage}-${version}.tgz`);
+      const wanted = ['package/bin/node', 'package/LICENSE'];
+      await runHostCommand(['tar', '-xzf', archive, '-C', directory, '--strip-components=1', ...wanted]);
+      await rm(archive);
+      await runHostCommand(['llvm-strip', join(directory, 'bin/node')]);
+    },
+  };
+  const directory = await cachedAsset(asset, progress);
+  return { version, program: join(directory, 'bin/node'), license: join(directory, 'LICENSE') };
+}

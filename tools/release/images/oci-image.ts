@@ -1,0 +1,130 @@
+import { createHash } from 'node:crypto';
+import { gzipSync } from 'node:zlib';
+import type { Architecture } from '../../host/architecture.ts';
+import { createTarArchive, type TarEntry } from './tar.ts';
+
+const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar';
+const CONFIG_TYPE = 'application/vnd.oci.image.config.v1+json';
+const MANIFEST_TYPE = 'application/vnd.oci.image.manifest.v1+json';
+const INDEX_TYPE = 'application/vnd.oci.image.index.v1+json';
+
+/** The container defaults in an image's configuration. */
+export interface ImageDefaults {
+  readonly entrypoint?: readonly string[];
+  readonly command?: readonly string[];
+  readonly path: string;
+  readonly environment?: Readonly<Record<string, string>>;
+  /** Numeric user and group, such as `65532:65532`. The default is root. */
+  readonly user?: string;
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+export interface Layer {
+  readonly content: Buffer;
+  readonly mediaType: string;
+  /** The digest of the archive before compression. */
+  readonly diffId: string;
+  /** Bytes of the archive before compression. */
+  readonly unpackedBytes: number;
+}
+
+export interface OciImage {
+  /** The manifest digest. */
+  readonly digest: string;
+  /** An OCI image layout (image-spec 1.1) in a tar. */
+  readonly tar: Buffer;
+}
+
+interface Descriptor {
+  readonly mediaType: string;
+  readonly digest: string;
+  readonly size: number;
+}
+
+/** A layer with the entries in the given order. The same entries give the same bytes. */
+export function createImageLayer(entries: readonly TarEntry[], compression: 'none' | 'gzip'): Layer {
+  return toLayer(createTarArchive(entries), compression);
+}
+
+export function toLayer(archive: Buffer, compression: 'none' | 'gzip'): Layer {
+  const facts = { diffId: digestOf(archive), unpackedBytes: archive.length };
+  return compression === 'none'
+    ? { ...facts, content: archive, mediaType: LAYER_TYPE }
+    : { ...facts, content: gzipSync(archive), mediaType: `${LAYER_TYPE}+gzip` };
+}
+
+/**
+ * Creates a reproducible archive for `ctr images import`, `docker load` and `skopeo copy oci-archive:`.
+ *
+ * @param ref the full reference, such as `test.local/pause:1`
+ */
+export function createOciImage(
+  ref: string,
+  { name: architecture }: Pick<Architecture, 'name'>,
+  layers: readonly Layer[],
+  defaults: ImageDefaults,
+): OciImage {
+  const blobs = new Map<string, TarEntry>();
+  const add = (mediaType: string, content: Buffer): Descriptor => {
+    const digest = digestOf(content);
+    const path = `blobs/${digest.replace(':', '/')}`;
+    blobs.set(path, { kind: 'file', path, mode: 0o644, content });
+    return { mediaType, digest, size: content.length };
+  };
+  const layerDescriptors = layers.map(({ mediaType, content }) => add(mediaType, content));
+  const config = add(
+    CONFIG_TYPE,
+    json({
+      architecture,
+      os: 'linux',
+      config: configOf(defaults),
+      rootfs: { type: 'layers', diff_ids: layers.map(({ diffId }) => diffId) },
+    }),
+  );
+  const manifest = add(
+    MANIFEST_TYPE,
+    json({ schemaVersion: 2, mediaType: MANIFEST_TYPE, config, layers: layerDescriptors }),
+  );
+  const index = {
+    schemaVersion: 2,
+    mediaType: INDEX_TYPE,
+    manifests: [
+      {
+        ...manifest,
+        platform: { architecture, os: 'linux' },
+        annotations: {
+          'io.containerd.image.name': ref,
+          'org.opencontainers.image.ref.name': ref.slice(ref.lastIndexOf(':') + 1),
+        },
+      },
+    ],
+  };
+  const tar = createTarArchive([
+    { kind: 'file', path: 'oci-layout', mode: 0o644, content: json({ imageLayoutVersion: '1.0.0' }) },
+    { kind: 'file', path: 'index.json', mode: 0o644, content: json(index) },
+    { kind: 'directory', path: 'blobs', mode: 0o755 },
+    { kind: 'directory', path: 'blobs/sha256', mode: 0o755 },
+    ...blobs.values(),
+  ]);
+  return { digest: manifest.digest, tar };
+}
+
+function configOf({ entrypoint, command, path, environment = {}, user, labels }: ImageDefaults): object {
+  const variables = Object.entries({ PATH: path, ...environment });
+  return {
+    ...(user !== undefined && { User: user }),
+    Env: variables.map(([name, value]) => `${name}=${value}`),
+    ...(entrypoint && { Entrypoint: entrypoint }),
+    ...(command && { Cmd: command }),
+    WorkingDir: '/',
+    ...(labels && { Labels: labels }),
+  };
+}
+
+function digestOf(content: Buffer): string {
+  return `sha256:${createHash('sha256').update(content).digest('hex')}`;
+}
+
+function json(value: unknown): Buffer {
+  return Buffer.from(JSON.stringify(value));
+}

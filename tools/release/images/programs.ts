@@ -1,0 +1,39 @@
+import { AGENT } from '../bundle/agent-program.ts';
+import { CONTROLLER } from '../bundle/controller-program.ts';
+import { DEBUGGER } from '../bundle/debugger-program.ts';
+import { NONROOT_ID } from './base-layer.ts';
+import type { Program } from '../bundle/program-bundle.ts';
+
+export interface ImageProgram {
+  readonly program: Program;
+  /** One sentence, for the image's labels. */
+  readonly description: string;
+  /** Loading BPF programs requires root. */
+  readonly userId: number;
+}
+
+export const IMAGE_PROGRAMS: readonly ImageProgram[] = [
+  {
+    program: AGENT,
+    description: 'Runtime Enforcer agent: decides which executables containers may start',
+    userId: 0,
+  },
+  {
+    program: CONTROLLER,
+    description: 'Runtime Enforcer controller: promotion, status, admission',
+    userId: NONROOT_ID,
+  },
+  {
+    program: DEBUGGER,
+    description: 'Runtime Enforcer debugger: compares the state of agents, the Kubernetes API and kernels',
+    userId: NONROOT_ID,
+  },
+];
+
+/** @throws RangeError for an unknown name */
+export function imageProgramNamed(name: string): ImageProgram {
+  const found = IMAGE_PROGRAMS.find(({ program }) => program.name === name);
+  if (found !== undefined) return found;
+  const known = IMAGE_PROGRAMS.map(({ program }) => program.name).join(', ');
+  throw new RangeError(`unknown image ${JSON.stringify(name)}; expected one of ${known}`);
+}

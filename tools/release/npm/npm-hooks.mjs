@@ -1,0 +1,74 @@
+// The `prepare` and `postinstall` scripts of the npm package. Plain JavaScript, because they run on the user's Node.
+/// <reference types="node" />
+import { execFileSync } from 'node:child_process';
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+  mkdirSync,
+  realpathSync,
+  unlinkSync,
+} from 'node:fs';
+import process from 'node:process';
+
+const NODE_MAJOR = 24;
+const OUTPUT = 'dist/npm';
+const PINNED_NODE = 'node_modules/node/bin/node';
+
+/** @param {string[]} args */
+function npm(...args) {
+  // The options of the calling npm arrive as environment variables.
+  const local = ['--global=false', '--location=project', '--dry-run=false', '--no-audit', '--no-fund'];
+  // Standard output belongs to `npm pack`.
+  execFileSync('npm', [...args, ...local], { stdio: ['ignore', 2, 2] });
+}
+
+/** Builds the package for `npm pack` and for an installation from git or from a directory. */
+function prepare() {
+  delete process.env.npm_package_resolved;
+  if (!existsSync('node_modules/esbuild')) npm('ci', '--include=dev', '--prefix=.');
+  execFileSync(PINNED_NODE, ['tools/release/npm/npm-package.ts'], { stdio: ['ignore', 2, 2] });
+}
+
+/**
+ * Gives the commands a private Node if the user's is too old. A dependency on `node` would be downloaded by every user,
+ * and would replace the Node of the scripts of the installing project.
+ */
+function provideNode() {
+  const { platform, arch, env } = process;
+  // In a directory with development dependencies, this script runs on the pinned Node.
+  const version = execFileSync(env.npm_node_execpath ?? 'node', ['--version'], { encoding: 'utf8' });
+  if (Number(/\d+/.exec(version)?.[0]) >= NODE_MAJOR) return;
+  if (platform === 'win32') throw new Error(`runtime-enforcer needs Node ${NODE_MAJOR} or later on Windows`);
+  const name = `node-${platform === 'darwin' && arch === 'arm64' ? 'bin-' : ''}${platform}-${arch}`;
+  npm('install', '--no-save', '--ignore-scripts', `--prefix=${OUTPUT}/node`, `${name}@${NODE_MAJOR}`);
+  const node = `"$(dirname "$(readlink -f "$0")")/../node/node_modules/${name}/bin/node"`;
+  for (const file of readdirSync(`${OUTPUT}/bin`)) {
+    const path = `${OUTPUT}/bin/${file}`;
+    // The second line is a command for the shell, and a string and a comment for Node.
+    const header = `#!/bin/sh\n':' //; exec ${node} "$0" "$@"`;
+    writeFileSync(
+      path,
+      readFileSync(path, 'utf8').replace('#!/usr/bin/env node', () => header),
+    );
+  }
+}
+
+/**
+ * For `npm install --global git+URL`, npm prepares its temporary clone with `--global` too. That replaces the
+ * destination by a link to the clone, and the package would be unpacked through this link and then deleted.
+ */
+function restoreGlobalDirectory() {
+  const destination = `${process.env.npm_config_global_prefix ?? ''}/lib/node_modules/runtime-enforcer`;
+  if (!existsSync(destination) || realpathSync(destination) !== process.cwd()) return;
+  unlinkSync(destination);
+  mkdirSync(destination);
+}
+
+// `npm ci` in a checkout runs both scripts too, but without this variable.
+if (process.env.npm_package_resolved !== undefined) {
+  if (process.argv[2] === 'prepare') prepare();
+  else if ('_PACOTE_NO_PREPARE_' in process.env && existsSync('package-lock.json')) restoreGlobalDirectory();
+  else provideNode();
+}

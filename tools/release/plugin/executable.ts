@@ -1,0 +1,70 @@
+import { execFile } from 'node:child_process';
+import { chmod, copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { goInstall } from '../../host/go-install.ts';
+import { printProgress } from '../../host/progress.ts';
+import type { NodeRelease } from './node-release.ts';
+import { hostPlatform, type Platform, platformName } from './platform.ts';
+
+const run = promisify(execFile);
+
+/** See "Single executable applications" in the Node.js documentation. */
+const RESOURCE = 'NODE_SEA_BLOB';
+const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
+const MACHO_SEGMENT = 'NODE_SEA';
+/** Offsets of the PE32+ format: the pointer to its header, and from there the entry of the certificate table. */
+const PE_HEADER_POINTER = 0x3c;
+const CERTIFICATE_ENTRY = 168;
+
+/** Builds a single executable from Node and a script in `directory`, and returns its path. */
+export async function createExecutable(
+  script: string,
+  directory: string,
+  platform: Platform,
+  node: NodeRelease,
+): Promise<string> {
+  await mkdir(directory, { recursive: true });
+  const isHost = platformName(platform) === platformName(hostPlatform());
+  const executable = join(directory, 'kubectl-runtime_enforcer');
+  await copyFile(node.forTarget, executable);
+  await chmod(executable, 0o755);
+  // Debug symbols are half of Node's size on Linux. `strip` handles only the host architecture.
+  if (isHost && platform.os === 'linux') await run('strip', [executable]);
+  if (platform.os === 'windows') await removeAuthenticode(executable);
+  const blob = join(directory, 'blob');
+  const config = join(directory, 'sea.json');
+  const settings = {
+    main: script,
+    output: blob,
+    disableExperimentalSEAWarning: true,
+    // The code cache halves start-up time, but is specific to the platform and Node version.
+    useCodeCache: isHost,
+  };
+  await writeFile(config, JSON.stringify(settings));
+  await run(node.forHost, ['--experimental-sea-config', config]);
+  // A child process hides postject's harmless warnings about the Node binary.
+  const injector = fileURLToPath(import.meta.resolve('postject/dist/cli.js'));
+  const segment = platform.os === 'darwin' ? ['--macho-segment-name', MACHO_SEGMENT] : [];
+  await run(process.execPath, [injector, executable, RESOURCE, blob, '--sentinel-fuse', FUSE, ...segment]);
+  if (platform.os === 'darwin') await signAdHoc(executable);
+  return executable;
+}
+
+/** Signs a Mach-O file without a certificate. macOS on arm64 kills a program that has no signature. */
+async function signAdHoc(executable: string): Promise<void> {
+  const quill = await goInstall('github.com/anchore/quill/cmd/quill', 'v0.7.1', printProgress);
+  await run(quill, ['sign', '--ad-hoc', executable]);
+}
+
+/** Removes the Authenticode signature from the end of a PE file. After a change Windows would report it as corrupt. */
+async function removeAuthenticode(executable: string): Promise<void> {
+  const file = await readFile(executable);
+  const entry = file.readUInt32LE(PE_HEADER_POINTER) + CERTIFICATE_ENTRY;
+  const [offset, size] = [file.readUInt32LE(entry), file.readUInt32LE(entry + 4)];
+  if (size === 0) return;
+  if (offset + size !== file.length)
+    throw new Error(`${executable}: the signature is not at the end of the file`);
+  await writeFile(executable, file.fill(0, entry, entry + 8).subarray(0, offset));
+}

@@ -1,0 +1,51 @@
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { type Platform, platformName, executableName } from './platform.ts';
+
+export interface PublishedArchive {
+  readonly platform: Platform;
+  /** Its file name. */
+  readonly name: string;
+  readonly sha256: string;
+  readonly files: readonly string[];
+}
+
+/** @param releaseUrl base URL of the published archives, without a trailing slash */
+export function createKrewManifest(
+  version: string,
+  releaseUrl: string,
+  archives: readonly PublishedArchive[],
+): string {
+  return yamlText({
+    apiVersion: 'krew.googlecontainertools.github.com/v1alpha2',
+    kind: 'Plugin',
+    metadata: { name: 'runtime-enforcer' },
+    spec: {
+      version: `v${version}`,
+      homepage: releaseUrl,
+      shortDescription: 'Decide which executables containers may start',
+      description: [
+        'Review and promote learned proposals, switch policies between monitor and protect mode,',
+        'watch violations, explain denials, and diagnose the installation.',
+        'Needs Runtime Enforcer in the cluster; `test` and `simulate -f` work without one.',
+      ].join('\n'),
+      caveats: [
+        'For completion (kubectl 1.26 or newer) put kubectl_complete-runtime_enforcer on PATH:',
+        '  kubectl runtime-enforcer completion > ~/bin/kubectl_complete-runtime_enforcer',
+        '  chmod +x ~/bin/kubectl_complete-runtime_enforcer',
+      ].join('\n'),
+      platforms: archives.map(({ platform, name, sha256, files }) => ({
+        selector: { matchLabels: { os: platform.os, arch: platform.arch } },
+        uri: `${releaseUrl}/v${version}/${name}`,
+        sha256,
+        bin: executableName('kubectl-runtime_enforcer', platform),
+        files: files.map((file) => ({ from: file, to: '.' })),
+      })),
+    },
+  });
+}
+
+/** `kubectl-runtime_enforcer_v0.1.0_linux-amd64.tar.gz` */
+export function archiveName(version: string, platform: Platform): string {
+  const extension = platform.os === 'windows' ? 'zip' : 'tar.gz';
+  return `kubectl-runtime_enforcer_v${version}_${platformName(platform)}.${extension}`;
+}
