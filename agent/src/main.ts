@@ -1,7 +1,7 @@
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { UsageError } from '@runtime-enforcer/flags/command-line';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import { helpText, readCommand, type Command } from './commands/command.ts';
-import { AGENT_VERSION } from './base/version.ts';
 
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
@@ -18,7 +18,7 @@ async function run(command: Command): Promise<number> {
     case 'help':
       return print(helpText(command.of));
     case 'version':
-      return print(`${AGENT_VERSION}\n`);
+      return print(`${PRODUCT_VERSION}\n`);
     case 'promote': {
       const { promoteFile } = await import('./commands/promote.ts');
       return print(await promoteFile(command.file, command.mode, command.output));

@@ -1,10 +1,10 @@
 import { setFlagsFromString } from 'node:v8';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { createLogger } from '@runtime-enforcer/telemetry/logger';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import { formatFlags, UsageError } from '@runtime-enforcer/flags/command-line';
 import { FLAGS, readControllerOptions } from './options.ts';
 import { startController } from './program.ts';
-import { CONTROLLER_VERSION } from './version.ts';
 
 const COMPONENT = 'controller';
 /** Kubernetes kills the pod ten seconds after the webhooks' shutdown delay; the lease must be released before. */
@@ -29,7 +29,7 @@ async function main(args: readonly string[]): Promise<void> {
     return;
   }
   if (args.includes('--version')) {
-    process.stdout.write(`${CONTROLLER_VERSION}\n`);
+    process.stdout.write(`${PRODUCT_VERSION}\n`);
     return;
   }
   const options = readControllerOptions(args, process.env);
@@ -47,7 +47,7 @@ async function main(args: readonly string[]): Promise<void> {
   });
   const stopped = Promise.withResolvers<NodeJS.Signals>();
   for (const signal of STOP_SIGNALS) process.once(signal, stopped.resolve);
-  log.info({ version: CONTROLLER_VERSION }, 'starting');
+  log.info({ version: PRODUCT_VERSION }, 'starting');
   const controller = await startController(options, log);
   const signal = await stopped.promise;
   log.info({ signal }, 'stopping');

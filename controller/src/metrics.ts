@@ -1,8 +1,8 @@
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { AdmissionResult } from './admission/admission-server.ts';
 import type { PromotionOutcome } from './promotion/promotion-step.ts';
-import { CONTROLLER_VERSION } from './version.ts';
 
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 const MS_PER_SECOND = 1_000;
@@ -29,7 +29,7 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
     help: 'The version of the controller.',
     labelNames: ['version'],
     registers,
-  }).set({ version: CONTROLLER_VERSION }, 1);
+  }).set({ version: PRODUCT_VERSION }, 1);
   new Gauge({
     name: 'runtime_enforcer_controller_leader',
     help: '1 if this process is the leader.',

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { BUILT_IN_TYPES, type WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import { CERTIFICATE_FILE_NAMES } from '@runtime-enforcer/certs/certificate-directory';
 import { type CertificateStore, createCertificateStore } from '@runtime-enforcer/certs/certificate-store';
@@ -29,7 +30,6 @@ import { createControllerMetrics, observeExportLosses } from './metrics.ts';
 import type { CertificateLocation, ControllerOptions } from './options.ts';
 import { STATUS_SCOPE } from './status/policy-events.ts';
 import { createStatusMetrics } from './status/status-metrics.ts';
-import { CONTROLLER_VERSION } from './version.ts';
 
 const EXPORT_STOP_MS = 700;
 
@@ -221,7 +221,7 @@ async function createCollectorExport(otlp: OtlpOptions, log: Logger): Promise<Co
     const exporter = createLogExport({
       target: { ...otlp, ...(tls && { tls }) },
       scope: STATUS_SCOPE,
-      resource: { 'service.name': 'runtime-enforcer-controller', 'service.version': CONTROLLER_VERSION },
+      resource: { 'service.name': 'runtime-enforcer-controller', 'service.version': PRODUCT_VERSION },
       log,
     });
     return {

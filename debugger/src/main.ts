@@ -1,9 +1,9 @@
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { formatFlags, UsageError } from '@runtime-enforcer/flags/command-line';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
 import { FLAGS, readDebuggerOptions } from './options.ts';
 import { runDebugger } from './program.ts';
-import manifest from '../package.json' with { type: 'json' };
 
 const PROGRAM = 'debugger';
 const EXIT_FAILED = 1;
@@ -21,7 +21,7 @@ async function main(args: readonly string[]): Promise<number> {
     return 0;
   }
   if (args.includes('--version')) {
-    process.stdout.write(`${manifest.version}\n`);
+    process.stdout.write(`${PRODUCT_VERSION}\n`);
     return 0;
   }
   const options = readDebuggerOptions(args, process.env);

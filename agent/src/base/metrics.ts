@@ -1,3 +1,4 @@
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { RpcServer } from '@runtime-enforcer/rpc/rpc-server';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
@@ -6,7 +7,6 @@ import { Counter, Gauge, Registry, Histogram } from 'prom-client';
 import type { RuntimeLabels } from '../runtime-check/runtime-labels.ts';
 import type { LargePod } from '../node/oversized-list.ts';
 import type { NriCounters, NriCounter } from '../nri/counters.ts';
-import { AGENT_VERSION } from './version.ts';
 
 /** Names and help texts of the counters without labels. */
 const COUNTERS = {
@@ -138,7 +138,7 @@ export function startMetrics(): AgentMetrics {
   for (const [name, help] of Object.entries(COUNTERS) as [CounterName, string][])
     add(`${name}_total`, `${help.charAt(0).toUpperCase()}${help.slice(1)}.`, [], () => counters.value(name));
   add('build_info', 'Version of the agent.', ['version', 'node'], () => [
-    [AGENT_VERSION, process.version, 1],
+    [PRODUCT_VERSION, process.version, 1],
   ]);
   add('resident_memory_bytes', 'Resident memory of the agent.', [], () => process.memoryUsage.rss());
   add('role', '1 for the current role of the agent, 0 for the others.', ['role'], () =>

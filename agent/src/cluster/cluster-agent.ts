@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { ReflectorTimings } from '@runtime-enforcer/kube/reflector';
@@ -16,7 +17,6 @@ import type { KernelSide } from '../node/kernel-side.ts';
 import { createNodeAgent } from '../node/node-agent.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 import type { ObserverSources } from '../server/observer-server.ts';
-import { AGENT_VERSION } from '../base/version.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { createViolationLog } from '../violations/violation-log.ts';
 import { createViolationTracker } from '../violations/violation-tracker.ts';
@@ -140,7 +140,7 @@ export function createClusterAgent(parts: {
     return {
       nodeName,
       startedAt,
-      agentVersion: AGENT_VERSION,
+      agentVersion: PRODUCT_VERSION,
       attached,
       attachment: attached ? enforcer.attachment.kind : '',
       kernel: enforcer.attachment.kernel,

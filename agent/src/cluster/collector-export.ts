@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { openCollectorTls } from '@runtime-enforcer/telemetry/collector-tls';
 import { describeError } from '@runtime-enforcer/telemetry/error-text';
@@ -8,7 +9,6 @@ import { createTlsFromStore, type TlsSource } from '@runtime-enforcer/telemetry/
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import { CommandError } from '../base/command-error.ts';
 import type { RunContext } from '../node/run-context.ts';
-import { AGENT_VERSION } from '../base/version.ts';
 import { VIOLATION_SCOPE } from '../violations/violation-export.ts';
 
 const EXPORT_STOP_MS = 700;
@@ -35,7 +35,7 @@ export async function openExport(
       scope: VIOLATION_SCOPE,
       resource: {
         'service.name': 'runtime-enforcer-agent',
-        'service.version': AGENT_VERSION,
+        'service.version': PRODUCT_VERSION,
         'k8s.node.name': options.nodeName,
       },
       log,

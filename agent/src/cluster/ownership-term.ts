@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -10,7 +11,6 @@ import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
 import { openLogStore } from '../violations/log/log-store.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
 import { describeRelease, waitForReleaseMark, type ReleaseMark } from '../node/release-mark.ts';
-import { AGENT_VERSION } from '../base/version.ts';
 import { createLineFile } from '../violations/line-file.ts';
 import { parseNodeViolation, type NodeViolation } from '../violations/node-violation.ts';
 import { toViolationEvent } from '../violations/violation-export.ts';
@@ -170,7 +170,7 @@ export async function waitReleased(term: NodeTerm, mark: ReleaseMark, parts: Ter
       node: () => ({
         nodeName: options.nodeName,
         startedAt,
-        agentVersion: AGENT_VERSION,
+        agentVersion: PRODUCT_VERSION,
         kernel: '',
         attached: false,
         attachment: '',

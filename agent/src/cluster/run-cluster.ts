@@ -1,5 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { createCertificateStore, type CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { type ApiClient, createApiClient } from '@runtime-enforcer/kube/api-client';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
@@ -12,7 +13,6 @@ import type { AgentIdentity } from '../node/handover.ts';
 import type { probeSupportedNode } from '../node/kernel-side.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
 import { readReleaseMark } from '../node/release-mark.ts';
-import { AGENT_VERSION } from '../base/version.ts';
 import { createOwnDaemonSet } from './daemon-set.ts';
 import { enforce, TERM_STOP_MS, type TermParts, waitReleased } from './ownership-term.ts';
 import { createNodeHealth } from './node-health.ts';
@@ -102,7 +102,7 @@ export async function runCluster(
 
 function identity({ ownPod }: ClusterOptions): AgentIdentity {
   const pod = ownPod === undefined ? '' : `${ownPod.namespace}/${ownPod.name}`;
-  return { pid: process.pid, pod, version: AGENT_VERSION };
+  return { pid: process.pid, pod, version: PRODUCT_VERSION };
 }
 
 /**

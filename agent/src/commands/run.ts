@@ -1,11 +1,11 @@
 import { execFile } from 'node:child_process';
 import { setFlagsFromString } from 'node:v8';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { createLogger, type Logger } from '@runtime-enforcer/telemetry/logger';
 import { createBoundedOutput } from '../base/bounded-output.ts';
 import { startMetrics } from '../base/metrics.ts';
 import { probeSupportedNode } from '../node/kernel-side.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
-import { AGENT_VERSION } from '../base/version.ts';
 import type { RunOptions } from '../options/run-options.ts';
 import type { RunContext } from '../node/run-context.ts';
 import { createStopStack } from '../base/stop-stack.ts';
@@ -80,7 +80,7 @@ export async function runAgent(
   };
   const start = async (): Promise<void> => {
     await ensureDirectory(options.stateDirectory, '--state-dir', 0o700);
-    log.info({ version: AGENT_VERSION, pid: process.pid, node: process.version }, 'starting agent');
+    log.info({ version: PRODUCT_VERSION, pid: process.pid, node: process.version }, 'starting agent');
     // Each mode loads only its own modules.
     if (options.cluster === undefined) {
       const { startStandalone } = await import('../standalone/run-standalone.ts');

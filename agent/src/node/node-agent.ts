@@ -1,3 +1,4 @@
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { containerMode, isBoundByDefault, isRestricted } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -10,7 +11,6 @@ import { isOwnPod, readAgentPod } from '../containers/own-pods.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import { createNriPlugin } from '../nri/plugin.ts';
-import { AGENT_VERSION } from '../base/version.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
 import type { AgentStatus } from './agent-status.ts';
 import { createContainerWatch, type PodSource } from './container-watch.ts';
@@ -250,7 +250,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     async status() {
       const outcomes = await enforcer.outcomes();
       return {
-        version: AGENT_VERSION,
+        version: PRODUCT_VERSION,
         pid: process.pid,
         nodeName,
         startedAt,

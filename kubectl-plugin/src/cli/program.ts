@@ -1,9 +1,9 @@
 import { Command, CommanderError, Option } from 'commander';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { KUBE_FLAGS, type KubeFlags } from '../cluster/kube-flags.ts';
 import { type CommandContext, createCommandOptions } from '../cluster/command-context.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import { PLUGIN_VERSION } from '../base/plugin-version.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { normalizeArguments } from './arguments.ts';
 import type { CommandSpec, OperandSpec } from './command-spec.ts';
@@ -22,7 +22,7 @@ export async function runProgram(
   let exitCode: ExitCode = EXIT_OK;
   const program = new Command(root.name)
     .description(`${root.summary}.`)
-    .version(PLUGIN_VERSION, '-v, --version', 'print the version of the plugin')
+    .version(PRODUCT_VERSION, '-v, --version', 'print the version of the plugin')
     .helpOption('-h, --help', 'print help')
     .helpCommand(false)
     .configureHelp({ subcommandTerm: (command) => command.name() })

@@ -1,3 +1,4 @@
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { findComponents, imagesOf } from '../cluster/components.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -5,18 +6,17 @@ import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { textAt } from '../base/json-field.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { PLUGIN_VERSION } from '../base/plugin-version.ts';
 
 /** `version`: prints the versions of the plugin, the API server and the component images. */
 export const version: RunCommand = async ({ terminal, connect }, _operands, options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const client = {
-    version: PLUGIN_VERSION,
+    version: PRODUCT_VERSION,
     node: process.version,
     platform: `${process.platform}/${process.arch}`,
   };
   if (options.flag('client')) {
-    if (format.kind === 'table') terminal.write(`Client: ${PLUGIN_VERSION}\n`);
+    if (format.kind === 'table') terminal.write(`Client: ${PRODUCT_VERSION}\n`);
     else if (format.kind !== 'name') printData(terminal, format, { client });
     return EXIT_OK;
   }
@@ -34,7 +34,7 @@ export const version: RunCommand = async ({ terminal, connect }, _operands, opti
   if (isDataFormat(format)) {
     printData(terminal, format, { client, server: { version: server }, components });
   } else {
-    terminal.write(`Client: ${PLUGIN_VERSION}\n`);
+    terminal.write(`Client: ${PRODUCT_VERSION}\n`);
     if (server !== '') terminal.write(`Kubernetes: ${escapeUnprintable(server)}\n`);
     for (const { component, images } of components) {
       const shown = images.map((image) => escapeUnprintable(image)).join(', ');

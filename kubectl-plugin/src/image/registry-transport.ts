@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { getCACertificates, type SecureContextOptions } from 'node:tls';
 import { Agent, type Dispatcher, ProxyAgent, request } from 'undici';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { proxyFromEnvironment } from '../cluster/proxy-environment.ts';
 import { readInput } from '../base/input-file.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { PLUGIN_VERSION } from '../base/plugin-version.ts';
 
 const IDLE_TIMEOUT_MS = 60_000;
 const MAX_REDIRECTS = 10;
@@ -60,7 +60,7 @@ export async function createRegistryTransport(
       accept,
       authorization,
       'content-type': form && 'application/x-www-form-urlencoded',
-      'user-agent': `runtime-enforcer/${PLUGIN_VERSION}`,
+      'user-agent': `runtime-enforcer/${PRODUCT_VERSION}`,
     };
     for (let attempt = 0; ; attempt++) {
       const backoffMs = BACKOFF_MS[attempt];

@@ -1,8 +1,8 @@
 import { Command, CommanderError, Option } from 'commander';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { createCommandOptions } from '../cluster/command-context.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
-import { PLUGIN_VERSION } from '../base/plugin-version.ts';
 import { createOption } from '../cli/program.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { normalizeArguments } from '../cli/arguments.ts';
@@ -71,7 +71,7 @@ export async function runWpgen(args: readonly string[], terminal: Terminal): Pro
   let exitCode: ExitCode = EXIT_OK;
   const program = new Command('wpgen')
     .description('Draft policies from container images, and compare policies with them.')
-    .version(`wpgen version ${PLUGIN_VERSION}`, '-v, --version', 'print the version')
+    .version(`wpgen version ${PRODUCT_VERSION}`, '-v, --version', 'print the version')
     .addOption(
       new Option('--color <when>', 'colour the messages')
         .choices(['auto', 'always', 'never'])

@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { archiveName } from '../../../tools/release/plugin/krew-manifest.ts';
 import {
   executableName,
@@ -10,7 +11,6 @@ import {
   platformName,
   PLATFORMS,
 } from '../../../tools/release/plugin/platform.ts';
-import { PLUGIN_VERSION } from '../../../kubectl-plugin/src/base/plugin-version.ts';
 import { goInstall } from '../../../tools/host/go-install.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
@@ -35,7 +35,7 @@ async function installWithKrew(name: string): Promise<string> {
   const krew = await goInstall('sigs.k8s.io/krew/cmd/krew', KREW_VERSION, printProgress);
   const root = join(directory, name);
   const env = { KREW_ROOT: root, KREW_OS: platform.os, KREW_ARCH: platform.arch, KREW_NO_UPGRADE_CHECK: '1' };
-  const archive = join(OUTPUT, archiveName(PLUGIN_VERSION, platform));
+  const archive = join(OUTPUT, archiveName(PRODUCT_VERSION, platform));
   await runHostCommand([krew, 'install', `--manifest=${MANIFEST}`, `--archive=${archive}`], { env });
   const plugin = join(root, 'bin', executableName('kubectl-runtime_enforcer', platform));
   const content = await readFile(plugin);
@@ -63,7 +63,7 @@ it('runs from the archive for this machine', async () => {
   await runHostCommand([
     'tar',
     '-xzf',
-    join(OUTPUT, archiveName(PLUGIN_VERSION, hostPlatform())),
+    join(OUTPUT, archiveName(PRODUCT_VERSION, hostPlatform())),
     '-C',
     unpacked,
   ]);

@@ -131,9 +131,10 @@ describe('documented commands', () => {
     for (const { at, text } of WRITTEN) {
       const [, suite] = /RUNTIME_ENFORCER_SUITE=(\S+) npm test/.exec(text) ?? [];
       if (suite === undefined) continue;
-      expect(globSync(`test/*/*/${suite}.guest.test.ts`, { cwd: REPOSITORY }), `${at}: ${suite}`).toHaveLength(
-        1,
-      );
+      expect(
+        globSync(`test/*/*/${suite}.guest.test.ts`, { cwd: REPOSITORY }),
+        `${at}: ${suite}`,
+      ).toHaveLength(1);
     }
   });
 

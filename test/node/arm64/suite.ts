@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { architectureNamed } from '../../../tools/host/architecture.ts';
 import { buildImages } from '../../../tools/release/images/build.ts';
 import { ADDON_FILE, crossBuildAddon } from '../../../tools/release/images/cross-build.ts';
 import { IMAGE_PROGRAMS } from '../../../tools/release/images/programs.ts';
-import manifest from '../../../package.json' with { type: 'json' };
 import { buildGuestPrograms } from '../../harness/guest-programs/build.ts';
 import { agentPayload } from '../../harness/runtime/agent-payload.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
@@ -128,7 +128,7 @@ async function testImages(): Promise<void> {
     const ctr = 'ctr -n k8s.io run --rm';
     const script = [
       ...images.map(({ ref, name }) => `${ctr} ${ref} ${name} ${name} --version`),
-      `${ctr} test.local/agent:${manifest.version} addon node -r /opt/runtime-enforcer/${ADDON_FILE} -p process.arch`,
+      `${ctr} test.local/agent:${PRODUCT_VERSION} addon node -r /opt/runtime-enforcer/${ADDON_FILE} -p process.arch`,
     ];
     const { exitCode, output } = await runInGuest({
       ...GUEST,
@@ -138,7 +138,7 @@ async function testImages(): Promise<void> {
       command: ['sh', '-ec', script.join('\n')],
     });
     assert.equal(exitCode, 0, output);
-    assert.deepEqual(output.trim().split('\n'), [...images.map(() => manifest.version), 'arm64']);
+    assert.deepEqual(output.trim().split('\n'), [...images.map(() => PRODUCT_VERSION), 'arm64']);
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

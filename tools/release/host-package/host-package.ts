@@ -1,6 +1,7 @@
 import { chmod, cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { Architecture } from '../../host/architecture.ts';
 import { withAddonFor } from '../images/build.ts';
 import { ADDON_FILE } from '../images/cross-build.ts';
@@ -8,7 +9,6 @@ import { NODE_ENVIRONMENT, nodeRuntime } from '../images/node-runtime.ts';
 import { bundleProgram } from '../bundle/program-bundle.ts';
 import { writeTarGz } from '../bundle/archive.ts';
 import { licenseTexts } from '../bundle/licenses.ts';
-import manifest from '../../../package.json' with { type: 'json' };
 import { runHostCommand } from '../../host/host-command.ts';
 import { printProgress } from '../../host/progress.ts';
 import { REPOSITORY } from '../../host/repository.ts';
@@ -38,9 +38,9 @@ export async function buildHostPackages(
   options: HostPackageOptions,
 ): Promise<{ deb: string; archive: string }> {
   const { architecture, directory } = options;
-  const archiveName = `${NAME}_${manifest.version}_linux-${architecture.name}`;
+  const archiveName = `${NAME}_${PRODUCT_VERSION}_linux-${architecture.name}`;
   const archive = join(directory, `${archiveName}.tar.gz`);
-  const deb = join(directory, `${NAME}_${manifest.version}_${architecture.name}.deb`);
+  const deb = join(directory, `${NAME}_${PRODUCT_VERSION}_${architecture.name}.deb`);
   await mkdir(directory, { recursive: true });
   const work = await mkdtemp(join(tmpdir(), 'runtime-enforcer-package-'));
   try {
@@ -122,7 +122,7 @@ async function createControl(
   const [gcc = ''] = (await runHostCommand([`${architecture.triplet}-g++`, '-dumpversion'])).split(/\D/);
   const [kibibytes = ''] = (await runHostCommand(['du', '-sk', '--apparent-size', program])).split(/\D/);
   return `Package: ${NAME}
-Version: ${manifest.version}
+Version: ${PRODUCT_VERSION}
 Architecture: ${architecture.name}
 Maintainer: ${maintainer}
 Installed-Size: ${kibibytes}

@@ -1,6 +1,7 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import manifest from '../../../package.json' with { type: 'json' };
 import { printProgress, type Progress } from '../../host/progress.ts';
 import { type Architecture, hostArchitecture } from '../../host/architecture.ts';
@@ -71,17 +72,17 @@ export async function buildImages(
   for (const { program, description, userId, entries, bill } of parts) {
     const own = withParents(entries).filter(({ path }) => !basePaths.has(path));
     const layers = [...shared, createImageLayer(own, 'gzip')];
-    const ref = `${repository}/${program.name}:${manifest.version}`;
+    const ref = `${repository}/${program.name}:${PRODUCT_VERSION}`;
     const { digest, tar } = createOciImage(ref, architecture, layers, {
       ...imageDefaults(program, userId),
       labels: {
         'org.opencontainers.image.title': `runtime-enforcer-${program.name}`,
         'org.opencontainers.image.description': description,
-        'org.opencontainers.image.version': manifest.version,
+        'org.opencontainers.image.version': PRODUCT_VERSION,
         'org.opencontainers.image.licenses': manifest.license,
       },
     });
-    const file = join(directory, `${program.name}_${manifest.version}_linux-${architecture.name}`);
+    const file = join(directory, `${program.name}_${PRODUCT_VERSION}_linux-${architecture.name}`);
     await writeFile(`${file}.oci.tar`, tar);
     await writeFile(`${file}.cdx.json`, bill);
     const sum = (sizes: readonly number[]): number => sizes.reduce((total, size) => total + size, 0);
@@ -135,7 +136,7 @@ async function programPart(
     const addons = program.builtFiles.filter((file) => file.endsWith(ADDON_FILE));
     const libraries = await sharedLibraries(addons, architecture, packages);
     const debian = [...new Set([...basePackages, ...packagesOf(libraries)])].toSorted();
-    const bill = await createBillOfMaterials(program.name, manifest.version, {
+    const bill = await createBillOfMaterials(program.name, PRODUCT_VERSION, {
       debian: packages.packages.filter(({ name }) => debian.includes(name)),
       architecture: architecture.name,
       nodeVersion,

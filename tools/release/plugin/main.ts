@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { chmod, copyFile, readFile, rm, stat, writeFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { REPOSITORY } from '../../host/repository.ts';
 import { COMPLETION_PROGRAM } from '@runtime-enforcer/kubectl-plugin/commands/usage';
-import { PLUGIN_VERSION } from '@runtime-enforcer/kubectl-plugin/base/plugin-version';
 import { writeTarGz, writeZip } from '../bundle/archive.ts';
 import { bundlePlugin, type Bundle } from './bundle.ts';
 import { createExecutable } from './executable.ts';
@@ -44,7 +44,7 @@ async function main(): Promise<number> {
   for (const platform of platforms) archives.push(await packageFor(platform, bundle));
   const sums = archives.map(({ sha256, name }) => `${sha256}  ${name}\n`).join('');
   await writeFile(join(OUTPUT, 'SHA256SUMS'), sums);
-  const manifest = createKrewManifest(PLUGIN_VERSION, values['release-url'].replace(/\/$/, ''), archives);
+  const manifest = createKrewManifest(PRODUCT_VERSION, values['release-url'].replace(/\/$/, ''), archives);
   await writeFile(join(OUTPUT, 'runtime-enforcer.yaml'), manifest);
   return 0;
 }
@@ -66,7 +66,7 @@ async function packageFor(platform: Platform, bundle: Bundle): Promise<Published
   await copyFile(join(REPOSITORY, 'LICENSE'), join(directory, 'LICENSE'));
   const licenses = await licenseTexts([...bundle.packages, node.licensePackage]);
   await writeFile(join(directory, 'THIRD-PARTY-LICENSES'), licenses);
-  const name = archiveName(PLUGIN_VERSION, platform);
+  const name = archiveName(PRODUCT_VERSION, platform);
   const archive = join(OUTPUT, name);
   const files = (await readdir(directory)).toSorted();
   await (platform.os === 'windows' ? writeZip : writeTarGz)(archive, directory, files);
