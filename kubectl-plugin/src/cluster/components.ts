@@ -1,6 +1,6 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { activeCondition, labelsOf, listAt, textAt } from '../base/json-field.ts';
+import { activeCondition, labelsOf, type Pod } from '../base/kube-types.ts';
 import { listObjects, PODS } from './objects.ts';
 
 type ComponentName = 'agent' | 'controller' | 'debugger';
@@ -10,7 +10,7 @@ const COMPONENT_LABEL = 'app.kubernetes.io/component';
 export const PRODUCT_SELECTOR = 'app.kubernetes.io/part-of=runtime-enforcer';
 
 /** Lists the pods of each component in all namespaces. Throws an ApiError if that is forbidden. */
-export async function findComponents(client: ApiClient): Promise<Record<ComponentName, KubeObject[]>> {
+export async function findComponents(client: ApiClient): Promise<Record<ComponentName, Pod[]>> {
   const pods = await listObjects(client, PODS, undefined, PRODUCT_SELECTOR);
   const select = (name: ComponentName) => pods.filter((pod) => labelsOf(pod).get(COMPONENT_LABEL) === name);
   return { agent: select('agent'), controller: select('controller'), debugger: select('debugger') };
@@ -20,10 +20,8 @@ export function componentSelector(component: ComponentName): string {
   return `${PRODUCT_SELECTOR},${COMPONENT_LABEL}=${component}`;
 }
 
-export function imagesOf(pods: readonly KubeObject[]): readonly string[] {
-  const images = pods.flatMap((pod) =>
-    listAt(pod, 'spec', 'containers').map((container) => textAt(container, 'image')),
-  );
+export function imagesOf(pods: readonly Pod[]): readonly string[] {
+  const images = pods.flatMap(({ spec }) => spec?.containers ?? []).map(({ image = '' }) => image);
   return [...new Set(images)].toSorted();
 }
 
@@ -31,6 +29,6 @@ export function isReady(pod: KubeObject): boolean {
   return activeCondition(pod, 'Ready') !== undefined;
 }
 
-export function nodeOf(pod: KubeObject): string {
-  return textAt(pod, 'spec', 'nodeName');
+export function nodeOf(pod: Pod): string {
+  return pod.spec?.nodeName ?? '';
 }

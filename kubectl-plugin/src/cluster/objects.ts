@@ -12,17 +12,24 @@ import { ContendedError, optimisticUpdate } from '@runtime-enforcer/kube/optimis
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { compareText } from '../output/named.ts';
+import type { Node, Pod, Stored } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from './connection.ts';
 
-export interface NamedResource extends Resource {
+/** A resource whose objects are read as `T`. */
+export interface TypedResource<T extends KubeObject = Stored> extends Resource {
+  /** Never set; it only carries the type. */
+  readonly objectType?: T;
+}
+
+export interface NamedResource<T extends KubeObject = Stored> extends TypedResource<T> {
   readonly singular: string;
 }
 
 export const POLICIES: NamedResource = { ...WORKLOAD_POLICIES, singular: 'workloadpolicy' };
 export const PROPOSALS: NamedResource = { ...WORKLOAD_POLICY_PROPOSALS, singular: 'workloadpolicyproposal' };
-export const PODS: NamedResource = { group: '', version: 'v1', plural: 'pods', singular: 'pod' };
-export const NODES: Resource = { group: '', version: 'v1', plural: 'nodes' };
+export const PODS: NamedResource<Pod> = { group: '', version: 'v1', plural: 'pods', singular: 'pod' };
+export const NODES: TypedResource<Node> = { group: '', version: 'v1', plural: 'nodes' };
 
 /** `workloadpolicy.runtimeenforcer.kubewarden.io`, as `-o name` writes it. */
 export function typeName({ singular, group }: NamedResource): string {
@@ -35,15 +42,15 @@ export interface NamespacedName {
 }
 
 /** Returns undefined if the object does not exist. */
-export async function findObject(
+export async function findObject<T extends KubeObject = Stored>(
   client: ApiClient,
-  resource: NamedResource,
+  resource: NamedResource<T>,
   { namespace, name }: NamespacedName,
-): Promise<KubeObject | undefined> {
+): Promise<T | undefined> {
   const path = objectPath({ resource, namespace, name });
   try {
     const json = await client.request({ path });
-    if (isKubeObject(json)) return json;
+    if (isKubeObject(json)) return json as T;
   } catch (error) {
     if (isMissingObject(error)) return undefined;
     throw error;
@@ -52,18 +59,18 @@ export async function findObject(
 }
 
 /** @throws PluginError if the object does not exist */
-export async function getObject(
+export async function getObject<T extends KubeObject = Stored>(
   client: ApiClient,
-  resource: NamedResource,
-  place: NamespacedName,
-): Promise<KubeObject> {
-  const object = await findObject(client, resource, place);
-  if (object === undefined) throw notFound(resource, place);
+  resource: NamedResource<T>,
+  target: NamespacedName,
+): Promise<T> {
+  const object = await findObject(client, resource, target);
+  if (object === undefined) throw notFound(resource, target);
   return object;
 }
 
 export function notFound(
-  { singular, plural }: NamedResource,
+  { singular, plural }: NamedResource<KubeObject>,
   { namespace, name }: NamespacedName,
 ): PluginError {
   return new PluginError(
@@ -73,15 +80,15 @@ export function notFound(
 }
 
 /** Lists one namespace, or all if it is undefined. Sorted by namespace and name. */
-export async function listObjects(
+export async function listObjects<T extends KubeObject = Stored>(
   client: ApiClient,
-  resource: Resource,
+  resource: TypedResource<T>,
   namespace: string | undefined,
   labelSelector?: string,
-): Promise<readonly KubeObject[]> {
+): Promise<readonly T[]> {
   const path = collectionPath(resource, namespace);
   const { objects } = await listAllPages(client, { path, query: { labelSelector } });
-  return objects.toSorted(byNamespaceAndName);
+  return objects.toSorted(byNamespaceAndName) as T[];
 }
 
 /**
@@ -93,15 +100,15 @@ export async function listObjects(
 export async function updateObject(
   { client }: Connection,
   resource: NamedResource,
-  place: NamespacedName,
+  target: NamespacedName,
   change: (current: KubeObject) => KubeObject | undefined,
 ): Promise<KubeObject> {
   try {
-    return await optimisticUpdate({ client, reference: { resource, ...place }, change });
+    return await optimisticUpdate({ client, reference: { resource, ...target }, change });
   } catch (error) {
-    if (isMissingObject(error)) throw notFound(resource, place);
+    if (isMissingObject(error)) throw notFound(resource, target);
     if (!(error instanceof ContendedError)) throw error;
-    const message = `${resource.singular} ${quote(place.name)} was modified concurrently`;
+    const message = `${resource.singular} ${quote(target.name)} was modified concurrently`;
     throw new PluginError(message, 'run the command again', { cause: error });
   }
 }

@@ -1,13 +1,22 @@
+import type { V1PodTemplateSpec } from '@kubernetes/client-node';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { fieldOf, listAt, textAt, textsAt } from '../base/json-field.ts';
+import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import {
+  labelsOf,
+  listOf,
+  numberOf,
+  type PodTemplate,
+  textOf,
+  unchecked,
+  type Workload,
+} from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { NamedResource } from './objects.ts';
 
 /** A resource that creates pods from a template. */
-export interface WorkloadResource extends NamedResource {
+export interface WorkloadResource extends NamedResource<Workload> {
   readonly kind: string;
   readonly short: string;
   /** Field path of the pod template. */
@@ -64,14 +73,24 @@ export function parseWorkload(operand: string): Readonly<{ resource: WorkloadRes
   throw new UsageError(`unknown workload type ${quote(type)}; expected one of ${known}`);
 }
 
+/** The pod template; empty if the object has none. */
+export function templateOf(object: KubeObject, { template }: WorkloadResource): PodTemplate {
+  const found = template.reduce(
+    (value: unknown, name) => (isJsonObject(value) ? value[name] : undefined),
+    object,
+  );
+  return unchecked<V1PodTemplateSpec>(found);
+}
+
 /** The policy label of the pod template. */
-export function templatePolicy(object: KubeObject, { template }: WorkloadResource): string | undefined {
-  return textsAt(object, ...template, 'metadata', 'labels').get(POLICY_LABEL);
+export function templatePolicy(object: KubeObject, resource: WorkloadResource): string | undefined {
+  return labelsOf(templateOf(object, resource)).get(POLICY_LABEL);
 }
 
 export function containerNames(podOrTemplate: unknown): readonly string[] {
-  return ['initContainers', 'containers', 'ephemeralContainers'].flatMap((list) =>
-    listAt(podOrTemplate, 'spec', list).map((container) => textAt(container, 'name')),
+  const { spec } = unchecked<V1PodTemplateSpec>(podOrTemplate);
+  return [spec?.initContainers, spec?.containers, spec?.ephemeralContainers].flatMap((list) =>
+    listOf(list).map(({ name }) => textOf(name)),
   );
 }
 
@@ -88,19 +107,17 @@ export function templatePatch(
 }
 
 /** Describes how a template change affects running pods. */
-export function describeRollout(object: KubeObject, { kind }: WorkloadResource): string {
-  const replicas = fieldOf(object, 'spec', 'replicas');
-  const count = typeof replicas === 'number' ? replicas : 1;
+export function describeRollout({ spec, status }: Workload, { kind }: WorkloadResource): string {
+  const count = numberOf(spec?.replicas) ?? 1;
   switch (kind) {
     case 'Deployment':
-      return fieldOf(object, 'spec', 'paused') === true
+      return spec?.paused === true
         ? 'The rollout is paused: nothing changes until it is resumed.'
-        : `All of its ${count} pods are replaced (${textAt(object, 'spec', 'strategy', 'type') || 'RollingUpdate'}).`;
+        : `All of its ${count} pods are replaced (${textOf(spec?.strategy?.type) || 'RollingUpdate'}).`;
     case 'StatefulSet':
     case 'DaemonSet': {
-      const pods =
-        kind === 'DaemonSet' ? textAt(object, 'status', 'desiredNumberScheduled') || '0' : String(count);
-      return textAt(object, 'spec', 'updateStrategy', 'type') === 'OnDelete'
+      const pods = kind === 'DaemonSet' ? (numberOf(status?.desiredNumberScheduled) ?? 0) : count;
+      return spec?.updateStrategy?.type === 'OnDelete'
         ? `Its ${pods} pods are unchanged until you delete them (OnDelete).`
         : `Its ${pods} pods are replaced one after another (RollingUpdate).`;
     }
