@@ -1,6 +1,5 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
-import { UsageError } from '@runtime-enforcer/flags/command-line';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError, UsageError } from '@runtime-enforcer/api/base/errors';
 import { helpText, readCommand, type Command } from './commands/command.ts';
 
 const EXIT_FAILED = 1;

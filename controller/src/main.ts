@@ -1,8 +1,8 @@
 import { setFlagsFromString } from 'node:v8';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { createLogger } from '@runtime-enforcer/telemetry/logger';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
-import { formatFlags, UsageError } from '@runtime-enforcer/flags/command-line';
+import { describeError, UsageError } from '@runtime-enforcer/api/base/errors';
+import { formatFlags } from '@runtime-enforcer/flags/command-line';
 import { FLAGS, readControllerOptions } from './options.ts';
 import { startController } from './program.ts';
 

@@ -1,3 +1,4 @@
+import { UsageError } from '@runtime-enforcer/api/base/errors';
 import {
   parseWorkloadTypes,
   WORKLOAD_KINDS_FLAG,
@@ -22,7 +23,6 @@ import {
   parseFlags,
   parseOptionalAddress,
   parsePort,
-  UsageError,
   withUsageError,
 } from '@runtime-enforcer/flags/command-line';
 import { UNKNOWN_POLICY_ACTIONS, type UnknownPolicyAction } from './admission/policy-label.ts';

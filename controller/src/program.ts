@@ -8,7 +8,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createClusterAccess } from '@runtime-enforcer/kube/cluster-access';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { openCollectorTls } from '@runtime-enforcer/telemetry/collector-tls';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { createHealthEndpoint } from '@runtime-enforcer/telemetry/health-endpoint';
 import { createLogExport, type LogExport } from '@runtime-enforcer/telemetry/log-export';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';

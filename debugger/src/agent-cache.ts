@@ -1,7 +1,7 @@
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import { encodedBytesAtMost } from '@runtime-enforcer/rpc/page-size';
 import type { ReportedBinding, ReportedPod } from '@runtime-enforcer/rpc/reported';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 
 /** Time limit for all responses of one agent. */
 export const RESPONSE_TIMEOUT_MS = 30_000;

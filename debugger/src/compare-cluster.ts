@@ -7,7 +7,7 @@ import { type LabelSelector, matchesLabels } from '@runtime-enforcer/kube/label-
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { RESPONSE_TIMEOUT_MS, readAgentCache } from './agent-cache.ts';
 import { type ClusterPod, toClusterPod, withDefaultPolicies } from './cluster-pod.ts';
 import {

@@ -1,7 +1,7 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { formatFlags, UsageError } from '@runtime-enforcer/flags/command-line';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { formatFlags } from '@runtime-enforcer/flags/command-line';
+import { describeError, UsageError } from '@runtime-enforcer/api/base/errors';
 import { FLAGS, readDebuggerOptions } from './options.ts';
 import { runDebugger } from './program.ts';
 

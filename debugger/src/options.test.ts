@@ -1,4 +1,4 @@
-import { UsageError } from '@runtime-enforcer/flags/command-line';
+import { UsageError } from '@runtime-enforcer/api/base/errors';
 import { describe, expect, it } from 'vitest';
 import { readDebuggerOptions } from './options.ts';
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createCertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { createClusterAccess } from '@runtime-enforcer/kube/cluster-access';
 import { createAgentClient } from '@runtime-enforcer/rpc/agent-client';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { compareCluster, type ComparisonOptions } from './compare-cluster.ts';
 import { isAligned } from './node-report.ts';
 import type { DebuggerOptions } from './options.ts';

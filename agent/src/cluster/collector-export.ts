@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { openCollectorTls } from '@runtime-enforcer/telemetry/collector-tls';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { createLogExport, type LogExport } from '@runtime-enforcer/telemetry/log-export';
 import type { OtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
 import { createTlsFromStore, type TlsSource } from '@runtime-enforcer/telemetry/tls-source';

@@ -1,3 +1,4 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import {
   API_VERSION,
@@ -131,7 +132,7 @@ export function createPolicyWatch(parts: {
     onError(error, waitMs) {
       failed.resolve(undefined);
       failures('policy_watch');
-      const message = error instanceof Error ? error.message : String(error);
+      const message = describeError(error);
       log[message === lastProblem ? 'debug' : 'warn'](
         { err: error, waitMs },
         'failed to watch WorkloadPolicies; loaded policies stay in force',

@@ -4,7 +4,7 @@ import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { createCertificateStore, type CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { type ApiClient, createApiClient } from '@runtime-enforcer/kube/api-client';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { createHealthEndpoint } from '@runtime-enforcer/telemetry/health-endpoint';
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import { CommandError } from '../base/command-error.ts';

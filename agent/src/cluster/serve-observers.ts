@@ -1,5 +1,5 @@
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { ClusterOptions } from '../options/cluster-options.ts';
 import { CommandError } from '../base/command-error.ts';

@@ -1,3 +1,4 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { builtFiles } from '../base/built-files.ts';
 import { inspectRuntime } from '../runtime-check/inspect-runtime.ts';
 import type { RuntimeFinding } from '../runtime-check/runtime-findings.ts';
@@ -37,7 +38,7 @@ function kernelLines(): readonly Line[] {
   try {
     return probeNode(loadNative(addon), { objectPath: probeObject }).findings;
   } catch (error) {
-    const sentence = error instanceof Error ? error.message : String(error);
+    const sentence = describeError(error);
     return [{ name: 'addon', state: 'missing', sentence: `Cannot probe the kernel: ${sentence}.` }];
   }
 }

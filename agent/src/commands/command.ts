@@ -1,5 +1,6 @@
+import { UsageError } from '@runtime-enforcer/api/base/errors';
 import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { formatFlags, parseFlags, UsageError } from '@runtime-enforcer/flags/command-line';
+import { formatFlags, parseFlags } from '@runtime-enforcer/flags/command-line';
 import { CLUSTER_FLAGS } from '../options/cluster-options.ts';
 import { NODE_FLAGS, readRunOptions, type RunOptions, STANDALONE_FLAGS } from '../options/run-options.ts';
 

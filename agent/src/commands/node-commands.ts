@@ -1,4 +1,4 @@
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { builtFiles } from '../base/built-files.ts';
 import { loadNative } from '../kernel/addon.ts';
 import { releaseNode, setOverrideOnNode } from '../kernel/load/node-control.ts';

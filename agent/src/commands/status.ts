@@ -1,3 +1,4 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { loadNative } from '../kernel/addon.ts';
 import { formatStatus, type AgentStatus } from '../node/agent-status.ts';
 import { readReleaseMark, describeRelease } from '../node/release-mark.ts';
@@ -35,6 +36,6 @@ async function describePinnedPrograms(): Promise<string> {
     );
     return `the programs of the previous agent still enforce: ${each.join('; ')}`;
   } catch (error) {
-    return `cannot read the pinned programs: ${error instanceof Error ? error.message : String(error)}`;
+    return `cannot read the pinned programs: ${describeError(error)}`;
   }
 }

@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type {
   KernelProgram,
   LoadOptions,
@@ -112,7 +113,7 @@ export function loadNative(
   try {
     binding = require(path) as Binding;
   } catch (error) {
-    const reason = error instanceof Error ? (error.message.split('\n')[0] ?? '') : String(error);
+    const reason = describeError(error).split('\n', 1).join('');
     throw new Error(
       `cannot load the addon ${path}: ${reason}; build it with make -C agent/native, ` +
         'or set RUNTIME_ENFORCER_NATIVE to its path (it needs libbpf.so.1, package libbpf1)',

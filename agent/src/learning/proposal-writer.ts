@@ -1,3 +1,4 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import type { LearnedPath } from '@runtime-enforcer/api/learning/learned-paths';
 import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
@@ -118,7 +119,7 @@ export function createProposalWriter(options: {
   let heldUntilMs = 0;
 
   const logFailure = (key: string, proposal: Proposal, error: unknown, level: 'warn' | 'error'): void => {
-    const text = error instanceof Error ? error.message : String(error);
+    const text = describeError(error);
     if (proposal.lastError === text) return;
     proposal.lastError = text;
     log[level]({ err: error, proposal: key }, 'writing the proposal failed; its paths stay pending');

@@ -1,3 +1,5 @@
+import { createTokenBucket } from '@runtime-enforcer/api/base/token-bucket';
+
 export type Priority = 'urgent' | 'normal';
 
 /** A token bucket with two priorities. */
@@ -10,10 +12,8 @@ export interface RateLimiter {
 const MAX_URGENT_IN_A_ROW = 3;
 
 export function createRateLimiter({ perSecond, burst }: { perSecond: number; burst: number }): RateLimiter {
-  const intervalMs = 1_000 / perSecond;
+  const bucket = createTokenBucket({ burst, refillMs: 1_000 / perSecond });
   const pending = { urgent: new Set<() => void>(), normal: new Set<() => void>() };
-  /** When the next token is available. */
-  let nextMs = 0;
   let urgentInARow = 0;
   let timer: NodeJS.Timeout | undefined;
 
@@ -29,15 +29,13 @@ export function createRateLimiter({ perSecond, burst }: { perSecond: number; bur
     if (timer !== undefined) return;
     while (pending.urgent.size + pending.normal.size > 0) {
       const nowMs = performance.now();
-      nextMs = Math.max(nextMs, nowMs - intervalMs * (burst - 1));
-      if (nextMs > nowMs) {
+      if (!bucket.take(nowMs)) {
         timer = setTimeout(() => {
           timer = undefined;
           dispatch();
-        }, nextMs - nowMs);
+        }, bucket.waitMs(nowMs));
         return;
       }
-      nextMs += intervalMs;
       takeNext()?.();
     }
   };

@@ -1,3 +1,4 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { Track } from './container-tracks.ts';
 import type { PodIdentity } from './workload-identity.ts';
@@ -54,7 +55,7 @@ export function createRejectionLog(log: Logger): RejectionLog {
       else log.debug({ namespace, podName, reason, problem: detail }, 'pod is not learned');
     },
     failed(what, error) {
-      const text = error instanceof Error ? error.message : String(error);
+      const text = describeError(error);
       const known = failures.get(what);
       const nowMs = performance.now();
       if (known?.text === text && nowMs - known.atMs < REPEAT_MS) return;

@@ -11,7 +11,7 @@ import {
   type PodCgroup,
 } from '../containers/node-containers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { setNewest } from '../base/bounded-map.ts';
+import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 
 /** Polling interval for the log links, which the kubelet creates right after a container starts. */

@@ -2,7 +2,7 @@ import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { setNewest } from '../base/bounded-map.ts';
+import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { shownName } from '../base/shown-name.ts';
 
 const REFUSALS_MAX = 4_096;

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { createConnection, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { CommandError } from '../base/command-error.ts';
 import { problemOf } from '../base/bounded-file.ts';
 
@@ -28,7 +29,7 @@ export function createStatusSocket(stateDirectory: string, read: () => Promise<o
     try {
       text = JSON.stringify(await read());
     } catch (error) {
-      text = JSON.stringify({ error: error instanceof Error ? error.message : String(error) });
+      text = JSON.stringify({ error: describeError(error) });
     }
     socket.end(text);
   };

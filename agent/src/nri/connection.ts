@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { toError } from '@runtime-enforcer/api/base/errors';
 import { createMuxDecoder, encodeMuxFrames } from './mux.ts';
 import { createTtrpcClient } from './ttrpc-client.ts';
 import type { TtrpcClient } from './ttrpc-client.ts';
@@ -60,7 +61,7 @@ export function createNriConnection(options: {
     try {
       decode(bytes);
     } catch (error) {
-      const failure = error instanceof Error ? error : new Error(String(error));
+      const failure = toError(error);
       onMalformed(failure.message);
       close(failure);
     }

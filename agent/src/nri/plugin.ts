@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
+import { toError } from '@runtime-enforcer/api/base/errors';
 import type { NriCounters } from './counters.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { NriHandlers } from './handlers.ts';
@@ -116,7 +117,7 @@ export function createNriPlugin(options: {
     let lastReason = '';
     while (!isStopped()) {
       const attemptedAt = performance.now();
-      const socket = await connectNriSocket(socketPath).catch(asError);
+      const socket = await connectNriSocket(socketPath).catch(toError);
       const reached = !(socket instanceof Error);
       reachedOnce ||= reached;
       const reason = reached ? await serve(socket) : socket;
@@ -205,8 +206,4 @@ function checkIdentity(name: string, index: string): void {
   if (!/^[0-9]{2}$/.test(index)) {
     throw new Error(`NRI plugin index ${JSON.stringify(index)}: expected two digits, such as "00"`);
   }
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }

@@ -1,3 +1,5 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
+
 /** The google.rpc codes that NRI uses. */
 export const TtrpcCode = {
   ok: 0,
@@ -26,7 +28,7 @@ export class TtrpcStatusError extends Error {
 /** Converts an error to a status with a message of valid UTF-8 and limited length. */
 export function toStatus(error: unknown): { code: number; message: string } {
   const code = error instanceof TtrpcStatusError ? error.code : TtrpcCode.unknown;
-  const text = error instanceof Error ? error.message : String(error);
+  const text = describeError(error);
   return { code, message: truncateUtf8(text.toWellFormed(), STATUS_MESSAGE_MAX_BYTES) };
 }
 

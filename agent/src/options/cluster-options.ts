@@ -1,3 +1,4 @@
+import { UsageError } from '@runtime-enforcer/api/base/errors';
 import {
   parseWorkloadTypes,
   WORKLOAD_KINDS_FLAG,
@@ -11,7 +12,6 @@ import {
   OTLP_FLAGS,
   parseOptionalAddress,
   parsePort,
-  UsageError,
   withUsageError,
 } from '@runtime-enforcer/flags/command-line';
 import { type OtlpOptions, readOtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';

@@ -1,3 +1,4 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type LabelSelector, toLabelSelector } from '@runtime-enforcer/kube/label-selector';
 
 /** An invalid `--learning-namespace-selector`. */
@@ -22,10 +23,7 @@ export function parseLearningSelector(text: string): LabelSelector | undefined {
   try {
     selector = toLabelSelector(JSON.parse(trimmed) as unknown);
   } catch (cause) {
-    throw createSelectorError(
-      `${cause instanceof Error ? cause.message : String(cause)}; write it as ${EXAMPLE}`,
-      cause,
-    );
+    throw createSelectorError(`${describeError(cause)}; write it as ${EXAMPLE}`, cause);
   }
   if (selector.length === 0) {
     throw createSelectorError(

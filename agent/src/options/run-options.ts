@@ -1,4 +1,5 @@
 import { hostname } from 'node:os';
+import { UsageError } from '@runtime-enforcer/api/base/errors';
 import {
   type Address,
   expected,
@@ -6,7 +7,6 @@ import {
   parseAddress,
   parseFlags,
   parseInteger,
-  UsageError,
 } from '@runtime-enforcer/flags/command-line';
 import { LOG_LEVELS, type LogLevel } from '@runtime-enforcer/telemetry/logger';
 import { CLUSTER_FLAGS, readClusterOptions, type ClusterOptions } from './cluster-options.ts';

@@ -1,7 +1,7 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toNodeRules, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { FileChecks } from '../kernel/file-checks.ts';

@@ -1,5 +1,6 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, dirname, isAbsolute, join, matchesGlob } from 'node:path';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { ContainerRuntime } from '@runtime-enforcer/api/platform/container-runtime';
 import { parse, TomlError } from 'smol-toml';
 import { mergeTables, type TomlTable } from './runtime-configuration.ts';
@@ -60,11 +61,10 @@ async function readTable(path: string): Promise<TomlTable | undefined> {
     return toTable(parse(await readFile(path, 'utf8'), { integersAsBigInt: 'asNeeded' }));
   } catch (error) {
     if (isMissing(error)) return undefined;
-    const message = error instanceof Error ? error.message : String(error);
     // The parser quotes the surrounding lines, which can contain registry credentials.
-    const reason =
-      error instanceof TomlError ? `line ${error.line}: ${message.split('\n', 1).join('')}` : message;
-    throw new Error(`${path} cannot be read: ${reason}`, { cause: error });
+    if (error instanceof TomlError)
+      error.message = `line ${error.line}: ${error.message.split('\n', 1).join('')}`;
+    throw new Error(`${path} cannot be read: ${describeError(error)}`, { cause: error });
   }
 }
 

@@ -1,3 +1,4 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { readRuntimeIdentity } from '../nri/runtime-identity.ts';
 import { type ConfigurationPaths, DEFAULT_PATHS, readConfiguration } from './configuration-files.ts';
 import {
@@ -16,7 +17,7 @@ export async function inspectRuntime(nriSocketPath: string): Promise<readonly Ru
       const code =
         error instanceof Error ? (error.cause as { readonly code?: unknown } | undefined)?.code : '';
       unreachable = {
-        message: messageOf(error),
+        message: describeError(error),
         hasNoListener: code === 'ENOENT' || code === 'ECONNREFUSED',
       };
       return undefined;
@@ -42,12 +43,8 @@ export async function inspectRuntime(nriSocketPath: string): Promise<readonly Ru
         problem = undefined;
       }
     } catch (error) {
-      problem = messageOf(error);
+      problem = describeError(error);
     }
   }
   return evaluateRuntime({ runtime, processes, paths, configuration, problem, nriSocketPath, unreachable });
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -1,4 +1,5 @@
 import { Worker } from 'node:worker_threads';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import {
   parsePolicyDocuments,
   type DocumentError,
@@ -86,7 +87,7 @@ function unreadable(file: string, error: unknown): DocumentError {
     line: 1,
     column: 1,
     field: '',
-    message: `the file could not be read: ${error instanceof Error ? error.message : String(error)}`,
+    message: `the file could not be read: ${describeError(error)}`,
     expected: 'WorkloadPolicies of ordinary size',
     remedy: 'split the file',
   };

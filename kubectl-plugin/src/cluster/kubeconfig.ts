@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type Cluster, type Context, KubeConfig, type User } from '@kubernetes/client-node';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
@@ -61,7 +62,7 @@ function readFile(file: string, need: 'optional' | 'required'): Kubeconfig {
   try {
     return readText(text, file);
   } catch (cause) {
-    const [reason = ''] = (cause instanceof Error ? cause.message : String(cause)).split('\n');
+    const [reason = ''] = describeError(cause).split('\n');
     const remedy = 'check it with `kubectl config view`';
     throw new PluginError(`kubeconfig ${quote(file)} is invalid: ${quote(reason)}`, remedy, { cause });
   }

@@ -1,3 +1,4 @@
+import { toError } from '@runtime-enforcer/api/base/errors';
 import { findNamespaceDefaults } from '@runtime-enforcer/api/policy/binding';
 import { AGENT_COMPONENT, CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -43,7 +44,7 @@ export function parsePolicies(objects: readonly KubeObject[]) {
     try {
       policies.set(objectKey(object), policyOf(object));
     } catch (error) {
-      errors.set(objectKey(object), error instanceof Error ? error : new Error(String(error)));
+      errors.set(objectKey(object), toError(error));
     }
   }
   return { policies, errors };

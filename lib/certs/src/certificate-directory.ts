@@ -1,5 +1,6 @@
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { CertificateError, type KeyPairFiles } from './key-pair.ts';
 
 /** The symbolic link that the kubelet and CSI drivers replace to update all files of a volume at once. */
@@ -65,7 +66,7 @@ async function readBounded(directory: string, name: string): Promise<string> {
     return await readFile(path, 'utf8');
   } catch (cause) {
     if (cause instanceof CertificateError) throw cause;
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = describeError(cause);
     throw new CertificateError(path, `cannot be read (${reason})`, 'mount the certificate there', { cause });
   }
 }

@@ -1,4 +1,5 @@
 import { type FSWatcher, watch } from 'node:fs';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type CertificateFileNames, readCertificateDirectory } from './certificate-directory.ts';
 import { type KeyPair, parseKeyPair } from './key-pair.ts';
 
@@ -81,7 +82,7 @@ export function createCertificateStore(options: CertificateStoreOptions): Certif
       if (changed) notify();
       return changed;
     } catch (error) {
-      const refusal = error instanceof Error ? error.message : String(error);
+      const refusal = describeError(error);
       if (refusal !== lastRefusal) onRefused(error);
       lastRefusal = refusal;
       return false;

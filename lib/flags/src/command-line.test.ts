@@ -1,3 +1,4 @@
+import { UsageError } from '@runtime-enforcer/api/base/errors';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
@@ -6,7 +7,6 @@ import {
   type FlagSpec,
   formatFlags,
   parseFlags,
-  UsageError,
 } from './command-line.ts';
 
 const FLAGS = {

@@ -1,10 +1,6 @@
 import { Command, CommanderError } from 'commander';
-import { describeError } from '../../telemetry/src/error-text.ts';
-
-/** The command line is invalid; the message names what is expected. */
-export class UsageError extends Error {
-  override readonly name = 'UsageError';
-}
+import { parseDuration, UNIT_MS } from '@runtime-enforcer/api/base/duration';
+import { describeError, UsageError } from '@runtime-enforcer/api/base/errors';
 
 export interface FlagSpec {
   /** Placeholder of the value in the help; undefined for a boolean flag. */
@@ -121,7 +117,7 @@ export function withUsageError<T>(parse: () => T, prefix = ''): T {
   try {
     return parse();
   } catch (cause) {
-    throw new UsageError(prefix + describeError(cause), { cause });
+    throw new UsageError(prefix + describeError(cause), undefined, { cause });
   }
 }
 
@@ -151,17 +147,12 @@ export function parseOptionalAddress(text: string): Address | undefined {
   return text === '0' || text === '' ? undefined : parseAddress(text);
 }
 
-const UNITS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** Parses a duration of at least one millisecond, such as `30s` or `1m30s`. */
+/** Parses a duration of at least one millisecond, such as `30s` or `1m30s`. As in Go, days are no unit. */
 export function parseDurationMs(text: string, maxMs = MAX_TIMER_MS): number {
-  let ms = 0;
-  if (text.length <= 32 && /^(\d+(\.\d+)?(ms|s|m|h))+$/.test(text)) {
-    for (const [, amount, unit] of text.matchAll(/([\d.]+)(ms|s|m|h)/g))
-      ms += Number(amount) * UNITS_MS[unit as keyof typeof UNITS_MS];
-  }
-  if (ms > maxMs) expected(`a duration of at most ${Math.floor(maxMs / UNITS_MS.h)}h`);
+  const ms = text.includes('d') ? 0 : (parseDuration(text) ?? 0);
+  if (ms > maxMs) expected(`a duration of at most ${Math.floor(maxMs / UNIT_MS.h)}h`);
   return ms >= 1 ? ms : expected('a positive duration, such as 30s or 1m30s');
 }
 

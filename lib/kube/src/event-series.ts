@@ -1,3 +1,6 @@
+import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+import { createTokenBuckets } from '@runtime-enforcer/api/base/token-bucket';
+
 /** The object that an Event is about. */
 export interface EventSubject {
   readonly apiVersion: string;
@@ -27,8 +30,7 @@ export type EventDecision =
 /** Limits of client-go's event correlator: similar notes share an Event, and each source has a rate limit. */
 const SIMILAR_WINDOW_MS = 600_000;
 const MAX_DIFFERENT_MESSAGES = 10;
-const BURST = 25;
-const REFILL_MS = 300_000;
+const RATE = { burst: 25, refillMs: 300_000 };
 /** Further series replace the least recently used ones. */
 const MAX_REMEMBERED = 4_096;
 const MAX_MESSAGE_CHARACTERS = 1_024;
@@ -46,25 +48,10 @@ interface Kind {
   lastMs: number;
 }
 
-interface Bucket {
-  tokens: number;
-  filledMs: number;
-}
-
 export function createEventSeries(): EventSeries {
   const counts = new Map<string, { count: number; lastMs: number }>();
   const kinds = new Map<string, Kind>();
-  const buckets = new Map<string, Bucket>();
-
-  function takeToken(subject: string, nowMs: number): boolean {
-    const bucket = recall(buckets, subject, () => ({ tokens: BURST, filledMs: nowMs }));
-    const refilled = (nowMs - bucket.filledMs) / REFILL_MS;
-    bucket.tokens = Math.min(BURST, bucket.tokens + Math.max(0, refilled));
-    bucket.filledMs = nowMs;
-    if (bucket.tokens < 1) return false;
-    bucket.tokens--;
-    return true;
-  }
+  const bucketOf = createTokenBuckets(RATE, MAX_REMEMBERED);
 
   /** Too many different messages of one kind become one. */
   function combine(kindKey: string, message: string, nowMs: number): { key: string; message: string } {
@@ -82,7 +69,7 @@ export function createEventSeries(): EventSeries {
     decide({ subject, type, reason, message }, nowMs) {
       const { apiVersion, kind, namespace = '', name, uid = '' } = subject;
       const subjectKey = JSON.stringify([apiVersion, kind, namespace, name, uid]);
-      if (!takeToken(subjectKey, nowMs)) return { action: 'drop' };
+      if (!bucketOf(subjectKey).take(nowMs)) return { action: 'drop' };
       const combined = combine(JSON.stringify([subjectKey, type, reason]), shorten(message), nowMs);
       const series = combined.key;
       const known = recall(counts, series, () => ({ count: 0, lastMs: nowMs }));
@@ -99,10 +86,7 @@ export function createEventSeries(): EventSeries {
 
 function recall<Value>(memory: Map<string, Value>, key: string, make: () => Value): Value {
   const value = memory.get(key) ?? make();
-  memory.delete(key);
-  memory.set(key, value);
-  const [oldest] = memory.keys();
-  if (memory.size > MAX_REMEMBERED && oldest !== undefined) memory.delete(oldest);
+  setNewest(memory, key, value, MAX_REMEMBERED);
   return value;
 }
 

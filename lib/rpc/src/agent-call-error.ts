@@ -1,3 +1,4 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { status, type ServiceError } from '@grpc/grpc-js';
 
 /** Why a call to an agent failed. */
@@ -29,7 +30,7 @@ export class AgentCallError extends Error {
 export function toAgentCallError(agent: string, error: unknown): AgentCallError {
   if (error instanceof AgentCallError) return error;
   const { code, details } = error as Partial<ServiceError>;
-  const text = details ?? (error instanceof Error ? error.message : String(error));
+  const text = details ?? describeError(error);
   return new AgentCallError(problemOf(code), `agent ${agent}: ${text}`, { cause: error });
 }
 

@@ -1,3 +1,5 @@
+import { createTokenBuckets } from '@runtime-enforcer/api/base/token-bucket';
+
 /** Limits for clients that are not authenticated yet. */
 export interface HandshakeLimits {
   /** Concurrent handshakes; then the oldest one is cancelled. */
@@ -20,11 +22,6 @@ export const HANDSHAKE_LIMITS: HandshakeLimits = {
 /** Addresses with a rate limit; further ones replace the least recent. */
 const MAX_ADDRESSES = 4096;
 
-interface Allowance {
-  tokens: number;
-  atMs: number;
-}
-
 /** Decides which connections may start a handshake. `C` is the type of a connection. */
 export interface HandshakeAdmission<C> {
   /**
@@ -41,21 +38,11 @@ export interface HandshakeAdmission<C> {
 export function createHandshakeAdmission<C>(limits: HandshakeLimits): HandshakeAdmission<C> {
   const addressOf = new Map<C, string>();
   const pendingOf = new Map<string, number>();
-  const allowances = new Map<string, Allowance>();
+  const bucketOf = createTokenBuckets(
+    { burst: limits.burst, refillMs: 1_000 / limits.perSecond },
+    MAX_ADDRESSES,
+  );
 
-  const spend = (address: string, nowMs: number): boolean => {
-    const known = allowances.get(address);
-    const tokens =
-      known === undefined
-        ? limits.burst
-        : Math.min(limits.burst, known.tokens + ((nowMs - known.atMs) / 1000) * limits.perSecond);
-    // The most recent address is last in the map.
-    allowances.delete(address);
-    allowances.set(address, { tokens: tokens < 1 ? tokens : tokens - 1, atMs: nowMs });
-    const [oldest] = allowances.keys();
-    if (oldest !== undefined && allowances.size > MAX_ADDRESSES) allowances.delete(oldest);
-    return tokens >= 1;
-  };
   const end = (connection: C): void => {
     const address = addressOf.get(connection);
     if (address === undefined) return;
@@ -68,7 +55,8 @@ export function createHandshakeAdmission<C>(limits: HandshakeLimits): HandshakeA
   return {
     begin(connection, address, nowMs) {
       const pendingHere = pendingOf.get(address) ?? 0;
-      if (!spend(address, nowMs) || pendingHere >= limits.pendingPerAddress) return { admitted: false };
+      if (!bucketOf(address).take(nowMs) || pendingHere >= limits.pendingPerAddress)
+        return { admitted: false };
       const oldest = addressOf.size >= limits.pending ? addressOf.keys().next() : undefined;
       if (oldest !== undefined && oldest.done !== true) end(oldest.value);
       addressOf.set(connection, address);

@@ -1,4 +1,4 @@
-import { describeError } from './error-text.ts';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from './logger.ts';
 import type { OtlpOptions } from './otlp-options.ts';
 import { createTlsFromFiles, type TlsSource } from './tls-source.ts';

@@ -3,7 +3,7 @@ import { SeverityNumber } from '@opentelemetry/api';
 import { resourceFromAttributes } from '@opentelemetry/resources';
 import { LoggerProvider, type ReadableLogRecord } from '@opentelemetry/sdk-logs';
 import { createBoundedLogProcessor, type LossReason } from './bounded-log-processor.ts';
-import { describeError } from './error-text.ts';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from './logger.ts';
 import { createOtlpExporter, type OtlpTarget, type ExportOutcome } from './otlp-exporter.ts';
 

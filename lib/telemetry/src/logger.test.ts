@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { describeError } from './error-text.ts';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { createLogger, type LogLevel } from './logger.ts';
 
 function logged(level: LogLevel) {

@@ -1,5 +1,5 @@
 import pino from 'pino';
-import { describeError, isProgramFault } from './error-text.ts';
+import { describeError, isProgramFault } from '@runtime-enforcer/api/base/errors';
 
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];

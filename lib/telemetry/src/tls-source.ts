@@ -1,5 +1,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 
 const POLL_MS = 10_000;
@@ -63,7 +64,7 @@ export async function createTlsFromFiles(
       material = next;
       for (const listener of listeners) listener();
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
+      const text = describeError(error);
       if (text !== refusal) onRefused(error);
       refusal = text;
     } finally {
@@ -105,7 +106,7 @@ async function readPem(path: string): Promise<string> {
     if (size > MAX_FILE_BYTES) throw new Error(`it has ${size} bytes, expected at most ${MAX_FILE_BYTES}`);
     return await readFile(path, 'utf8');
   } catch (cause) {
-    throw new Error(`${path}: cannot be read: ${cause instanceof Error ? cause.message : String(cause)}`, {
+    throw new Error(`${path}: cannot be read: ${describeError(cause)}`, {
       cause,
     });
   }

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { REPOSITORY } from '../../host/repository.ts';
-import { describeError } from '@runtime-enforcer/telemetry/error-text';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { architectureNamed, hostArchitecture } from '../../host/architecture.ts';
 import { buildHostPackages } from './host-package.ts';
 

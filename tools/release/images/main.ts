@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { REPOSITORY } from '../../host/repository.ts';
 import { architectureNamed, hostArchitecture } from '../../host/architecture.ts';
 import { buildImages } from './build.ts';
@@ -39,6 +40,6 @@ function mebibytes(bytes: number): string {
 try {
   process.exitCode = await main();
 } catch (error) {
-  console.error(`images: ${error instanceof Error ? error.message : String(error)}\n${USAGE}`);
+  console.error(`images: ${describeError(error)}\n${USAGE}`);
   process.exitCode = 1;
 }

@@ -1,5 +1,6 @@
 import { EventEmitter, once } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
+import { toError } from '@runtime-enforcer/api/base/errors';
 import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -156,7 +157,7 @@ function orError<Value>(parse: (object: KubeObject) => Value): (object: KubeObje
     try {
       return parse(object);
     } catch (error) {
-      return error instanceof Error ? error : new Error(String(error));
+      return toError(error);
     }
   };
 }

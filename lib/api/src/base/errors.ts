@@ -3,6 +3,18 @@ import { inspect } from 'node:util';
 /** Longest chain of causes in the text. */
 const MAX_CAUSES = 8;
 
+/** The command line is invalid; the message names what is expected. */
+export class UsageError extends Error {
+  override readonly name = 'UsageError';
+  /** What to do, unless the message implies it. */
+  readonly remedy: string | undefined;
+
+  constructor(message: string, remedy?: string, options?: ErrorOptions) {
+    super(message, options);
+    this.remedy = remedy;
+  }
+}
+
 /** An error and its causes in one sentence, without stacks. */
 export function describeError(error: unknown): string {
   const messages: string[] = [];
@@ -14,6 +26,10 @@ export function describeError(error: unknown): string {
     each = each instanceof Error ? each.cause : undefined;
   }
   return messages.join(': ');
+}
+
+export function toError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
 /** Whether an error is a bug of the program. */

@@ -1,0 +1,38 @@
+import { setNewest } from './bounded-map.ts';
+
+/** A bucket holds `burst` tokens, and gains one every `refillMs`. */
+export interface Rate {
+  readonly burst: number;
+  readonly refillMs: number;
+}
+
+export interface TokenBucket {
+  /** Time until the next token; 0 if one is available. */
+  waitMs(nowMs: number): number;
+  /** Takes a token. Returns false if none is available. */
+  take(nowMs: number): boolean;
+}
+
+/** The bucket starts full. */
+export function createTokenBucket({ burst, refillMs }: Rate): TokenBucket {
+  /** When the next token is available. */
+  let nextMs = -Infinity;
+  return {
+    waitMs: (nowMs) => Math.max(0, nextMs - nowMs),
+    take(nowMs) {
+      if (nextMs > nowMs) return false;
+      nextMs = Math.max(nextMs, nowMs - refillMs * (burst - 1)) + refillMs;
+      return true;
+    },
+  };
+}
+
+/** One bucket for each key. Beyond `maxKeys`, a new key replaces the least recently used one. */
+export function createTokenBuckets(rate: Rate, maxKeys: number): (key: string) => TokenBucket {
+  const buckets = new Map<string, TokenBucket>();
+  return (key) => {
+    const bucket = buckets.get(key) ?? createTokenBucket(rate);
+    setNewest(buckets, key, bucket, maxKeys);
+    return bucket;
+  };
+}
