@@ -13,7 +13,7 @@ interface SchemaNode {
 const INTRODUCTION = `# runtime-enforcer
 
 The Helm chart of Runtime Enforcer. See [installation](../../docs/operate/install.md), [upgrades](../../docs/operate/upgrade.md),
-[uninstallation](../../docs/operate/uninstall.md) and the [alert runbooks](../../docs/runbooks.md).
+[uninstallation](../../docs/operate/upgrade.md#uninstall) and the [alert runbooks](../../docs/runbooks.md).
 
 \`\`\`text
 helm install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace

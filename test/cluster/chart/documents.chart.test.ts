@@ -17,19 +17,29 @@ import { type PodSpec, workloadOf } from '../../harness/chart/rendered-pods.ts';
 
 const NODES = ['node-1', 'node-2.example'];
 const INSTALL = commandsOf('operate/install.md');
-const UPGRADE = commandsOf('operate/upgrade.md');
+const UPGRADE = commandsOf('operate/upgrade.md', (page) => page.slice(0, page.indexOf('\n## ')));
 const BREAK_GLASS = commandsOf('operate/break-glass.md');
-const BESIDE = [...commandsOf('guides/require-policies.md'), ...commandsOf('operate/debugger.md')];
-const UNINSTALL = commandsOf('operate/uninstall.md');
+const BESIDE = [
+  ...commandsOf('guides/require-policies.md'),
+  ...commandsOf('operate/troubleshooting.md', from('The debugger')),
+];
+const UNINSTALL = commandsOf('operate/upgrade.md', from('Uninstall'));
 const CHECK = blocksOf('operate/install.md').find(({ text }) => text.startsWith('# check.yaml'))?.text ?? '';
 
-function blocksOf(page: string): readonly DocumentBlock[] {
-  return documentBlocks(readFileSync(join(REPOSITORY, 'docs', page), 'utf8'));
+type Excerpt = (page: string) => string;
+
+/** The part of a page from a heading on. */
+function from(heading: string): Excerpt {
+  return (page) => page.slice(page.indexOf(`\n## ${heading}\n`));
+}
+
+function blocksOf(page: string, excerpt: Excerpt = (text) => text): readonly DocumentBlock[] {
+  return documentBlocks(excerpt(readFileSync(join(REPOSITORY, 'docs', page), 'utf8')));
 }
 
 /** The commands of a page, except blocks marked as not run. */
-function commandsOf(page: string): readonly string[] {
-  return blocksOf(page)
+function commandsOf(page: string, excerpt?: Excerpt): readonly string[] {
+  return blocksOf(page, excerpt)
     .filter(({ notRun }) => notRun === undefined)
     .flatMap(typedCommands);
 }

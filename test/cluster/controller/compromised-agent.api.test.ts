@@ -201,7 +201,7 @@ function isForbiddenByWebhook(outcome: Outcome): boolean {
   );
 }
 
-/** The remaining risks listed in docs/reference/threat-model.md. */
+/** The remaining risks listed in docs/reference/security.md. */
 describe("an agent's token can", () => {
   it('add and remove paths in the proposals of any namespace', async () => {
     const known = await post(WORKLOAD_POLICY_PROPOSALS, proposal());

@@ -99,7 +99,7 @@ describe('the documented sessions', () => {
     await enforcer('protect-namespace shop --no-wait');
     await enforcer('unprotect-namespace shop');
     await enforcer('version');
-    await checkSession('every command', session, 'plugin-output');
+    await checkSession('every command', session);
   });
 
   it('cover every command', async () => {
@@ -109,7 +109,7 @@ describe('the documented sessions', () => {
       if (NOT_SHOWN.includes(command)) continue;
       expect(
         shown.some((line) => `${line} `.startsWith(`${command} `)),
-        `docs/reference/commands.md shows no output of ${command}`,
+        `no recorded session shows the output of ${command}`,
       ).toBe(true);
     }
   });

@@ -7,7 +7,7 @@ export interface DocumentBlock {
   readonly notRun?: string;
 }
 
-/** A section that a test generates and compares, such as a recorded session. */
+/** A generated section of a page. */
 const GENERATED = /^<!-- [^>]+: made by [^>]+ -->$.*?^<!-- end of [^>]+ -->$/gms;
 const BLOCK = /(?:<!-- not run by a test: ([^>]+) -->\s+)?^ *```(\w*)\n(.*?)^ *```$/gms;
 const PROMPT = '$ ';

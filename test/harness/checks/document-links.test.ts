@@ -2,8 +2,9 @@ import { existsSync, globSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { sourceFiles } from './static-suite.ts';
 
-const PAGES = globSync(['*.md', 'docs/**/*.md'], { cwd: REPOSITORY });
+const PAGES = await sourceFiles('{**,.github/**}/*.md');
 /** Relative links to files and headings. */
 const LINKS = PAGES.flatMap((page) =>
   Array.from(
@@ -18,7 +19,7 @@ function headingsOf(file: string): readonly string[] {
   return Array.from(titles, ([, title = '']) =>
     title
       .toLowerCase()
-      .replaceAll(/[^\p{L}\d\- ]/gu, '')
+      .replaceAll(/[^\p{L}\d\-_ ]/gu, '')
       .replaceAll(' ', '-'),
   );
 }
@@ -41,4 +42,10 @@ it('every document is reachable from the README', () => {
     }
   }
   expect(PAGES.filter((page) => !found.has(page))).toEqual([]);
+});
+
+it('docs/README.md names every page', () => {
+  const named = LINKS.filter(({ page }) => page === 'docs/README.md').map(({ file }) => file);
+  const pages = PAGES.filter((page) => /^docs\/(?!README|development\/adr)/.test(page));
+  expect(pages.filter((page) => !named.includes(page))).toEqual([]);
 });

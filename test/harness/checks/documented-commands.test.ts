@@ -160,7 +160,7 @@ describe('documented commands', () => {
   it('name existing agent options', () => {
     const helps = [helpText(), ...(Object.keys(COMMANDS) as (keyof typeof COMMANDS)[]).map(helpText)];
     const known = helps.flatMap((help) => Array.from(help.matchAll(/--([a-z-]+)/g), ([, name]) => name));
-    const documented = WRITTEN.filter(({ at }) => /standalone|threat-model|known-gaps|kernel/.test(at))
+    const documented = WRITTEN.filter(({ at }) => /standalone|security|kernel/.test(at))
       .filter(({ text }) => text.startsWith('--'))
       .map(({ text }) => /^--([a-z-]+)/.exec(text)?.[1] ?? text);
     expect(documented.length).toBeGreaterThan(3);

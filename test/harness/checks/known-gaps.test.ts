@@ -4,7 +4,8 @@ import { describe, expect, it } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 
 const TITLE = 'known gap: ';
-const GUIDE = readFileSync(join(REPOSITORY, 'docs/reference/known-gaps.md'), 'utf8');
+const PAGE = readFileSync(join(REPOSITORY, 'docs/reference/security.md'), 'utf8');
+const GUIDE = PAGE.slice(PAGE.indexOf('\n## Known gaps\n'));
 const TESTS = globSync('{agent,controller,lib,test}/**/*.test.ts', {
   cwd: REPOSITORY,
   exclude: (path) => /(^|\/)(node_modules|build|dist)(\/|$)/.test(path),
@@ -23,14 +24,14 @@ const DOCUMENTED = Array.from(
   ([, title = '']) => title,
 );
 
-describe('docs/reference/known-gaps.md', () => {
+describe('the known gaps of docs/reference/security.md', () => {
   it('cites an existing test for each gap, or marks it as untested', () => {
     const [, ...entries] = GUIDE.split(/^### /m);
     expect(entries.length).toBeGreaterThan(10);
     for (const entry of entries) {
-      const shown = /^Test: (.+)$/m.exec(entry)?.[1] ?? '';
+      const shown = /^<!-- test: (.+) -->$/m.exec(entry)?.[1] ?? '';
       const titles = Array.from(shown.matchAll(/"([^"]+)"/g), ([, title = '']) => title);
-      if (titles.length === 0) expect(shown).toBe('–');
+      if (titles.length === 0) expect(shown).toBe('none');
       for (const title of titles) {
         const parts = title.split('…').map((part) => part.trim());
         expect(

@@ -1,4 +1,4 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
@@ -29,10 +29,10 @@ export function createSession(shell: Pick<PluginRunner, 'command'>, cwd = REPOSI
   };
 }
 
-const DOCUMENT = join(REPOSITORY, 'docs/reference/commands.md');
-/** Updates the document instead of comparing with it. */
+const REFERENCE = join(REPOSITORY, 'docs/reference/commands.md');
+const SESSIONS = join(import.meta.dirname, 'sessions');
+/** Updates the recorded session instead of comparing with it. */
 const WRITES_SESSION = process.env['RUNTIME_ENFORCER_WRITE_SESSION'] === 'true';
-const SESSION_END = '<!-- end of session -->';
 
 const GAP = '   ';
 /** As kubectl shows ages: `12s`, `5m3s`. */
@@ -45,43 +45,28 @@ const PROGRESS = 'Waiting: ';
 const TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g;
 const SAME_TIME = '2026-01-31T12:00:00Z';
 
-/** Renders the session as Markdown, with fixed pod names, ages and times. */
-function sessionText(steps: readonly SessionStep[]): string {
-  const shown = steps.map((step) => normalize(`$ ${step.command}\n${step.shown}`));
-  return `\`\`\`console\n${shown.join('\n')}\`\`\`\n`;
+/** Expects the session's output, with fixed pod names, ages and times, to equal the file of its name in `sessions/`. */
+export async function checkSession(name: string, { steps }: RecordedSession): Promise<void> {
+  const file = join(SESSIONS, `${name.replaceAll(' ', '-')}.txt`);
+  const current = steps.map((step) => normalize(`$ ${step.command}\n${step.shown}`)).join('\n');
+  if (WRITES_SESSION) await writeFile(file, current);
+  else
+    expect(current, 'record it again with RUNTIME_ENFORCER_WRITE_SESSION=true').toBe(
+      await readFile(file, 'utf8'),
+    );
 }
 
-/** Expects docs/reference/commands.md to contain the output of the session. */
-export async function checkSession(
-  name: string,
-  { steps }: RecordedSession,
-  suite = 'kubectl',
-): Promise<void> {
-  const document = await readFile(DOCUMENT, 'utf8');
-  const line = `<!-- session ${name}: made by the ${suite} suite -->`;
-  const current = withSession(document, line, steps);
-  if (WRITES_SESSION) await writeFile(DOCUMENT, current);
-  else expect(document, 'regenerate it with RUNTIME_ENFORCER_WRITE_SESSION=true').toBe(current);
-}
-
-/** The commands in the document's reference, and the command lines in its sessions. */
+/** The commands in the reference, and the command lines in the recorded sessions. */
 export async function documentedCommands(): Promise<Readonly<Record<'listed' | 'shown', readonly string[]>>> {
-  const document = await readFile(DOCUMENT, 'utf8');
-  const found = (pattern: RegExp): readonly string[] =>
-    [...document.matchAll(pattern)].map(([, words = '']) => words);
+  const found = async (file: string, pattern: RegExp): Promise<string[]> =>
+    Array.from((await readFile(file, 'utf8')).matchAll(pattern), ([, words = '']) => words);
+  const shown = (await readdir(SESSIONS)).map(
+    async (name) => await found(join(SESSIONS, name), /^\$ kubectl runtime-enforcer (.*)$/gm),
+  );
   return {
-    listed: found(/^### `([a-z-]+(?: [a-z]+)*)/gm),
-    shown: found(/^\$ kubectl runtime-enforcer (.*)$/gm),
+    listed: await found(REFERENCE, /^### `([a-z-]+(?: [a-z]+)*)/gm),
+    shown: (await Promise.all(shown)).flat(),
   };
-}
-
-/** Replaces a session in the document. Throws if its markers are missing. */
-function withSession(document: string, line: string, steps: readonly SessionStep[]): string {
-  const start = document.indexOf(line);
-  const end = document.indexOf(SESSION_END, start);
-  if (start < 0 || end < start) throw new Error(`the document has no lines ${line} and ${SESSION_END}`);
-  const before = document.slice(0, start + line.length);
-  return `${before}\n\n${sessionText(steps)}\n${document.slice(end)}`;
 }
 
 function normalize(output: string): string {
