@@ -4,9 +4,7 @@ import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-
 import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
 import { observeLoopDelay } from '@runtime-enforcer/telemetry/loop-delay-metric';
 import { Counter, Gauge, Registry, Histogram } from 'prom-client';
-import type { RuntimeLabels } from '../runtime-check/runtime-labels.ts';
-import type { LargePod } from '../node/oversized-list.ts';
-import type { NriCounters, NriCounter } from '../nri/counters.ts';
+import type { NriCounters, NriCounter } from './nri-counters.ts';
 
 /** Names and help texts of the counters without labels. */
 const COUNTERS = {
@@ -62,6 +60,15 @@ const DROPS: Readonly<Record<string, CounterName | { readonly outcome: string }>
 export interface AgentCounters {
   add(name: CounterName, by?: number): void;
   value(name: CounterName): number;
+}
+
+/** Metric labels that describe the container runtime. Unknown values are empty. */
+export type RuntimeLabels = Readonly<Record<'runtime' | 'version' | 'oci_runtime' | 'cgroup_driver', string>>;
+
+export interface LargePod {
+  readonly namespace: string;
+  readonly podName: string;
+  readonly environmentBytes: number;
 }
 
 /** Read at each scrape. */

@@ -9,7 +9,7 @@ import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kuberne
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { ContainerNotices } from '../node/runtime-handlers.ts';
 import { shownName } from '../base/shown-name.ts';
 import type { NriPodSandbox } from '../nri/messages.ts';

@@ -1,7 +1,7 @@
 import { POLICY_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { startFakeApiServer, type FakeApiServer } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import { createFakeKernel, fakeReporting, type FakeKernel } from '../testing/fake-kernel.ts';
 import type { NriContainer } from '../nri/messages.ts';
 import { createPolicyApplier } from '../node/policy-applier.ts';

@@ -1,10 +1,8 @@
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import type { BoundContainer } from './bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { OwnKernelError } from './own-kernel.ts';
 import type { NamespaceDefaults } from './policy-choice.ts';
 import type { RunningProgram } from './running-programs.ts';
-
-export type { BoundContainer } from './bound-container.ts';
 
 /** The policy that a pod names is not loaded. */
 export class PolicyNotReadyError extends Error {

@@ -1,7 +1,7 @@
 import { isCanary } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyUse } from '../policies/policy-table.ts';
-import type { BoundContainer, ContainerState } from './bound-container.ts';
+import type { BoundContainer, ContainerState } from '../base/bound-container.ts';
 import type { LocatedContainer, LocatorParts } from './container-locator.ts';
 import { REFUSED_POLICY_ID, type ContainerSlots, type Slot } from './container-slots.ts';
 

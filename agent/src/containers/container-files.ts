@@ -7,7 +7,7 @@ import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/
 import { MAX_HOOK_COMMAND_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
 import type { HookCommand } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { COMMAND_BYTES } from '../kernel/gen/abi.ts';
-import type { BoundContainer } from './bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 
 /** Components of one path, including those of its links. */
 const STEPS_MAX = 128;

@@ -5,7 +5,7 @@ import type { Native } from '../kernel/native.ts';
 import type { NodeSettings } from '../kernel/node-settings.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import type { BoundContainer } from './bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import { findContainerCgroup, type CgroupTree } from './cgroup-tree.ts';
 import { findRunningProcess, findStartingProcess, hasNoStartingProcess } from './container-process.ts';
 import { OwnKernelError, ownKernelProgram, type HandlerKinds } from './own-kernel.ts';

@@ -4,7 +4,7 @@ import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { policyKey } from '../policies/policy-state.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';
-import type { BoundContainer } from './bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import {
   PolicyNotReadyError,
   type BindResult,

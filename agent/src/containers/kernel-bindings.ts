@@ -1,15 +1,22 @@
 import type { ReportedBinding } from '@runtime-enforcer/rpc/reported';
+import type { BoundContainer } from '../base/bound-container.ts';
 import { pairsOf, readU32, readU64, viewOf } from '../kernel/bytes.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { MapEntries, Native } from '../kernel/native.ts';
 import { decodePolicyWord } from '../policies/policy-words.ts';
-import type { KernelReadings } from '../server/observer-server.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
 import { decodeSlots, REFUSED_POLICY_ID, type Slot } from './container-slots.ts';
 
 type BindingMaps = Pick<KernelMaps, 'cgroups' | 'mountNamespaces' | 'containers' | 'policies'>;
 
-/** The kernel state that the observer server reports. */
+/** Reads the current state of the kernel. */
+export interface KernelReadings {
+  /** Sorted by cgroup id and slot. */
+  bindings(): Promise<readonly ReportedBinding[]>;
+  /** The current id of a container's cgroup; 0 if it does not exist. */
+  presentCgroupId(container: BoundContainer): bigint;
+}
+
 export function createKernelReadings(
   native: Pick<Native, 'cgroupId'>,
   tree: Pick<CgroupTree, 'root'>,

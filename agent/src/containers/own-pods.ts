@@ -1,5 +1,5 @@
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { BoundContainer } from './bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 
 /** The agent's own pod; undefined outside Kubernetes. */
 export interface AgentPodIdentity {

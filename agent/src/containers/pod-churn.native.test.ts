@@ -16,7 +16,7 @@ import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { entryCount, examplePolicy } from '../testing/policy-example.ts';
 import { createPolicyTable } from '../policies/policy-table.ts';
 import { createViolationTracker } from '../violations/violation-tracker.ts';
-import type { BoundContainer } from './bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import { createContainerSlots } from './container-slots.ts';
 import { createKernelBinder } from './kernel-binder.ts';
 

@@ -1,6 +1,6 @@
 import type { FileFacts } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { FileChecks } from './file-checks.ts';
 import type { KernelMaps } from './maps.ts';
 import type { NodeSettings, Override } from './node-settings.ts';

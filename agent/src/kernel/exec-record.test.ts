@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import { createBootClock } from './boot-clock.ts';
 import { decodeExecEvents, readExecEvents, seenEntryAt } from './exec-record.ts';
 import { EventKind, EXEC_EVENT_LAYOUT, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';

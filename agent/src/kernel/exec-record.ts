@@ -7,7 +7,7 @@ import {
 } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { BootClock } from './boot-clock.ts';
 import { viewOf } from './bytes.ts';
 import type {

@@ -4,7 +4,7 @@ import type { NodeObservation } from '@runtime-enforcer/api/resources/node-obser
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';

@@ -13,7 +13,7 @@ import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/r
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { type BoundContainer, isLearned } from '../containers/bound-container.ts';
+import { type BoundContainer, isLearned } from '../base/bound-container.ts';
 import { resolveCommands } from '../containers/container-files.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { CumulativeLog } from '../violations/log/cumulative-log.ts';

@@ -2,7 +2,7 @@ import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { mergeTraits } from '@runtime-enforcer/api/learning/learned-paths';
 import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import type { Execs } from './learning-output.ts';
 import { podKey } from './workload-identity.ts';

@@ -15,7 +15,7 @@ import { isCovered } from '@runtime-enforcer/api/policy/matcher';
 import { proposalName, type Workload } from '@runtime-enforcer/api/resources/workload';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import { isMarkedForPromotion, type LearningOutput } from './learning-output.ts';
 import {

@@ -1,7 +1,7 @@
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting } from '../testing/fake-kernel.ts';
 import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';

@@ -2,7 +2,7 @@ import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
 import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { mergeTraits, type ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import type { AgentCounters } from '../base/metrics.ts';

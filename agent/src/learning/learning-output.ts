@@ -2,7 +2,7 @@ import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
 import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { LearnedPath, ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 
 /** Execs of one path in one container. */
 export interface Execs extends ExecTraits {

@@ -1,5 +1,5 @@
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { EnforcerAttachment } from '../kernel/enforcer.ts';
 import type { Override } from '../kernel/node-settings.ts';
 import type { PolicyState } from '../policies/policy-state.ts';

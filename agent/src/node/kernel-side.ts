@@ -9,7 +9,7 @@ import type { ContainerBinder } from '../containers/container-binder.ts';
 import { createContainerSlots } from '../containers/container-slots.ts';
 import { HOST_PID } from '../containers/executable-mount.ts';
 import { createKernelBinder } from '../containers/kernel-binder.ts';
-import { createKernelReadings } from '../containers/kernel-bindings.ts';
+import { createKernelReadings, type KernelReadings } from '../containers/kernel-bindings.ts';
 import { readAgentPod } from '../containers/own-pods.ts';
 import { readMountNamespace } from '../containers/running-programs.ts';
 import { loadNative } from '../kernel/addon.ts';
@@ -23,7 +23,6 @@ import { acquireOwnership, DEFAULT_LOCK_PATH, type Ownership } from '../kernel/o
 import { DEFAULT_PIN_ROOT } from '../kernel/load/pins.ts';
 import { probeNode, type NodeReport } from '../kernel/load/probe.ts';
 import { createPolicyTable, type LoadedPolicies } from '../policies/policy-table.ts';
-import type { KernelReadings } from '../server/observer-server.ts';
 
 /** The BPF program and the components that manage its maps. */
 export interface KernelSide {

@@ -5,7 +5,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { RunOptions } from '../options/run-options.ts';
 import { createRuntimeLabels } from '../runtime-check/runtime-labels.ts';
-import { CONTAINER_STATES, type BoundContainer } from '../containers/bound-container.ts';
+import { CONTAINER_STATES, type BoundContainer } from '../base/bound-container.ts';
 import { CONTAINER_LOG_DIRECTORY } from '../containers/node-containers.ts';
 import { isOwnPod, readAgentPod } from '../containers/own-pods.ts';
 import type { Learner } from '../learning/learner.ts';

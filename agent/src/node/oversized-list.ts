@@ -1,4 +1,5 @@
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { LargePod } from '../base/metrics.ts';
 import type { CgroupTree } from '../containers/cgroup-tree.ts';
 import type { ContainerBinder } from '../containers/container-binder.ts';
 import {
@@ -27,12 +28,6 @@ export interface OversizedList {
   /** At most ten, in descending size. */
   readonly largest: readonly LargePod[];
   settled(): Promise<void>;
-}
-
-export interface LargePod {
-  readonly namespace: string;
-  readonly podName: string;
-  readonly environmentBytes: number;
 }
 
 export function createOversizedList(parts: {

@@ -1,7 +1,7 @@
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { ContainerBinder } from '../containers/container-binder.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import { policyKey } from '../policies/policy-state.ts';

@@ -1,7 +1,7 @@
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describe, expect, it } from 'vitest';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { Occurrence } from '../violations/container-violations.ts';
 import { createFakeKernel, fakeContainer, fakeReporting } from '../testing/fake-kernel.ts';

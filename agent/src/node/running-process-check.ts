@@ -6,7 +6,7 @@ import { decide } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { type BoundContainer, isLearned } from '../containers/bound-container.ts';
+import { type BoundContainer, isLearned } from '../base/bound-container.ts';
 import type { ContainerBinder } from '../containers/container-binder.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { Learner } from '../learning/learner.ts';

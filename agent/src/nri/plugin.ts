@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { toError } from '@runtime-enforcer/api/base/errors';
-import type { NriCounters } from './counters.ts';
+import type { NriCounters } from '../base/nri-counters.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { NriHandlers } from './handlers.ts';
 import { startNriSession } from './session.ts';

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { urgently } from '../base/event-loop.ts';
 import { createNriConnection } from './connection.ts';
-import { nriMethodLabel } from './counters.ts';
-import type { NriCounters } from './counters.ts';
+import { nriMethodLabel } from '../base/nri-counters.ts';
+import type { NriCounters } from '../base/nri-counters.ts';
 import {
   acceptRequestTimeout,
   answerBudget,

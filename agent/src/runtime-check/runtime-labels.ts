@@ -1,12 +1,5 @@
+import type { RuntimeLabels } from '../base/metrics.ts';
 import { findRuntimeProcesses, type RuntimeProcesses } from './runtime-processes.ts';
-
-/** Metric labels that describe the container runtime. Unknown values are empty. */
-export interface RuntimeLabels {
-  readonly runtime: string;
-  readonly version: string;
-  readonly oci_runtime: string;
-  readonly cgroup_driver: string;
-}
 
 export function createRuntimeLabels(find: () => Promise<RuntimeProcesses> = findRuntimeProcesses): {
   /** Records the identity and rescans /proc in the background. */

@@ -9,7 +9,7 @@ import type {
 import { fillPage, encodedBytesAtMost } from '@runtime-enforcer/rpc/page-size';
 import type { ReportedBinding, ReportedContainer, ReportedPod } from '@runtime-enforcer/rpc/reported';
 import { InvalidRequestError } from '@runtime-enforcer/rpc/rpc-server';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { PolicyState } from '../policies/policy-state.ts';
 import { toReportedPolicy } from './policy-report.ts';
 

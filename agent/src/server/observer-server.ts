@@ -2,9 +2,10 @@ import type { NodeObservation } from '@runtime-enforcer/api/resources/node-obser
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { ClientNames } from '@runtime-enforcer/rpc/client-identity';
 import type { RpcLog } from '@runtime-enforcer/rpc/refusal-log';
-import type { NodeState, ReportedBinding, ReportedViolation } from '@runtime-enforcer/rpc/reported';
+import type { NodeState, ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import { createRpcServer, type RpcLimits, type RpcServer } from '@runtime-enforcer/rpc/rpc-server';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
+import type { KernelReadings } from '../containers/kernel-bindings.ts';
 import type { PolicyState } from '../policies/policy-state.ts';
 import { bindingPage, policyPage, podPage } from './list-pages.ts';
 import { createPolicyRevisions } from './policy-revisions.ts';
@@ -12,14 +13,6 @@ import { acknowledge, type ReadableLog, streamReports, type WatchTimings } from 
 
 /** Interval at which node and policies are compared while a client is watching. */
 const POLL_MS = 1_000;
-
-/** Reads the current state of the kernel. */
-export interface KernelReadings {
-  /** Sorted by cgroup id and slot. */
-  bindings(): Promise<readonly ReportedBinding[]>;
-  /** The current id of a container's cgroup; 0 if it does not exist. */
-  presentCgroupId(container: BoundContainer): bigint;
-}
 
 /** The data of the server. It is read only on request. */
 export interface ObserverSources {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { FileChange } from './directory-scan.ts';
 import { createFakeKernel, fakeReporting } from '../testing/fake-kernel.ts';
 import { createPolicyApplier } from '../node/policy-applier.ts';

@@ -1,7 +1,7 @@
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
-import type { BoundContainer, ContainerState } from '../containers/bound-container.ts';
+import type { BoundContainer, ContainerState } from '../base/bound-container.ts';
 import {
   PolicyNotReadyError,
   type ContainerBinder,
@@ -17,7 +17,7 @@ import type { AgentCounters } from '../base/metrics.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { PolicyState } from '../policies/policy-state.ts';
-import type { KernelReadings } from '../server/observer-server.ts';
+import type { KernelReadings } from '../containers/kernel-bindings.ts';
 import type { LoadedPolicies } from '../policies/policy-table.ts';
 
 /** An in-memory kernel side. It binds every container and checks nothing; tests supply the kernel's events. */

@@ -1,6 +1,6 @@
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { NodeState, ReportedBinding, ReportedViolation } from '@runtime-enforcer/rpc/reported';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { PolicyState } from '../policies/policy-state.ts';
 import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
 import type { ObserverSources } from '../server/observer-server.ts';

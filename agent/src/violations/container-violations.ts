@@ -1,7 +1,7 @@
 import { displayExecutable, type ExecutableKind } from '@runtime-enforcer/api/paths/executable-path';
 import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationAction, ViolationReason } from '@runtime-enforcer/api/resources/violation';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import type { NodeViolation } from './node-violation.ts';
 

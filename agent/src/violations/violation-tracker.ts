@@ -1,5 +1,5 @@
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { BoundContainer } from '../containers/bound-container.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent, SeenEntry } from '../kernel/enforcer.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import {

@@ -1,5 +1,5 @@
 import { openCgroupTree } from '@runtime-enforcer/agent/containers/cgroup-tree';
-import type { BoundContainer } from '@runtime-enforcer/agent/containers/bound-container';
+import type { BoundContainer } from '@runtime-enforcer/agent/base/bound-container';
 import {
   type ExampleContainer,
   startExampleContainer,

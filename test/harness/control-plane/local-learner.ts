@@ -2,7 +2,7 @@ import { type ClusterLearner, createClusterLearner } from '@runtime-enforcer/age
 import { parseLearningSelector } from '@runtime-enforcer/agent/options/learning-selector';
 import type { WriterTimings } from '@runtime-enforcer/agent/learning/proposal-writer';
 import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
-import type { BoundContainer } from '@runtime-enforcer/agent/containers/bound-container';
+import type { BoundContainer } from '@runtime-enforcer/agent/base/bound-container';
 import type { RecordKey } from '@runtime-enforcer/agent/kernel/enforcer';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';

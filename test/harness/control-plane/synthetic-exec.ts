@@ -1,4 +1,4 @@
-import type { BoundContainer } from '@runtime-enforcer/agent/containers/bound-container';
+import type { BoundContainer } from '@runtime-enforcer/agent/base/bound-container';
 import type { ExecEvent, RecordKey } from '@runtime-enforcer/agent/kernel/enforcer';
 
 /** Where a synthetic exec happens. */

@@ -1,5 +1,5 @@
 import { uptime } from 'node:os';
-import type { BoundContainer } from '@runtime-enforcer/agent/containers/bound-container';
+import type { BoundContainer } from '@runtime-enforcer/agent/base/bound-container';
 import {
   EventKind,
   EXEC_EVENT_LAYOUT,
