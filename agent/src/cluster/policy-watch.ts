@@ -1,4 +1,5 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import {
   API_VERSION,
@@ -20,7 +21,6 @@ import type { PolicyApplier } from '../node/policy-applier.ts';
 import type { PolicyExistence } from '../node/refusals.ts';
 import { createPacer } from '../policies/pacer.ts';
 import { createPathSharing, type PathSharing } from '../policies/path-interner.ts';
-import { policyKey } from '../policies/policy-state.ts';
 import type { LoadedPolicies } from '../policies/policy-table.ts';
 
 const RESYNC_MS = 3_600_000;
@@ -163,7 +163,7 @@ export function createPolicyWatch(parts: {
 
   return {
     async restore(policies) {
-      for (const policy of policies) accepted.set(policyKey(policy), policy);
+      for (const policy of policies) accepted.set(toPolicyKey(policy.metadata), policy);
       await Promise.all(policies.map((policy) => applier.apply(policy, { stored: true })));
     },
     start: () => watch.start(),

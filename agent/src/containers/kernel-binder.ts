@@ -1,8 +1,8 @@
+import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { isCanary } from '@runtime-enforcer/api/policy/binding';
 import type { EarlierBinding } from '../kernel/bound-cgroups.ts';
 import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { policyKey } from '../policies/policy-state.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';
 import type { BoundContainer } from '../base/bound-container.ts';
 import {
@@ -171,7 +171,7 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
   const takeOver = (found: LocatedContainer, slot: Slot): boolean => {
     const isSame = found.mountNamespace === 0 || slot.mountNamespace === found.mountNamespace;
     const fallback = slot.byDefault === true ? defaults.of(found.namespace) : undefined;
-    const policy = slot.byDefault === true ? fallback && policyKey(fallback) : found.policy;
+    const policy = slot.byDefault === true ? fallback && toPolicyKey(fallback.metadata) : found.policy;
     if (policy !== undefined && slot.policyId !== 0 && slot.policyId !== REFUSED_POLICY_ID) {
       const use = table.inherit(policy, found.containerName, slot.policyId);
       if (use !== undefined) {
@@ -364,7 +364,7 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
     hasEnded,
     unbind,
     async policyChanged(namespacedName) {
-      const [namespace = '', name] = namespacedName.split('/');
+      const { namespace, name } = parsePolicyKey(namespacedName);
       const isDefault = defaults.of(namespace)?.metadata.name === name;
       const isConcerned = ({ container }: Entry): boolean => {
         if (container.namespace !== namespace) return false;

@@ -1,6 +1,6 @@
+import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { findNamespaceDefault, readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { policyKey } from '../policies/policy-state.ts';
 import type { PolicyAnswer, PolicyTable } from '../policies/policy-table.ts';
 import type { LocatedContainer } from './container-locator.ts';
 
@@ -22,7 +22,7 @@ export function createNamespaceDefaults(): NamespaceDefaults {
       return known && (known.selected ??= findNamespaceDefault(known.candidates.values()));
     },
     update(key, policy) {
-      const [namespace = ''] = key.split('/', 1);
+      const { namespace } = parsePolicyKey(key);
       const candidates = namespaces.get(namespace)?.candidates ?? new Map<string, WorkloadPolicy>();
       if (policy?.spec.binding.namespaceDefault === true) candidates.set(key, policy);
       else if (!candidates.delete(key)) return false;
@@ -60,7 +60,7 @@ export async function choosePolicy(
   for (;;) {
     const fallback = defaults.of(namespace);
     if (fallback === undefined) return { found, answer: { kind: 'unrestricted' } };
-    const policy = policyKey(fallback);
+    const policy = toPolicyKey(fallback.metadata);
     const answer = await table.acquire(policy, containerName);
     // A change of the default does not reach a container that is not recorded yet.
     if (defaults.of(namespace) === fallback)

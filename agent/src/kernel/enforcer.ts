@@ -1,5 +1,4 @@
-import type { FileFacts } from '@runtime-enforcer/api/resources/file-state';
-import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
+import type { ExecFacts, ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { FileChecks } from './file-checks.ts';
 import type { KernelMaps } from './maps.ts';
@@ -27,7 +26,7 @@ export type KernelOrigin = 'entrypoint' | 'exec' | 'unknown';
 export type RecordKey = string & { readonly recordKey: unique symbol };
 
 /** The first exec of its kind. Repeats are counted, see {@link SeenEntry}. */
-export interface ExecEvent extends FileFacts {
+export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
   readonly kind: 'learned' | 'violation';
   readonly key: RecordKey;
   /** Unix epoch, in milliseconds. */

@@ -1,10 +1,10 @@
+import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ContainerBinder } from '../containers/container-binder.ts';
 import type { AgentCounters } from '../base/metrics.ts';
-import { policyKey } from '../policies/policy-state.ts';
 import type { LoadedPolicies } from '../policies/policy-table.ts';
 
 /** Loads policy changes into the kernel and rebinds the affected containers. Never rejects. */
@@ -43,10 +43,10 @@ export function createPolicyApplier(parts: {
   /** Returns the namespace's default if the change may have selected it. */
   const updateDefault = (key: string, policy: WorkloadPolicy | undefined): string | undefined => {
     if (!binder.defaults.update(key, policy)) return undefined;
-    const [namespace = ''] = key.split('/', 1);
+    const { namespace } = parsePolicyKey(key);
     parts.onDefaultChanged?.(namespace);
     const selected = binder.defaults.of(namespace);
-    return selected && policyKey(selected);
+    return selected && toPolicyKey(selected.metadata);
   };
 
   const bindAgain = async (key: string): Promise<void> => {
@@ -70,7 +70,7 @@ export function createPolicyApplier(parts: {
 
   return {
     apply(policy, origin) {
-      const key = policyKey(policy);
+      const key = toPolicyKey(policy.metadata);
       return catchErrors(key, async () => {
         const selected = updateDefault(key, policy);
         const { state, mode, message, paths, digest } = await table.apply(policy);

@@ -1,5 +1,4 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
 /**
  * `ready`: fully loaded. `failed`: not loaded; a previous version stays in force. `retained`: deleted, but its
@@ -14,8 +13,4 @@ export interface PolicyState {
   readonly paths: number;
   /** The `policyDigest` of the loaded allow-lists, comparable across nodes. */
   readonly digest: string;
-}
-
-export function policyKey({ metadata }: Pick<WorkloadPolicy, 'metadata'>): string {
-  return `${metadata.namespace}/${metadata.name}`;
 }

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { formatDocumentError } from '@runtime-enforcer/api/resources/policy-document';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { AgentCounters } from '../base/metrics.ts';
 import type { RejectedFile } from '../node/agent-status.ts';
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import { createPathSharing } from '../policies/path-interner.ts';
-import { policyKey } from '../policies/policy-state.ts';
 import type { FileChange } from './directory-scan.ts';
 import type { PolicyParser } from './policy-parser.ts';
 import type { FilePolicies, PolicySet, PolicyConflict } from './policy-set.ts';
@@ -89,7 +89,7 @@ export function createPolicyLoader(parts: {
     async start() {
       const files = new Map(initial);
       initial = undefined;
-      const keys = [...files.values()].flatMap((each) => each.policies?.map(policyKey) ?? []);
+      const keys = [...files.values()].flatMap((each) => each.policies?.map(({ metadata }) => toPolicyKey(metadata)) ?? []);
       const needsLastGood = problems.size > 0 || new Set(keys).size < keys.length;
       for (const file of await store.files()) {
         if (needsLastGood) policies.restore(file, await store.read(file));
@@ -99,7 +99,7 @@ export function createPolicyLoader(parts: {
     },
     rejectedFiles: () => [
       ...Array.from(problems, ([file, problem]) => {
-        const kept = policies.inForceFor(file).map(policyKey).join(', ');
+        const kept = policies.inForceFor(file).map(({ metadata }) => toPolicyKey(metadata)).join(', ');
         return {
           file,
           problem: kept === '' ? problem : `${problem}; the last good version of ${kept} stays in force`,

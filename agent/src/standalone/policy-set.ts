@@ -1,5 +1,5 @@
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { policyKey } from '../policies/policy-state.ts';
 
 /** A changed file. */
 export interface FilePolicies {
@@ -53,7 +53,7 @@ export function createPolicySet(): PolicySet {
     }
     for (const key of before) definitions.get(key)?.delete(file);
     const keys = policies.map((policy) => {
-      const key = policyKey(policy);
+      const key = toPolicyKey(policy.metadata);
       definitions.set(
         key,
         (definitions.get(key) ?? new Map<string, WorkloadPolicy | undefined>()).set(file, policy),
@@ -69,7 +69,7 @@ export function createPolicySet(): PolicySet {
   return {
     restore(file, policies) {
       define({ file, policies });
-      for (const policy of policies) restored.set(policyKey(policy), policy);
+      for (const policy of policies) restored.set(toPolicyKey(policy.metadata), policy);
     },
     update(changes) {
       const apply: PolicySetChange['apply'][number][] = [];

@@ -1,6 +1,6 @@
+import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { displayExecutable, type ExecutableKind } from '@runtime-enforcer/api/paths/executable-path';
-import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
-import type { ViolationAction, ViolationReason } from '@runtime-enforcer/api/resources/violation';
+import { toExecFacts, type ExecFacts, type ViolationAction, type ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import type { NodeViolation } from './node-violation.ts';
@@ -17,10 +17,7 @@ export type Occurrence = Pick<
   NodeViolation,
   | 'executablePath'
   | 'action'
-  | 'reason'
-  | 'foreignRoot'
-  | 'fileState'
-  | 'loadedAs'
+  | keyof ExecFacts
   | 'pid'
   | 'uid'
   | 'parentName'
@@ -181,15 +178,13 @@ export function createContainerViolations(container: ContainerFields): Container
         overflow = reportedOverflow = BigInt(violation.occurrences);
         return;
       }
-      const { recordKey, recordCount, executablePath, action, reason, pid, uid, parentName } = violation;
+      const { recordKey, recordCount, executablePath, action, pid, uid, parentName } = violation;
       const occurrence: Occurrence = {
         executablePath,
         action,
         origin: violation.origin ?? 'unknown',
         timeMs: Date.parse(violation.lastObservedTimestamp),
-        ...(reason !== undefined && { reason }),
-        ...(violation.foreignRoot === true && { foreignRoot: true }),
-        ...toFileFacts(violation),
+        ...toExecFacts(violation),
         ...(pid !== undefined && { pid }),
         ...(uid !== undefined && { uid }),
         ...(parentName !== undefined && { parentName }),
@@ -242,7 +237,7 @@ export function toContainerFields(container: BoundContainer, nodeName: string): 
     nodeName,
     workloadKind: workload.kind,
     workloadName: workload.name,
-    policyName: policy.slice(policy.indexOf('/') + 1),
+    policyName: parsePolicyKey(policy).name,
   };
 }
 
@@ -256,9 +251,7 @@ function toOccurrence(event: ExecEvent): Occurrence {
     uid,
     parentName: parentCommand,
     timeMs,
-    ...(reason !== undefined && { reason }),
-    ...(event.foreignRoot && { foreignRoot: true }),
-    ...toFileFacts(event),
+    ...toExecFacts(event),
   };
 }
 

@@ -1,7 +1,6 @@
-import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
 import {
   VIOLATION_ACTIONS,
-  VIOLATION_REASONS,
+  hasValidFacts,
   type Violation,
 } from '@runtime-enforcer/api/resources/violation';
 import type { RecordKey } from '../kernel/enforcer.ts';
@@ -38,14 +37,13 @@ export function nodeViolationKey({
 export function parseNodeViolation(value: unknown): NodeViolation | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   const violation = value as Readonly<Record<string, unknown>>;
-  const { occurrences, action, reason, origin, recordKey, recordCount, overflow, pid, uid } = violation;
+  const { occurrences, action, recordKey, recordCount, overflow, pid, uid } = violation;
   const isValid =
     REQUIRED_TEXTS.every((name) => typeof violation[name] === 'string') &&
     OPTIONAL_TEXTS.every((name) => violation[name] === undefined || typeof violation[name] === 'string') &&
     isCount(occurrences) &&
-    isOneOf(VIOLATION_ACTIONS, action) &&
-    (reason === undefined || isOneOf(VIOLATION_REASONS, reason)) &&
-    (origin === undefined || isOneOf(EXEC_ORIGINS, origin)) &&
+    VIOLATION_ACTIONS.some((known) => known === action) &&
+    hasValidFacts(violation) &&
     (recordKey === undefined || typeof recordKey === 'string') &&
     (overflow === undefined || overflow === true) &&
     [pid, uid, recordCount].every((number) => number === undefined || isCount(number)) &&
@@ -71,8 +69,4 @@ export function isCount(value: unknown): value is number {
 
 export function isTime(value: unknown): boolean {
   return typeof value === 'string' && !Number.isNaN(Date.parse(value));
-}
-
-function isOneOf(words: readonly string[], value: unknown): boolean {
-  return typeof value === 'string' && words.includes(value);
 }

@@ -1,4 +1,4 @@
-import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
+import { toExecFacts } from '@runtime-enforcer/api/resources/violation';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import type { NodeViolation } from './node-violation.ts';
 
@@ -11,7 +11,7 @@ const VIOLATION_EVENT = 'policy_violation';
  * @param occurrences number of occurrences since the previous event of this violation
  */
 export function toViolationEvent(violation: NodeViolation, occurrences: number): ExportedEvent {
-  const { reason, origin, workloadName, workloadKind, pid, uid, parentName, image, overflow } = violation;
+  const { workloadName, workloadKind, pid, uid, parentName, image, overflow } = violation;
   return {
     name: VIOLATION_EVENT,
     severity: 'WARN',
@@ -30,10 +30,7 @@ export function toViolationEvent(violation: NodeViolation, occurrences: number):
       ...(parentName !== undefined && { 'process.parent.name': parentName }),
       'container.id': violation.containerId,
       ...(image !== undefined && { 'container.image.name': image }),
-      ...(reason !== undefined && { reason }),
-      ...(violation.foreignRoot === true && { foreignRoot: true }),
-      ...toFileFacts(violation),
-      ...(origin !== undefined && { origin }),
+      ...toExecFacts(violation),
       ...(overflow === true && { overflow }),
       count: occurrences,
     },

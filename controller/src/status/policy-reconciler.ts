@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
 import {
   type NamedVerdict,
@@ -53,7 +54,7 @@ export function createPolicyReconciler(
     onChange(type, key) {
       if (type === 'added' && isSynced) newUntilMs.set(key, performance.now() + NEW_POLICY_MS);
       if (type === 'deleted') newUntilMs.delete(key);
-      selectDefault(key.slice(0, key.indexOf('/')));
+      selectDefault(parsePolicyKey(key).namespace);
     },
     onPermanentFailure: ({ object }, error) => recordNotStored(events, object, error),
   });

@@ -1,3 +1,4 @@
+import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
 import type { Rejection } from './pending-entries.ts';
 
@@ -46,8 +47,7 @@ export function createStatusMetrics(
     collect() {
       this.reset();
       for (const [policy, count] of gauges()?.activeViolations ?? []) {
-        const slash = policy.indexOf('/');
-        const [namespace, name] = [policy.slice(0, slash), policy.slice(slash + 1)];
+        const { namespace, name } = parsePolicyKey(policy);
         this.set({ k8s_namespace_name: namespace, policy_name: name }, count);
       }
     },

@@ -1,10 +1,10 @@
 import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
+import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { fieldError, formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
-import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { MAX_HOOK_COMMANDS } from '@runtime-enforcer/api/resources/limits';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { parseWith, mapped, object, text, type Check } from '@runtime-enforcer/api/schema/validators';
-import { VIOLATION_REASONS, violation } from '@runtime-enforcer/api/resources/violation';
+import { toExecFacts, violation, type ExecFacts } from '@runtime-enforcer/api/resources/violation';
 import { observation, hookCommandList } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type {
   WireNodeState,
@@ -296,22 +296,18 @@ function violationToWire(reported: ReportedViolation): WireViolationRecord {
     executablePath: wireText(reported.executablePath),
     nodeName: wireText(reported.nodeName),
     action: reported.action,
-    policyName: wireText(`${namespace}/${policyName}`),
+    policyName: wireText(toPolicyKey({ namespace, name: policyName })),
     workloadName: wireText(reported.workloadName ?? ''),
     workloadKind: wireText(reported.workloadKind ?? ''),
     occurrences: reported.occurrences,
     firstObserved: timestampToWire(reported.firstObservedTimestamp),
-    reason: reported.reason ?? '',
-    origin: reported.origin ?? '',
     pid: reported.pid ?? 0,
     ...(uid === undefined ? {} : { uid }),
     parentName: wireText(reported.parentName ?? ''),
     containerId: wireText(reported.containerId ?? ''),
     image: wireText(reported.image ?? ''),
     overflow: reported.overflow ?? false,
-    foreignRoot: reported.foreignRoot ?? false,
-    fileState: reported.fileState ?? '',
-    loadedAs: reported.loadedAs ?? '',
+    ...(toExecFacts(reported) satisfies Pick<WireViolationRecord, keyof ExecFacts>),
   };
 }
 
@@ -320,10 +316,10 @@ function violationToWire(reported: ReportedViolation): WireViolationRecord {
  * violation still counts.
  */
 function violationFromWire(wire: WireViolationRecord): Parsed<ReportedViolation> {
-  const separator = wire.policyName.indexOf('/');
+  const { namespace, name: policyName } = parsePolicyKey(wire.policyName);
   const checked = parseWith(violation, {
-    namespace: wire.policyName.slice(0, Math.max(separator, 0)),
-    policyName: wire.policyName.slice(separator + 1),
+    namespace,
+    policyName,
     podName: wire.podName,
     containerName: wire.containerName,
     executablePath: wire.executablePath,
@@ -332,8 +328,6 @@ function violationFromWire(wire: WireViolationRecord): Parsed<ReportedViolation>
     occurrences: Number(wire.occurrences),
     firstObservedTimestamp: timestampFromWire(wire.firstObserved),
     lastObservedTimestamp: timestampFromWire(wire.timestamp),
-    ...ifKnown('reason', wire.reason, VIOLATION_REASONS),
-    ...ifKnown('origin', wire.origin, EXEC_ORIGINS),
     ...ifSet('workloadName', wire.workloadName),
     ...ifSet('workloadKind', wire.workloadKind),
     ...(wire.pid === 0 ? {} : { pid: wire.pid }),
@@ -341,8 +335,7 @@ function violationFromWire(wire: WireViolationRecord): Parsed<ReportedViolation>
     ...ifSet('parentName', wire.parentName),
     ...ifSet('containerId', wire.containerId),
     ...ifSet('image', wire.image),
-    ...(wire.foreignRoot && { foreignRoot: true }),
-    ...toFileFacts(wire),
+    ...toExecFacts(wire),
   });
   if (!checked.ok || !wire.overflow) return checked;
   return { ok: true, value: { ...checked.value, overflow: true } };
@@ -350,10 +343,6 @@ function violationFromWire(wire: WireViolationRecord): Parsed<ReportedViolation>
 
 function ifSet(key: string, value: string): Record<string, string> {
   return value === '' ? {} : { [key]: value };
-}
-
-function ifKnown(key: string, value: string, names: readonly string[]): Record<string, string> {
-  return names.includes(value) ? { [key]: value } : {};
 }
 
 const objectName = text({ max: 253 });

@@ -1,10 +1,11 @@
 import { MAX_PATH_TEXT_CHARACTERS } from '../paths/executable-path.ts';
-import { EXEC_ORIGINS, type ExecOrigin } from './exec-origin.ts';
-import { FILE_FACT_FIELDS, type FileFacts } from './file-state.ts';
+import { EXEC_ORIGINS } from './exec-origin.ts';
+import { FILE_FACT_FIELDS } from './file-state.ts';
 import {
   mapped,
   object,
   oneOf,
+  parseWith,
   text,
   wholeNumber,
   type Check,
@@ -35,32 +36,15 @@ export const VIOLATION_REASONS = [
 ] as const;
 
 /** Repeats of one violation in a policy's status. Optional fields describe the latest occurrence. */
-export interface ViolationRecord extends FileFacts {
-  /** Unique within the policy. */
-  readonly id: number;
-  readonly podName: string;
-  readonly containerName: string;
-  /** For display: also memfd, deleted and unresolved executables, which no list can hold. */
-  readonly executablePath: string;
-  readonly nodeName: string;
-  readonly action: ViolationAction;
+export interface ViolationRecord extends Given {
   readonly occurrences: number;
   readonly firstObservedTimestamp: string;
-  readonly lastObservedTimestamp: string;
-  readonly reason?: ViolationReason;
-  /** The executable is a host file, which `foreignRoot: Allow` would allow. */
-  readonly foreignRoot?: boolean;
-  readonly origin?: ExecOrigin;
-  readonly workloadName?: string;
-  readonly workloadKind?: string;
-  /** Of the process, in the host's pid namespace. */
-  readonly pid?: number;
-  readonly uid?: number;
-  /** Command name of the parent process: chosen by the tenant. */
-  readonly parentName?: string;
-  readonly containerId?: string;
-  readonly image?: string;
+  /** Unique within the policy. */
+  readonly id: number;
 }
+
+/** What the kernel found out about an exec. A fact has the same name in its record, in logs, in gRPC and in the status. */
+export type ExecFacts = Pick<Given, keyof typeof facts>;
 
 /** Repeats of one violation as an agent reports them. */
 export interface Violation extends Omit<ViolationRecord, 'id'> {
@@ -108,23 +92,47 @@ const name = text({ max: 253 });
 const required = {
   podName: name,
   containerName: name,
+  /** For display: also memfd, deleted and unresolved executables, which no list can hold. */
   executablePath: text({ max: MAX_DISPLAY_CHARACTERS }),
   nodeName: name,
   action: oneOf(VIOLATION_ACTIONS),
   lastObservedTimestamp: timestamp,
 };
 
-const optional = {
-  occurrences: wholeNumber({ min: 0 }),
-  firstObservedTimestamp: timestamp,
+const facts = {
   reason: oneOf(VIOLATION_REASONS),
+  /** The executable is a host file, which `foreignRoot: Allow` would allow. */
   foreignRoot: flag,
   ...FILE_FACT_FIELDS,
   origin: oneOf(EXEC_ORIGINS),
+};
+const FACTS = Object.entries<Check<unknown>>(facts);
+
+/** Copies the facts that are set. One with a value of a newer version is left out. */
+export function toExecFacts(source: object): ExecFacts {
+  const known: Record<string, unknown> = {};
+  for (const [fact, check] of FACTS) {
+    const value: unknown = Reflect.get(source, fact);
+    if (Boolean(value) && parseWith(check, value).ok) known[fact] = value;
+  }
+  return known;
+}
+
+/** Whether every fact that is set has a known value. */
+export function hasValidFacts(source: Readonly<Record<string, unknown>>): boolean {
+  return FACTS.every(([fact, check]) => source[fact] === undefined || parseWith(check, source[fact]).ok);
+}
+
+const optional = {
+  occurrences: wholeNumber({ min: 0 }),
+  firstObservedTimestamp: timestamp,
+  ...facts,
   workloadName: name,
   workloadKind: text({ max: 63 }),
+  /** Of the process, in the host's pid namespace. */
   pid: wholeNumber({ min: 0, max: 4_194_304 }),
   uid: wholeNumber({ min: 0, max: 4_294_967_295 }),
+  /** Command name of the parent process: chosen by the tenant. */
   parentName: text({ max: 64 }),
   containerId: name,
   image: text({ max: 1024 }),

@@ -259,9 +259,34 @@ export const descriptor = {
                 },
                 "ViolationRecord": {
                   "oneofs": {
+                    "_reason": {
+                      "oneof": [
+                        "reason"
+                      ]
+                    },
+                    "_origin": {
+                      "oneof": [
+                        "origin"
+                      ]
+                    },
                     "_uid": {
                       "oneof": [
                         "uid"
+                      ]
+                    },
+                    "_foreignRoot": {
+                      "oneof": [
+                        "foreignRoot"
+                      ]
+                    },
+                    "_fileState": {
+                      "oneof": [
+                        "fileState"
+                      ]
+                    },
+                    "_loadedAs": {
+                      "oneof": [
+                        "loadedAs"
                       ]
                     }
                   },
@@ -320,11 +345,17 @@ export const descriptor = {
                     },
                     "reason": {
                       "type": "string",
-                      "id": 12
+                      "id": 12,
+                      "options": {
+                        "proto3_optional": true
+                      }
                     },
                     "origin": {
                       "type": "string",
-                      "id": 13
+                      "id": 13,
+                      "options": {
+                        "proto3_optional": true
+                      }
                     },
                     "pid": {
                       "type": "uint32",
@@ -358,17 +389,26 @@ export const descriptor = {
                     "foreignRoot": {
                       "type": "bool",
                       "id": 20,
-                      "protoName": "foreign_root"
+                      "protoName": "foreign_root",
+                      "options": {
+                        "proto3_optional": true
+                      }
                     },
                     "fileState": {
                       "type": "string",
                       "id": 21,
-                      "protoName": "file_state"
+                      "protoName": "file_state",
+                      "options": {
+                        "proto3_optional": true
+                      }
                     },
                     "loadedAs": {
                       "type": "string",
                       "id": 22,
-                      "protoName": "loaded_as"
+                      "protoName": "loaded_as",
+                      "options": {
+                        "proto3_optional": true
+                      }
                     }
                   }
                 },

@@ -78,17 +78,17 @@ export interface WireViolationRecord {
   readonly workloadKind: string;
   readonly occurrences: number | bigint;
   readonly firstObserved: WireTimestamp | null;
-  readonly reason: string;
-  readonly origin: string;
+  readonly reason?: string;
+  readonly origin?: string;
   readonly pid: number;
   readonly uid?: number;
   readonly parentName: string;
   readonly containerId: string;
   readonly image: string;
   readonly overflow: boolean;
-  readonly foreignRoot: boolean;
-  readonly fileState: string;
-  readonly loadedAs: string;
+  readonly foreignRoot?: boolean;
+  readonly fileState?: string;
+  readonly loadedAs?: string;
 }
 
 export interface WireObservationPage {
