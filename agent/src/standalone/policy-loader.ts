@@ -89,7 +89,9 @@ export function createPolicyLoader(parts: {
     async start() {
       const files = new Map(initial);
       initial = undefined;
-      const keys = [...files.values()].flatMap((each) => each.policies?.map(({ metadata }) => toPolicyKey(metadata)) ?? []);
+      const keys = [...files.values()].flatMap(
+        (each) => each.policies?.map(({ metadata }) => toPolicyKey(metadata)) ?? [],
+      );
       const needsLastGood = problems.size > 0 || new Set(keys).size < keys.length;
       for (const file of await store.files()) {
         if (needsLastGood) policies.restore(file, await store.read(file));
@@ -99,7 +101,10 @@ export function createPolicyLoader(parts: {
     },
     rejectedFiles: () => [
       ...Array.from(problems, ([file, problem]) => {
-        const kept = policies.inForceFor(file).map(({ metadata }) => toPolicyKey(metadata)).join(', ');
+        const kept = policies
+          .inForceFor(file)
+          .map(({ metadata }) => toPolicyKey(metadata))
+          .join(', ');
         return {
           file,
           problem: kept === '' ? problem : `${problem}; the last good version of ${kept} stays in force`,

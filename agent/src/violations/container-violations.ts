@@ -1,6 +1,11 @@
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { displayExecutable, type ExecutableKind } from '@runtime-enforcer/api/paths/executable-path';
-import { toExecFacts, type ExecFacts, type ViolationAction, type ViolationReason } from '@runtime-enforcer/api/resources/violation';
+import {
+  toExecFacts,
+  type ExecFacts,
+  type ViolationAction,
+  type ViolationReason,
+} from '@runtime-enforcer/api/resources/violation';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import type { NodeViolation } from './node-violation.ts';
@@ -15,12 +20,7 @@ const READINGS_WITHOUT_RECORD = 2;
 /** A single occurrence, seen by the kernel or found in `/proc`. */
 export type Occurrence = Pick<
   NodeViolation,
-  | 'executablePath'
-  | 'action'
-  | keyof ExecFacts
-  | 'pid'
-  | 'uid'
-  | 'parentName'
+  'executablePath' | 'action' | keyof ExecFacts | 'pid' | 'uid' | 'parentName'
 > & { readonly origin: NonNullable<NodeViolation['origin']>; readonly timeMs: number };
 
 interface Entry {

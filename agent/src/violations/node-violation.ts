@@ -1,8 +1,4 @@
-import {
-  VIOLATION_ACTIONS,
-  hasValidFacts,
-  type Violation,
-} from '@runtime-enforcer/api/resources/violation';
+import { VIOLATION_ACTIONS, hasValidFacts, type Violation } from '@runtime-enforcer/api/resources/violation';
 import type { RecordKey } from '../kernel/enforcer.ts';
 
 /**

@@ -159,6 +159,8 @@ it.each([
   { ...violation(), occurrences: -1 },
   { ...violation(), action: 'allow' },
   { ...violation(), reason: 'Because' },
+  { ...violation(), fileState: 'Lost' },
+  { ...violation(), readOnlyVolume: 'yes' },
   { ...violation(), containerId: undefined },
   { ...violation(), lastObservedTimestamp: 'soon' },
   { ...violation(), uid: 1.5 },

@@ -34,6 +34,7 @@ const violation: fc.Arbitrary<ReportedViolation> = fc.record(
     lastObservedTimestamp: time,
     reason: fc.constantFrom(...VIOLATION_REASONS),
     origin: fc.constantFrom(...EXEC_ORIGINS),
+    readOnlyVolume: fc.constant(true),
     pid: fc.integer({ min: 1, max: 4_194_304 }),
     uid: fc.nat({ max: 4_294_967_295 }),
     parentName: name,

@@ -394,6 +394,11 @@ spec:
                           - NoScratch
                           - NoPolicy
                           - Changed
+                          - Denied
+                      readOnlyVolume:
+                        type: boolean
+                        description: >-
+                          The file is on a volume that the container cannot write, which readOnlyVolumes can allow.
                       fileState:
                         type: string
                         description: >-
@@ -529,6 +534,11 @@ spec:
                               - NoScratch
                               - NoPolicy
                               - Changed
+                              - Denied
+                          readOnlyVolume:
+                            type: boolean
+                            description: >-
+                              The file is on a volume that the container cannot write, which readOnlyVolumes can allow.
                           fileState:
                             type: string
                             description: >-

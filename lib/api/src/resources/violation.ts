@@ -33,6 +33,7 @@ export const VIOLATION_REASONS = [
   'NoScratch',
   'NoPolicy',
   'Changed',
+  'Denied',
 ] as const;
 
 /** Repeats of one violation in a policy's status. Optional fields describe the latest occurrence. */
@@ -104,6 +105,8 @@ const facts = {
   /** The executable is a host file, which `foreignRoot: Allow` would allow. */
   foreignRoot: flag,
   ...FILE_FACT_FIELDS,
+  /** The file is on a volume that the container cannot write, which `readOnlyVolumes: Allow` would allow. */
+  readOnlyVolume: flag,
   origin: oneOf(EXEC_ORIGINS),
 };
 const FACTS = Object.entries<Check<unknown>>(facts);

@@ -288,6 +288,11 @@ export const descriptor = {
                       "oneof": [
                         "loadedAs"
                       ]
+                    },
+                    "_readOnlyVolume": {
+                      "oneof": [
+                        "readOnlyVolume"
+                      ]
                     }
                   },
                   "fields": {
@@ -406,6 +411,14 @@ export const descriptor = {
                       "type": "string",
                       "id": 22,
                       "protoName": "loaded_as",
+                      "options": {
+                        "proto3_optional": true
+                      }
+                    },
+                    "readOnlyVolume": {
+                      "type": "bool",
+                      "id": 23,
+                      "protoName": "read_only_volume",
                       "options": {
                         "proto3_optional": true
                       }

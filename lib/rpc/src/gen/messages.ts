@@ -89,6 +89,7 @@ export interface WireViolationRecord {
   readonly foreignRoot?: boolean;
   readonly fileState?: string;
   readonly loadedAs?: string;
+  readonly readOnlyVolume?: boolean;
 }
 
 export interface WireObservationPage {
