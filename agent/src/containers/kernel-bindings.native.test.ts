@@ -36,7 +36,7 @@ it('reports every container in the BPF maps', async () => {
   createPolicyWords(opened.maps).write(5, {
     list: 1,
     mode: 'monitor',
-    otherMountNamespaces: 'deny',
+    enabled: [],
   });
   const learned = slots.bind({ ...content, cgroupId: 70_002n, mountNamespace: 0, policyId: 0, learn: true });
   const bound = slots.bind(content);

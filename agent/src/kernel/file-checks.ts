@@ -1,5 +1,5 @@
 import { rename, rm } from 'node:fs/promises';
-import type { ImageCheck } from '@runtime-enforcer/api/policy/policy-digest';
+import type { FlagSetting } from '@runtime-enforcer/api/resources/rule-settings';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { AttachmentKind } from './load/attachment.ts';
 import type { CountFailure } from './failures.ts';
@@ -10,7 +10,9 @@ import { listPins, type PinDirectory } from './load/pins.ts';
 export const FILE_HOOKS = ['interpreter', 'mmap', 'mprotect', 'open'] as const;
 export type FileHook = (typeof FILE_HOOKS)[number];
 
-const HOOKS_BY_CHECK: Readonly<Record<ImageCheck, readonly FileHook[]>> = {
+const HOOKS_BY_CHECK: Readonly<Record<FlagSetting, readonly FileHook[]>> = {
+  otherMountNamespaces: [],
+  foreignRoot: [],
   drift: ['interpreter', 'open'],
   imageFiles: [],
   libraries: ['mmap', 'mprotect'],
@@ -24,7 +26,7 @@ export function isFileHook(name: string): name is FileHook {
 /** Keeps the programs for interpreters, libraries and scripts attached while a policy needs them. */
 export interface FileChecks {
   /** Replaces what `holder` needs. Programs are attached and detached in the background. */
-  require(holder: unknown, checks: readonly ImageCheck[] | undefined): void;
+  require(holder: unknown, checks: readonly FlagSetting[] | undefined): void;
   /** Resolves when exactly the required programs are attached. Rejects with the kernel's error. */
   reconcile(): Promise<void>;
 }

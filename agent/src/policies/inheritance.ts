@@ -1,10 +1,10 @@
 import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { withLibraryMark } from '@runtime-enforcer/api/policy/policy-digest';
+import { withMark } from '@runtime-enforcer/api/policy/policy-digest';
+import { LISTS } from '@runtime-enforcer/api/resources/rule-settings';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { viewOf } from '../kernel/bytes.ts';
 import type { CountFailure } from '../kernel/failures.ts';
-import { LIBRARY_MARK_BYTE } from '../kernel/gen/abi.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import { type AllowedTable, entryText } from '../kernel/maps.ts';
 import { isShortenedEntry } from '../kernel/shortened-entries.ts';
@@ -170,14 +170,17 @@ async function readLists(
   };
 }
 
-/** Parses an entry, and keeps the mark of a library. */
+const MARKS = new Set<string>(Object.values(LISTS).map(({ mark }) => mark));
+
+/** Parses an entry, and keeps the mark of its list. */
 function decode<T extends ExecutablePath | PathPattern>(
   text: Buffer,
   parse: (text: Buffer) => T | undefined,
 ): T | undefined {
-  if (text[0] !== LIBRARY_MARK_BYTE) return parse(text);
+  const mark = text.toString('latin1', 0, 1);
+  if (!MARKS.has(mark)) return parse(text);
   const entry = parse(text.subarray(1));
-  return entry === undefined ? undefined : withLibraryMark(entry);
+  return entry === undefined ? undefined : withMark(mark, entry);
 }
 
 /** Returns false if there is no entry to append. */

@@ -49,7 +49,7 @@ describe('policy table', () => {
     const side = used(await table.acquire('shop/web', 'side'));
     expect(wordOf(opened.maps, app.policyId)).toMatchObject({
       mode: 'protect',
-      otherMountNamespaces: 'deny',
+      enabled: [],
     });
     expect(allows(app.policyId, '/bin/a')).toBe(true);
     expect(allows(app.policyId, '/bin/c')).toBe(false);
@@ -122,13 +122,13 @@ describe('policy table', () => {
     const { policyId } = used(await table.acquire('shop/web', 'app'));
     const list = wordOf(opened.maps, policyId)?.list;
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }, { mode: 'monitor' }));
-    expect(wordOf(opened.maps, policyId)).toEqual({ list, mode: 'monitor', otherMountNamespaces: 'deny' });
+    expect(wordOf(opened.maps, policyId)).toEqual({ list, mode: 'monitor', enabled: [] });
     const rules = { app: { executables: { allowed: ['/bin/a'], otherMountNamespaces: 'unchecked' } } };
     await table.apply(examplePolicy('web', {}, { mode: 'monitor', rulesByContainer: rules }));
     expect(wordOf(opened.maps, policyId)).toEqual({
       list,
       mode: 'monitor',
-      otherMountNamespaces: 'unchecked',
+      enabled: ['otherMountNamespaces'],
     });
   });
 

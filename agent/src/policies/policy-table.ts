@@ -1,5 +1,6 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toNodeRules, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
+import { comparesWithImage } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -119,9 +120,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
 
   /** The programs must be attached before a policy that needs them is reported as ready. */
   const attachChecks = async (entry: PolicyEntry): Promise<Error | undefined> => {
-    const checks = Array.from(entry.rules.values()).flatMap(
-      ({ wantedSettings }) => wantedSettings.imageChecks ?? [],
-    );
+    const checks = Array.from(entry.rules.values()).flatMap(({ wantedSettings }) => wantedSettings.enabled);
     if (checks.length === 0) return undefined;
     try {
       fileChecks?.require(entry, checks);
@@ -165,7 +164,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       policyId,
       listed: rule.container !== UNLISTED,
       get checksImage() {
-        return rule.current?.settings.imageChecks !== undefined;
+        return rule.current?.settings.enabled.some(comparesWithImage) === true;
       },
       get stale() {
         return !entry.removed && ruleOf(entry, containerName) !== rule;

@@ -1,6 +1,7 @@
 import { uptime } from 'node:os';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { type RuleSettings, IMAGE_CHECKS, type ImageCheck } from '@runtime-enforcer/api/policy/policy-digest';
+import type { RuleSettings } from '@runtime-enforcer/api/policy/policy-digest';
+import { FLAG_SETTINGS, SETTINGS } from '@runtime-enforcer/api/resources/rule-settings';
 import { viewOf, readU64, u32, u64 } from '../kernel/bytes.ts';
 import type { FileChecks } from '../kernel/file-checks.ts';
 import { Mode, POLICY_FLAGS_SHIFT, POLICY_MODE_SHIFT, PolicyFlag } from '../kernel/gen/abi.ts';
@@ -9,13 +10,6 @@ import type { KernelMaps } from '../kernel/maps.ts';
 const NS_PER_MS = 1_000_000n;
 /** 500 years, which fit into 64 bits as nanoseconds. */
 const BOOT_MS_MAX = 500 * 365 * 86_400_000;
-
-const IMAGE_FLAGS: Readonly<Record<ImageCheck, number>> = {
-  drift: PolicyFlag.POLICY_DENIES_DRIFT,
-  imageFiles: PolicyFlag.POLICY_ALLOWS_IMAGE_FILES,
-  libraries: PolicyFlag.POLICY_DENIES_LIBRARIES,
-  memoryFiles: PolicyFlag.POLICY_DENIES_MEMORY_FILES,
-};
 
 /** A decoded 64-bit value of the `policies` map, with its entry of `monitor_windows`. */
 export interface PolicyWord extends Omit<RuleSettings, 'ownMode'> {
@@ -92,7 +86,7 @@ export function createPolicyWords(
       if (word.monitorUntilMs === undefined) windows.delete(id);
       else storeWindow(id, word.monitorUntilMs);
       store(id, encodePolicyWord(word));
-      fileChecks?.require(id, word.imageChecks);
+      fileChecks?.require(id, word.enabled);
     },
     clear(id) {
       store(id, 0n);
@@ -114,7 +108,7 @@ export function createPolicyWords(
         const hasWindow = hasFlag(word, PolicyFlag.POLICY_HAS_MONITOR_WINDOW);
         found.set(id, { ...decodePolicyWord(word), ...(hasWindow && { monitorUntilMs: readWindow(id) }) });
         taken.add(id);
-        fileChecks?.require(id, found.get(id)?.imageChecks);
+        fileChecks?.require(id, found.get(id)?.enabled);
       }
       return found;
     },
@@ -132,10 +126,8 @@ function hasFlag(word: bigint, flag: number): boolean {
 function encodePolicyWord({ list, mode, ...word }: PolicyWord): bigint {
   const code = mode === 'monitor' ? Mode.MODE_MONITOR : Mode.MODE_PROTECT;
   const flags =
-    (word.otherMountNamespaces === 'unchecked' ? PolicyFlag.POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED : 0) |
-    (word.imageChecks ?? []).reduce((all, check) => all | IMAGE_FLAGS[check], 0) |
+    word.enabled.reduce((all, name) => all | PolicyFlag[SETTINGS[name].flag], 0) |
     (word.hasPatterns === true ? PolicyFlag.POLICY_HAS_PATTERNS : 0) |
-    (word.allowsHostFiles === true ? PolicyFlag.POLICY_ALLOWS_HOST_FILES : 0) |
     (word.monitorUntilMs === undefined ? 0 : PolicyFlag.POLICY_HAS_MONITOR_WINDOW);
   return (
     BigInt(list) | (BigInt(code) << BigInt(POLICY_MODE_SHIFT)) | (BigInt(flags) << BigInt(POLICY_FLAGS_SHIFT))
@@ -145,15 +137,10 @@ function encodePolicyWord({ list, mode, ...word }: PolicyWord): bigint {
 /** Like the BPF program, treats every mode but `monitor` as `protect`. */
 export function decodePolicyWord(word: bigint): PolicyWord {
   const code = Number((word >> BigInt(POLICY_MODE_SHIFT)) & 255n);
-  const imageChecks = IMAGE_CHECKS.filter((check) => hasFlag(word, IMAGE_FLAGS[check]));
   return {
     list: Number(word & 0xffff_ffffn),
     mode: code === Mode.MODE_MONITOR ? 'monitor' : 'protect',
-    otherMountNamespaces: hasFlag(word, PolicyFlag.POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED)
-      ? 'unchecked'
-      : 'deny',
+    enabled: FLAG_SETTINGS.filter((name) => hasFlag(word, PolicyFlag[SETTINGS[name].flag])),
     ...(hasFlag(word, PolicyFlag.POLICY_HAS_PATTERNS) && { hasPatterns: true }),
-    ...(hasFlag(word, PolicyFlag.POLICY_ALLOWS_HOST_FILES) && { allowsHostFiles: true }),
-    ...(imageChecks.length > 0 && { imageChecks }),
   };
 }

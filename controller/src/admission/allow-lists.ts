@@ -1,9 +1,5 @@
-import {
-  allowedPatterns,
-  rulesByContainer,
-  allowedLibraries,
-  containerRules,
-} from '@runtime-enforcer/api/resources/container-rules';
+import { rulesByContainer, containerRules } from '@runtime-enforcer/api/resources/container-rules';
+import { LIST_NAMES, LISTS } from '@runtime-enforcer/api/resources/rule-settings';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import {
@@ -35,9 +31,9 @@ export function reviewAllowLists({ object }: Pick<AdmissionRequest, 'object'>): 
   // Other errors are reported in the policy's status.
   const findings: Findings = { errors: [] };
   for (const place of [['defaultRules'], ...Object.keys(rules).map((name) => ['rulesByContainer', name])]) {
-    for (const [field, check] of Object.entries({ allowedPatterns, allowedLibraries })) {
+    for (const field of LIST_NAMES.filter((name) => name !== 'allowed')) {
       const at = ['spec', ...place, 'executables', field];
-      check(at.reduce<unknown>((json, name) => fieldOf(json, name), object) ?? [], at, findings);
+      LISTS[field].check(at.reduce<unknown>((json, name) => fieldOf(json, name), object) ?? [], at, findings);
     }
     const [error] = findings.errors;
     if (error !== undefined) return refused(422, formatFieldError(error), { field: error.path });

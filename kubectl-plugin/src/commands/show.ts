@@ -1,6 +1,6 @@
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { IMAGE_CHECKS } from '@runtime-enforcer/api/policy/policy-digest';
+import { SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -91,9 +91,9 @@ function describeRules(terminal: Terminal, rules: RulesByContainer): void {
     const { allowed, allowedPatterns = [], otherMountNamespaces, foreignRoot } = executables;
     const note =
       (mode === undefined ? '' : `, ${mode} mode`) +
-      IMAGE_CHECKS.map((name) =>
-        executables[name] === undefined ? '' : `, ${name}: ${executables[name]}`,
-      ).join('') +
+      SWITCH_NAMES.filter((name) => name !== 'foreignRoot' && name !== 'otherMountNamespaces')
+        .map((name) => (executables[name] === undefined ? '' : `, ${name}: ${executables[name]}`))
+        .join('') +
       (foreignRoot === 'Allow' ? ', all host files' : '') +
       (otherMountNamespaces === 'unchecked' ? ', other mount namespaces unchecked' : '');
     terminal.write(`\n${bold(escapeUnprintable(container))} (${counted(allowed.length, 'path')}${note})\n`);

@@ -1,5 +1,5 @@
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import { type PolicyMode, imageSettings } from '@runtime-enforcer/api/resources/container-rules';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
@@ -66,7 +66,7 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [
           );
     const spec = { ...policy.spec, mode: mode ?? policy.spec.mode };
     const isAssumed = execs.some(({ containerName, fileState }) => {
-      const { drift, imageFiles } = imageSettings(rulesOf(spec, containerName)?.executables);
+      const { drift, imageFiles } = rulesOf(spec, containerName)?.executables ?? {};
       return fileState === undefined && (drift === 'Deny' || imageFiles === 'All');
     });
     if (isAssumed)

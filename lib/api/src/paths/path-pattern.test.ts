@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { allowedPatterns } from '../resources/container-rules.ts';
+import { LISTS } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from './executable-path.ts';
 import { explainExec } from '../policy/explain.ts';
 import { POLICY_LABEL } from '../resources/api-names.ts';
@@ -46,8 +46,8 @@ describe('a pattern', () => {
 
   it('shares its directory with at most 15 other shapes', () => {
     const shapes = (count: number) => Array.from({ length: count }, (_, i) => `/a/${'x'.repeat(i)}*`);
-    expect(parseWith(allowedPatterns, [...shapes(16), '/a/y*', '/b/**']).ok).toBe(true);
-    expect(parseWith(allowedPatterns, shapes(17)).ok).toBe(false);
+    expect(parseWith(LISTS.allowedPatterns.check, [...shapes(16), '/a/y*', '/b/**']).ok).toBe(true);
+    expect(parseWith(LISTS.allowedPatterns.check, shapes(17)).ok).toBe(false);
   });
 
   it('means the same to a regular expression, test, simulate and explain', () => {

@@ -1,10 +1,9 @@
 import { readPolicyBinding, containerMode, isCanary, isBoundByDefault, rulesOf } from './binding.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
-import { isListed, lookedUpInVolume } from '../paths/dated-directory.ts';
+import { comparesWithImage, SETTINGS, SWITCH_NAMES, isEnabled } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { isChanged, toFileFacts, type FileState } from '../resources/file-state.ts';
-import { decidePath } from './matcher.ts';
-import { findPattern } from '../paths/path-pattern.ts';
+import { decide, toAttempt, type MatcherStep } from './matcher.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { NodeIssue } from '../resources/workload-policy-status.ts';
 
@@ -131,19 +130,11 @@ function explainPolicy(exec: ExplainedExec, policy: WorkloadPolicy, steps: Expla
   } else {
     const source = policy.spec.rulesByContainer.has(container) ? 'yes' : 'no, so its defaultRules apply';
     steps.push({ question: named, answer: `${source}, with ${rules.allowed.length} allowed paths` });
-    const answer = isListed(rules.allowed, lookedUpInVolume(path)) ? 'yes' : 'no';
-    steps.push({ question: `Is ${path} one of them?`, answer });
-    if (answer === 'no' && rules.allowedPatterns !== undefined) {
-      const pattern = findPattern(rules.allowedPatterns, lookedUpInVolume(path).path);
-      steps.push({
-        question: 'Does a pattern match it?',
-        answer: pattern === undefined ? 'no' : `yes: ${pattern}`,
-      });
-    }
   }
-  steps.push(...imageSteps(rules, exec), ...modeSteps(policy, exec));
-
-  const decision = decidePath(policy.spec, container, path, toFileFacts(exec));
+  const taken: MatcherStep[] = [];
+  const decision = decide(policy.spec, toAttempt(container, path, toFileFacts(exec)), undefined, taken);
+  if (rules !== undefined) steps.push(...settingSteps(rules, taken, exec));
+  steps.push(...modeSteps(policy, exec));
   const common = { steps, ...(nodeIssue && { nodeIssue }) };
   if (decision.outcome !== 'violation') {
     const outcome = decision.outcome === 'allowed' ? 'allowed' : 'unrestricted';
@@ -162,18 +153,20 @@ function explainPolicy(exec: ExplainedExec, policy: WorkloadPolicy, steps: Expla
   };
 }
 
-function* imageSteps(
-  rules: ExecutableRules | undefined,
-  { fileState }: ExplainedExec,
+function* settingSteps(
+  rules: ExecutableRules,
+  taken: readonly MatcherStep[],
+  { fileState, path }: ExplainedExec,
 ): Generator<ExplainedStep> {
-  if (rules?.imageFiles !== 'All' && rules?.drift !== 'Deny') return;
-  const question = 'Is it an unchanged file of the image?';
-  if (fileState === 'Volume') yield { question, answer: 'no: it is on a volume, so it must be listed' };
-  else if (isChanged(fileState))
-    yield { question, answer: rules.drift === 'Deny' ? 'no, and drift is Deny' : 'no, so it must be listed' };
-  else {
-    const effect = rules.imageFiles === 'All' ? ', and imageFiles is All' : '';
-    yield { question, answer: `assumed to be${effect}; --changed shows the other case` };
+  if (SWITCH_NAMES.some((name) => comparesWithImage(name) && isEnabled(rules, name))) {
+    const changed = isChanged(fileState) ? 'no' : 'assumed to be; --changed shows the other case';
+    const answer = fileState === 'Volume' ? 'no: it is on a volume' : changed;
+    yield { question: 'Is it an unchanged file of the image?', answer };
+  }
+  for (const { setting, holds, pattern } of taken) {
+    if (rules[setting] === undefined && !holds) continue;
+    const answer = pattern === undefined ? (holds ? 'yes' : 'no') : `yes: ${pattern}`;
+    yield { question: SETTINGS[setting].question.replace('PATH', () => path), answer };
   }
 }
 

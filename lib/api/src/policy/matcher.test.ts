@@ -1,7 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutableKind } from '../paths/executable-path.ts';
-import { decide, type ExecAttempt } from './matcher.ts';
+import { decide, type ExecAttempt, type MatcherStep } from './matcher.ts';
+import { FILE_STATES, FILE_USES } from '../resources/file-state.ts';
+import { SETTINGS } from '../resources/rule-settings.ts';
 import { parseWorkloadPolicy, type WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -110,6 +112,22 @@ describe('decide', () => {
     const path = `/${'a'.repeat(508)}`;
     expect(decide(policyOf(rules([path])), attempt(path))).toEqual({ outcome: 'allowed' });
     expect(decide(policyOf(rules([path])), attempt(path), 508)).toEqual(violation('TooLong'));
+  });
+
+  it('consults every setting of the table', () => {
+    const strict = policyOf(rules([], { drift: 'Deny' }));
+    const places: Partial<ExecAttempt>[] = [
+      {},
+      { kind: 'memfd' },
+      { mountNamespace: 'other' },
+      { foreignRoot: true },
+    ];
+    const steps: MatcherStep[] = [];
+    for (const place of places)
+      for (const fileState of FILE_STATES)
+        for (const loadedAs of FILE_USES)
+          decide(strict, attempt('/a', { ...place, fileState, loadedAs }), undefined, steps);
+    expect(steps.map(({ setting }) => setting).sort()).toEqual(Object.keys(SETTINGS).sort());
   });
 
   it('allows exactly the paths of the list', () => {

@@ -1,5 +1,14 @@
 import { containerMode, rulesOf } from './binding.ts';
-import { type ExecutableRules, imageSettings, isPattern } from '../resources/container-rules.ts';
+import type { ExecutableRules } from '../resources/container-rules.ts';
+import {
+  entriesOf,
+  isEnabled,
+  isPattern,
+  type ListEntry,
+  type ListName,
+  type SettingName,
+  type SwitchName,
+} from '../resources/rule-settings.ts';
 import { isListed, lookedUpInVolume } from '../paths/dated-directory.ts';
 import {
   executablePathBytes,
@@ -9,7 +18,7 @@ import {
   type ExecutablePath,
 } from '../paths/executable-path.ts';
 import { isChanged, toFileFacts, type FileFacts } from '../resources/file-state.ts';
-import { findPattern, type PathPattern } from '../paths/path-pattern.ts';
+import { findPattern } from '../paths/path-pattern.ts';
 import type { ViolationAction, ViolationReason } from '../resources/violation.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
@@ -35,44 +44,53 @@ export type Decision =
   | { readonly outcome: 'unchecked' }
   | { readonly outcome: 'violation'; readonly action: ViolationAction; readonly reason: ViolationReason };
 
+/** A setting that the matcher consulted: whether the switch is on, or the list has the file. */
+export interface MatcherStep {
+  readonly setting: SettingName;
+  readonly holds: boolean;
+  readonly pattern?: string;
+}
+
+export type DecidingSpec = Pick<
+  WorkloadPolicySpec,
+  'mode' | 'unlistedContainers' | 'rulesByContainer' | 'defaultRules'
+>;
+
+export type ExecFacts = Partial<Omit<ExecAttempt, 'container' | 'path' | 'shortened'>>;
+
 const REASON_BY_KIND = {
   deleted: 'Unlinked',
   memfd: 'Memfd',
   foreignMount: 'ForeignMount',
 } as const satisfies Record<Exclude<ExecutableKind, 'file'>, ViolationReason>;
 
-/** Decides an exec exactly like the kernel program. `maxPathBytes` is 508 before Linux 5.11. */
+/**
+ * Decides an exec exactly like the kernel program. `maxPathBytes` is 508 before Linux 5.11. `steps` receives each
+ * setting that was consulted, in order.
+ */
 export function decide(
-  policy: Pick<WorkloadPolicySpec, 'mode' | 'unlistedContainers' | 'rulesByContainer' | 'defaultRules'>,
+  policy: DecidingSpec,
   attempt: ExecAttempt,
   maxPathBytes = MAX_PATH_BYTES,
+  steps: MatcherStep[] = [],
 ): Decision {
   const rules = rulesOf(policy, attempt.container)?.executables;
   if (rules === undefined && policy.unlistedContainers === 'allow') return { outcome: 'unrestricted' };
-  if (attempt.mountNamespace === 'other' && rules?.otherMountNamespaces === 'unchecked') {
-    return { outcome: 'unchecked' };
-  }
-  if (attempt.foreignRoot === true && rules?.foreignRoot === 'Allow') return { outcome: 'unchecked' };
-  const reason = isExempt(rules, attempt) ? undefined : violationReason(rules, attempt, maxPathBytes);
-  if (reason === undefined) return { outcome: 'allowed' };
+  const result = match(createReader(rules, attempt, steps), attempt, maxPathBytes);
+  if (result === 'allowed' || result === 'unchecked') return { outcome: result };
   const action = attempt.loadedAs === 'Script' ? 'monitor' : containerMode(policy, attempt.container);
+  const reason = rules === undefined && result === 'Unlisted' ? 'UnlistedContainer' : result;
   return { outcome: 'violation', action, reason };
 }
 
-/** Like {@link decide}, for the path of a regular file. A dated directory in it is assumed to be a kubelet volume. */
-export function decidePath(
-  policy: Parameters<typeof decide>[0],
+/** The exec of a path. A dated directory in it is assumed to be a kubelet volume. */
+export function toAttempt(
   container: string,
   path: ExecutablePath | undefined,
-  {
-    mountNamespace = 'own',
-    foreignRoot = false,
-    kind = 'file',
-    ...facts
-  }: Partial<Omit<ExecAttempt, 'container' | 'path' | 'shortened'>> = {},
-): Decision {
+  { mountNamespace = 'own', foreignRoot = false, kind = 'file', ...facts }: ExecFacts = {},
+): ExecAttempt {
   const bytes = path === undefined ? new Uint8Array() : executablePathBytes(lookedUpInVolume(path).path);
-  return decide(policy, {
+  return {
     container,
     path: bytes,
     shortened: true,
@@ -80,7 +98,17 @@ export function decidePath(
     ...toFileFacts(facts),
     mountNamespace,
     foreignRoot,
-  });
+  };
+}
+
+/** Like {@link decide}, for {@link toAttempt}. */
+export function decidePath(
+  policy: DecidingSpec,
+  container: string,
+  path: ExecutablePath | undefined,
+  facts?: ExecFacts,
+): Decision {
+  return decide(policy, toAttempt(container, path, facts));
 }
 
 /** Whether an allow-list has this very path, or a pattern that matches it. */
@@ -91,52 +119,76 @@ export function isCovered(rules: ExecutableRules | undefined, path: ExecutablePa
   );
 }
 
-/** Whether the file may run without being on the allow-list. */
-function isExempt(rules: ExecutableRules | undefined, attempt: ExecAttempt): boolean {
-  const { path, kind, mountNamespace, foreignRoot = false, loadedAs = 'Program' } = attempt;
-  const { fileState = kind === 'file' && !foreignRoot && path[0] === SLASH ? 'Image' : 'Volume' } = attempt;
-  const { drift, imageFiles, libraries, memoryFiles } = imageSettings(rules);
-  if (loadedAs === 'Program')
-    return fileState === 'Image' && imageFiles === 'All' && mountNamespace === 'own';
-  if (
-    fileState === 'Image' ||
-    (fileState === 'Volume' && (mountNamespace === 'other' || loadedAs === 'Script'))
-  )
-    return true;
-  if (loadedAs !== 'Library') return drift === 'Allow';
-  if (kind === 'memfd') return memoryFiles === 'Allow';
-  if (libraries === 'Allow') return true;
-  const entries = rules?.allowedLibraries ?? [];
-  const paths = entries.filter((entry): entry is ExecutablePath => !isPattern(entry));
-  const hasPath = mountNamespace === 'own' && kind !== 'foreignMount' && !foreignRoot;
-  return hasPath && isOnList(paths, entries.filter(isPattern), attempt);
+/** The only access to the rules, so that every setting that matters becomes a step. */
+interface Reader {
+  isOn(setting: SwitchName): boolean;
+  lists(setting: ListName): boolean;
 }
 
-function isOnList(
-  paths: readonly ExecutablePath[],
-  patterns: readonly PathPattern[] | undefined,
-  { path, shortened = false }: ExecAttempt,
-): boolean {
-  if (findPattern(patterns, path) !== undefined) return true;
-  const parsed = executablePathFromBytes(path);
-  return parsed.ok && isListed(paths, { path: parsed.value, shortened });
-}
-
-function violationReason(
+function createReader(
   rules: ExecutableRules | undefined,
   attempt: ExecAttempt,
+  steps: MatcherStep[],
+): Reader {
+  const take = (step: MatcherStep): boolean => {
+    if (!steps.some(({ setting }) => setting === step.setting)) steps.push(step);
+    return step.holds;
+  };
+  return {
+    isOn: (setting) => take({ setting, holds: isEnabled(rules, setting) }),
+    lists(setting) {
+      const entry = findEntry(rules, setting, attempt);
+      const isMatch = entry !== undefined && setting !== 'allowed' && isPattern(entry);
+      return take({ setting, holds: entry !== undefined, ...(isMatch && { pattern: entry }) });
+    },
+  };
+}
+
+function findEntry(
+  rules: ExecutableRules | undefined,
+  setting: ListName,
+  { path, shortened = false }: ExecAttempt,
+): ListEntry | undefined {
+  if (setting === 'allowedPatterns') return findPattern(rules?.allowedPatterns, path);
+  const entries = entriesOf(rules, setting);
+  if (entries.length === 0) return undefined;
+  const parsed = executablePathFromBytes(path);
+  const exact = parsed.ok ? parsed.value : undefined;
+  if (setting === 'allowed')
+    return exact && isListed(rules?.allowed ?? [], { path: exact, shortened }) ? exact : undefined;
+  return entries.find((entry) => entry === exact) ?? findPattern(entries.filter(isPattern), path);
+}
+
+function match(
+  rules: Reader,
+  attempt: ExecAttempt,
   maxPathBytes: number,
-): ViolationReason | undefined {
+): 'allowed' | 'unchecked' | ViolationReason {
   const { path, kind, mountNamespace, foreignRoot = false, fileState, loadedAs } = attempt;
+  if (mountNamespace === 'other' && rules.isOn('otherMountNamespaces')) return 'unchecked';
+  if (foreignRoot && rules.isOn('foreignRoot')) return 'unchecked';
+  if (isExempt(rules, attempt)) return 'allowed';
   if (mountNamespace === 'other') return 'OtherMountNamespace';
   if (kind !== 'file') return REASON_BY_KIND[kind];
   if (foreignRoot) return 'ForeignMount';
   if (path[0] !== SLASH) return 'Unresolved';
   if (path.length > maxPathBytes) return 'TooLong';
-  if (rules === undefined) return 'UnlistedContainer';
-  if (isChanged(fileState) && (rules.drift === 'Deny' || loadedAs === 'Library')) return 'Changed';
-  if (isOnList(rules.allowed, rules.allowedPatterns, attempt)) return undefined;
-  return isChanged(fileState) && rules.imageFiles === 'All' ? 'Changed' : 'Unlisted';
+  if (isChanged(fileState) && (loadedAs === 'Library' || rules.isOn('drift'))) return 'Changed';
+  if (rules.lists('allowed') || rules.lists('allowedPatterns')) return 'allowed';
+  return isChanged(fileState) && rules.isOn('imageFiles') ? 'Changed' : 'Unlisted';
+}
+
+/** Whether the file may run without being on the allow-list. */
+function isExempt(rules: Reader, attempt: ExecAttempt): boolean {
+  const { path, kind, mountNamespace, foreignRoot = false, loadedAs = 'Program' } = attempt;
+  const { fileState = kind === 'file' && !foreignRoot && path[0] === SLASH ? 'Image' : 'Volume' } = attempt;
+  const isOwn = mountNamespace === 'own';
+  if (loadedAs === 'Program') return fileState === 'Image' && isOwn && rules.isOn('imageFiles');
+  if (fileState === 'Image' || (fileState === 'Volume' && (!isOwn || loadedAs === 'Script'))) return true;
+  if (loadedAs !== 'Library') return !rules.isOn('drift');
+  if (kind === 'memfd') return !rules.isOn('memoryFiles');
+  if (!rules.isOn('libraries')) return true;
+  return isOwn && kind !== 'foreignMount' && !foreignRoot && rules.lists('allowedLibraries');
 }
 
 const SLASH = 0x2f;

@@ -1,12 +1,17 @@
 import { hash } from 'node:crypto';
+import { withExecutables, type PolicyMode } from '../resources/container-rules.ts';
 import {
-  withExecutables,
-  type ExecutableRules,
-  type OtherMountNamespaces,
-  type PolicyMode,
-  imageSettings,
+  entriesOf,
+  FLAG_SETTINGS,
+  isEnabled,
   isPattern,
-} from '../resources/container-rules.ts';
+  LIST_NAMES,
+  LISTS,
+  SWITCHES,
+  type FlagSetting,
+  type ListEntry,
+  type Settings,
+} from '../resources/rule-settings.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
@@ -15,23 +20,15 @@ import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 export const UNLISTED = '*';
 /** The rule name of `defaultRules`. */
 export const DEFAULT_RULES = '+';
-/** Precedes the entries of `allowedLibraries` in an allow-list, so that they match no exec. */
-export const LIBRARY_MARK = 'L';
-
-/** The settings that compare files with the image, in the order of the digest. */
-export const IMAGE_CHECKS = ['drift', 'imageFiles', 'libraries', 'memoryFiles'] as const;
-export type ImageCheck = (typeof IMAGE_CHECKS)[number];
 
 /** Each node reports a digest per policy; a full SHA-256 would dominate the traffic. */
 export const POLICY_DIGEST_BYTES = 16;
 
 /** What a node enforces for a container, apart from its allow-list and the mode of the policy. */
 export interface RuleSettings {
-  readonly otherMountNamespaces: OtherMountNamespaces;
-  readonly allowsHostFiles?: true;
+  /** In the order of `FLAG_SETTINGS`. */
+  readonly enabled: readonly FlagSetting[];
   readonly ownMode?: PolicyMode;
-  /** Those that are `Deny` or `All`. Never empty. */
-  readonly imageChecks?: readonly ImageCheck[];
   /** The end of the monitor window, in milliseconds since 1970. */
   readonly monitorUntilMs?: number;
 }
@@ -62,37 +59,28 @@ export function toNodeRules({
     container,
     ...toListEntries(executables),
     settings: {
-      ...toImageChecks(executables),
-      otherMountNamespaces: executables.otherMountNamespaces,
-      ...(executables.foreignRoot === 'Allow' && { allowsHostFiles: true }),
+      enabled: FLAG_SETTINGS.filter((name) => isEnabled(executables, name)),
       ...(mode !== undefined && { ownMode: mode }),
       ...(allowPodMonitorUntil !== undefined && { monitorUntilMs: Date.parse(allowPodMonitorUntil) }),
     },
   }));
 }
 
-function toListEntries({
-  allowed,
-  allowedPatterns = [],
-  allowedLibraries,
-}: ExecutableRules): Pick<NodeRule, 'paths' | 'patterns'> {
-  if (allowedLibraries === undefined) return { paths: allowed, patterns: allowedPatterns };
-  const entries = { paths: [...allowed], patterns: [...allowedPatterns] };
-  for (const library of allowedLibraries) {
-    if (isPattern(library)) entries.patterns.push(withLibraryMark(library));
-    else entries.paths.push(withLibraryMark(library));
+function toListEntries(settings: Settings): Pick<NodeRule, 'paths' | 'patterns'> {
+  const entries = { paths: [...(settings.allowed ?? [])], patterns: [...(settings.allowedPatterns ?? [])] };
+  for (const name of LIST_NAMES) {
+    const { mark } = LISTS[name];
+    for (const entry of mark === '' ? [] : entriesOf(settings, name)) {
+      if (isPattern(entry)) entries.patterns.push(withMark(mark, entry));
+      else entries.paths.push(withMark(mark, entry));
+    }
   }
   return entries;
 }
 
-export function withLibraryMark<T extends ExecutablePath | PathPattern>(entry: T): T {
-  return `${LIBRARY_MARK}${entry}` as T;
-}
-
-function toImageChecks(executables: ExecutableRules): Pick<RuleSettings, 'imageChecks'> {
-  const settings = imageSettings(executables);
-  const imageChecks = IMAGE_CHECKS.filter((name) => settings[name] === 'Deny' || settings[name] === 'All');
-  return imageChecks.length === 0 ? {} : { imageChecks };
+/** An entry as the kernel stores it. With a mark it matches no plain lookup. */
+export function withMark<T extends ListEntry>(mark: string, entry: T): T {
+  return `${mark}${entry}` as T;
 }
 
 /** A container with its settings and the digest of its allow-list. */
@@ -116,12 +104,19 @@ export function policyDigest(spec: EnforcedSpec): string {
 export function rulesDigest(rules: readonly RuleDigest[]): string {
   const sorted = rules
     .toSorted(([one], [other]) => (one < other ? -1 : 1))
-    .map(
-      ([container, { otherMountNamespaces, allowsHostFiles, ownMode, monitorUntilMs, imageChecks }, list]) =>
-        [container, otherMountNamespaces, list, allowsHostFiles, ownMode, monitorUntilMs, imageChecks].filter(
-          (field) => field !== undefined,
-        ),
-    );
+    .map(([container, { enabled, ownMode, monitorUntilMs }, list]) => {
+      // The two oldest settings have fields of their own.
+      const named = enabled.filter((name) => name !== 'otherMountNamespaces' && name !== 'foreignRoot');
+      return [
+        container,
+        SWITCHES.otherMountNamespaces[enabled.includes('otherMountNamespaces') ? 'on' : 'off'],
+        list,
+        enabled.includes('foreignRoot') || undefined,
+        ownMode,
+        monitorUntilMs,
+        named.length > 0 ? named : undefined,
+      ].filter((field) => field !== undefined);
+    });
   return hash('sha256', JSON.stringify(sorted)).slice(0, POLICY_DIGEST_BYTES * 2);
 }
 

@@ -1,5 +1,6 @@
 import { rulesOf } from './binding.ts';
-import { executablePath, POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
+import { POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
+import { executablePath } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { formatFieldPath, type Parsed } from '../schema/field-error.ts';
 import { FILE_FACT_FIELDS, toFileFacts, type FileFacts } from '../resources/file-state.ts';

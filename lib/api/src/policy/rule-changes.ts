@@ -1,9 +1,12 @@
+import { type RulesByContainer, withExecutables, type ContainerRules } from '../resources/container-rules.ts';
 import {
-  type RulesByContainer,
-  withExecutables,
-  type ContainerRules,
-  imageSettings,
-} from '../resources/container-rules.ts';
+  entriesOf,
+  LIST_NAMES,
+  LISTS,
+  SWITCH_NAMES,
+  switchValue,
+  type SettingName,
+} from '../resources/rule-settings.ts';
 import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '../resources/limits.ts';
@@ -23,8 +26,8 @@ export function allRules({
     : new Map(rulesByContainer).set(OTHER_CONTAINERS, defaultRules);
 }
 
-/** The changes of one container's allow-list. */
-export interface RulesDifference extends Partial<ReturnType<typeof imageSettings>> {
+/** The changes of one container's allow-list, and the new value of each setting that changed. */
+export interface RulesDifference extends Readonly<Partial<Record<SettingName | 'mode', string>>> {
   readonly containerName: string;
   /** `added`, `removed`: only one side names the container. */
   readonly container: 'added' | 'removed' | 'both';
@@ -33,11 +36,6 @@ export interface RulesDifference extends Partial<ReturnType<typeof imageSettings
   readonly common: number;
   /** Present if the patterns differ. */
   readonly patterns?: { readonly added: readonly PathPattern[]; readonly removed: readonly PathPattern[] };
-  /** The new value of each setting that changed. */
-  readonly otherMountNamespaces?: string;
-  readonly foreignRoot?: string;
-  readonly allowedLibraries?: string;
-  readonly mode?: string;
 }
 
 /** Returns the containers that differ, sorted by name. */
@@ -73,13 +71,12 @@ function compareLists<T extends string>(
 
 function settingsOf(rules: ContainerRules | undefined): Readonly<Record<string, string>> {
   const { mode = 'that of the policy', executables } = withExecutables(rules, {});
-  return {
-    otherMountNamespaces: executables.otherMountNamespaces,
-    foreignRoot: executables.foreignRoot ?? 'Deny',
-    ...imageSettings(executables),
-    allowedLibraries: `[${(executables.allowedLibraries ?? []).toSorted().join(', ')}]`,
-    mode,
-  };
+  const lists = LIST_NAMES.filter((name) => LISTS[name].mark !== '');
+  return Object.fromEntries([
+    ...SWITCH_NAMES.map((name) => [name, switchValue(executables, name)] as const),
+    ...lists.map((name) => [name, `[${entriesOf(executables, name).toSorted().join(', ')}]`] as const),
+    ['mode', mode],
+  ]);
 }
 
 export type RulesRefusal =

@@ -1,6 +1,7 @@
 import { Ajv } from 'ajv';
 import { describe, expect, it } from 'vitest';
-import { OTHER_MOUNT_NAMESPACES, POLICY_MODES } from './container-rules.ts';
+import { POLICY_MODES } from './container-rules.ts';
+import { SETTINGS, SWITCHES } from './rule-settings.ts';
 import { MAX_PATH_BYTES, MAX_PATH_TEXT_CHARACTERS } from '../paths/executable-path.ts';
 import { EXEC_ORIGINS } from './exec-origin.ts';
 import {
@@ -88,6 +89,14 @@ describe('the CRDs', () => {
     );
   });
 
+  it('have every setting of the table, with its values and a description', () => {
+    const { properties = {} } = at(policySchema, '.spec.defaultRules.executables');
+    expect(Object.keys(properties).sort()).toEqual(Object.keys(SETTINGS).sort());
+    for (const [name, node] of Object.entries(properties)) expect(node['description'], name).toBeDefined();
+    for (const [name, { off, on }] of Object.entries(SWITCHES))
+      expect(new Set(properties[name]?.['enum'] as string[]), name).toEqual(new Set([off, on]));
+  });
+
   it('state the bounds that the code enforces', () => {
     expect({
       containers: at(policySchema, '.spec.rulesByContainer')['maxProperties'],
@@ -127,7 +136,6 @@ describe('the CRDs', () => {
   it.each([
     ['.spec.mode', POLICY_MODES],
     ['.spec.unlistedContainers', UNLISTED_CONTAINERS],
-    ['.spec.rulesByContainer.*.executables.otherMountNamespaces', OTHER_MOUNT_NAMESPACES],
     ['.status.phase', POLICY_PHASES],
     ['.status.nodesWithIssues.*.code', NODE_CODES],
     ['.status.violations[].action', VIOLATION_ACTIONS],

@@ -1,8 +1,5 @@
-import {
-  DEFAULT_OTHER_MOUNT_NAMESPACES,
-  type RulesByContainer,
-  type ContainerRules,
-} from './container-rules.ts';
+import type { RulesByContainer, ContainerRules } from './container-rules.ts';
+import { entriesOf, LIST_NAMES, SWITCHES } from './rule-settings.ts';
 import { API_VERSION, WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from './api-names.ts';
 import type { ObjectMeta } from './object-meta.ts';
 import { DEFAULT_UNLISTED_CONTAINERS, type WorkloadPolicy } from './workload-policy.ts';
@@ -58,15 +55,17 @@ function rulesObject(rules: RulesByContainer): PlainObject {
 }
 
 function containerRulesObject({ mode, executables }: ContainerRules): PlainObject {
-  const { allowed, allowedPatterns, allowedLibraries, otherMountNamespaces, ...settings } = executables;
+  const { otherMountNamespaces, ...settings } = executables;
+  const lists = LIST_NAMES.filter((name) => executables[name] !== undefined);
+  const sorted = Object.fromEntries(lists.map((name) => [name, entriesOf(executables, name).toSorted()]));
   return {
     ...(mode !== undefined && { mode }),
     executables: {
-      allowed: allowed.toSorted(),
-      ...(allowedPatterns && { allowedPatterns: allowedPatterns.toSorted() }),
-      ...(allowedLibraries && { allowedLibraries: allowedLibraries.toSorted() }),
+      // The first spread puts the lists first, the last one sorts them.
+      ...sorted,
       ...settings,
-      ...(otherMountNamespaces !== DEFAULT_OTHER_MOUNT_NAMESPACES && { otherMountNamespaces }),
+      ...sorted,
+      ...(otherMountNamespaces !== SWITCHES.otherMountNamespaces.off && { otherMountNamespaces }),
     },
   };
 }

@@ -1,5 +1,6 @@
 import { conditions, type Condition } from './condition.ts';
-import { executablePath, rulesByContainer, type RulesByContainer } from './container-rules.ts';
+import { rulesByContainer, type RulesByContainer } from './container-rules.ts';
+import { executablePath } from './rule-settings.ts';
 import { EXEC_ORIGINS, type ExecOrigin } from './exec-origin.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { Parsed } from '../schema/field-error.ts';

@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { EXEC_ORIGINS } from '../resources/exec-origin.ts';
 import { API_VERSION, WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from '../resources/api-names.ts';
 import { isObject } from '../schema/validators.ts';
+import { SWITCHES } from '../resources/rule-settings.ts';
 import { VIOLATION_REASONS } from '../resources/violation.ts';
 import { NODE_CODES } from '../resources/workload-policy-status.ts';
 
@@ -83,17 +84,13 @@ const time = fc.constantFrom('2026-01-31T12:00:00Z', '2026-01-31T12:00:00.123456
 const name = fc.constantFrom('web', 'node-1', '...', 'x'.repeat(253));
 const count = fc.nat();
 
-const permission = fc.constantFrom('Allow', 'Deny');
 const containerRules = record({
   mode: fc.constantFrom('monitor', 'protect'),
   executables: record({
-    foreignRoot: permission,
-    drift: permission,
-    imageFiles: fc.constantFrom('Listed', 'All'),
-    libraries: permission,
-    memoryFiles: permission,
     allowed: fc.uniqueArray(pathText, { maxLength: 6 }),
-    otherMountNamespaces: fc.constantFrom('deny', 'unchecked'),
+    ...Object.fromEntries(
+      Object.entries(SWITCHES).map(([setting, { off, on }]) => [setting, fc.constantFrom(off, on)]),
+    ),
   }),
 });
 const rulesByContainer = fc.dictionary(containerName, containerRules, { maxKeys: 4 });

@@ -1,0 +1,207 @@
+import { executablePathBytes, parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
+import {
+  findExcessShape,
+  parsePathPattern,
+  PATTERN_LIMITS,
+  type PathPattern,
+} from '../paths/path-pattern.ts';
+import { fieldError, quote, type Parsed, type PathSegment } from '../schema/field-error.ts';
+import { list, mapped, oneOf, report, type Check } from '../schema/validators.ts';
+import { MAX_PATHS_PER_CONTAINER } from './limits.ts';
+
+/** Below every limit of a pattern, with room for the mark of the entry in the BPF maps. */
+const MAX_MARKED_BYTES = 240;
+
+export type ListEntry = ExecutablePath | PathPattern;
+
+export const executablePath: Check<ExecutablePath> = pathText(parseExecutablePath);
+
+interface Setting {
+  readonly check: Check<unknown>;
+  /** Whether switching it on, or adding an entry, lets more or less run. */
+  readonly effect: 'permits' | 'restricts';
+  /** The `policy_flag` of bpf/abi.h that is set while it is on, or has entries. Such settings are in the digest. */
+  readonly flag?: `POLICY_${string}`;
+  /** Its step in `explain`. `PATH` stands for the file. */
+  readonly question: string;
+}
+
+interface ListSetting extends Setting {
+  /** Precedes its entries in the allow-list of the kernel, and in the digest. */
+  readonly mark: string;
+}
+
+interface SwitchSetting extends Setting {
+  readonly off: string;
+  readonly on: string;
+  /** An earlier switch whose state it has when absent. Otherwise absent means off. */
+  readonly follows?: string;
+  /** It needs a root on an overlay. */
+  readonly comparesWithImage?: true;
+}
+
+/** The lists of `executables`. */
+export const LISTS = {
+  allowed: {
+    check: pathSet(executablePath),
+    mark: '',
+    effect: 'permits',
+    question: 'Is PATH one of them?',
+  },
+  allowedPatterns: {
+    check: withinShapeLimit(pathSet(pathText(parsePathPattern))),
+    mark: '',
+    effect: 'permits',
+    question: 'Does a pattern match it?',
+  },
+  allowedLibraries: {
+    check: withinShapeLimit(pathSet(pathText(parseMarkedEntry))),
+    mark: 'L',
+    effect: 'permits',
+    question: 'Is it in allowedLibraries?',
+  },
+} as const satisfies Record<string, ListSetting>;
+
+/** The switches of `executables`. The digest depends on their order, so new ones go last. */
+export const SWITCHES = {
+  otherMountNamespaces: {
+    ...values('deny', 'unchecked'),
+    flag: 'POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED',
+    effect: 'permits',
+    question: 'Are other mount namespaces left unchecked?',
+  },
+  foreignRoot: {
+    ...values('Deny', 'Allow'),
+    flag: 'POLICY_ALLOWS_HOST_FILES',
+    effect: 'permits',
+    question: 'May files of the host run?',
+  },
+  drift: {
+    ...values('Allow', 'Deny'),
+    flag: 'POLICY_DENIES_DRIFT',
+    effect: 'restricts',
+    comparesWithImage: true,
+    question: 'Are files that were changed or created in the container forbidden?',
+  },
+  imageFiles: {
+    ...values('Listed', 'All'),
+    flag: 'POLICY_ALLOWS_IMAGE_FILES',
+    effect: 'permits',
+    comparesWithImage: true,
+    question: 'May every unchanged file of the image run?',
+  },
+  libraries: {
+    ...values('Allow', 'Deny'),
+    follows: 'drift',
+    flag: 'POLICY_DENIES_LIBRARIES',
+    effect: 'restricts',
+    comparesWithImage: true,
+    question: 'Are libraries that are not from the image forbidden?',
+  },
+  memoryFiles: {
+    ...values('Allow', 'Deny'),
+    follows: 'libraries',
+    flag: 'POLICY_DENIES_MEMORY_FILES',
+    effect: 'restricts',
+    comparesWithImage: true,
+    question: 'Is code in memory files forbidden?',
+  },
+} as const satisfies Record<string, SwitchSetting>;
+
+export const SETTINGS = { ...LISTS, ...SWITCHES };
+
+export type ListName = keyof typeof LISTS;
+export type SwitchName = keyof typeof SWITCHES;
+export type SettingName = keyof typeof SETTINGS;
+/** A setting that has a flag in the kernel. */
+export type FlagSetting = {
+  [N in SettingName]: (typeof SETTINGS)[N] extends { flag: string } ? N : never;
+}[SettingName];
+
+/** The `executables` of a container as they are written. */
+export type Settings = {
+  readonly [N in SettingName]?: (typeof SETTINGS)[N]['check'] extends Check<infer T> ? Readonly<T> : never;
+};
+
+export const LIST_NAMES = Object.keys(LISTS) as readonly ListName[];
+export const SWITCH_NAMES = Object.keys(SWITCHES) as readonly SwitchName[];
+export const FLAG_SETTINGS = [...SWITCH_NAMES, ...LIST_NAMES].filter(
+  (name): name is FlagSetting => 'flag' in SETTINGS[name],
+);
+export const SETTING_CHECKS = Object.fromEntries(
+  Object.entries(SETTINGS).map(([name, { check }]) => [name, check]),
+) as { readonly [N in SettingName]: (typeof SETTINGS)[N]['check'] };
+
+/** Whether a switch is on, also by its default, or a list has entries. */
+export function isEnabled(settings: Settings | undefined, name: SettingName): boolean {
+  const value = settings?.[name];
+  const setting = SETTINGS[name];
+  if (!('on' in setting)) return value !== undefined && value.length > 0;
+  if (value === undefined) return 'follows' in setting && isEnabled(settings, setting.follows);
+  return value === setting.on;
+}
+
+/** The value of a switch, or its default. */
+export function switchValue(settings: Settings | undefined, name: SwitchName): string {
+  return SWITCHES[name][isEnabled(settings, name) ? 'on' : 'off'];
+}
+
+export function entriesOf(settings: Settings | undefined, name: ListName): readonly ListEntry[] {
+  return settings?.[name] ?? [];
+}
+
+export function comparesWithImage(name: SettingName): boolean {
+  return 'comparesWithImage' in SETTINGS[name];
+}
+
+export function isPattern(entry: ListEntry): entry is PathPattern {
+  return entry.includes('*');
+}
+
+function values<const Off extends string, const On extends string>(off: Off, on: On) {
+  return { off, on, check: oneOf([off, on]) };
+}
+
+function pathText<T>(parse: (text: string, at: readonly PathSegment[]) => Parsed<T>): Check<T> {
+  return (input, at, findings) => {
+    if (typeof input !== 'string') {
+      return report(findings, at, { message: 'the path is not text', expected: 'a path in quotation marks' });
+    }
+    const parsed = parse(input, at);
+    if (parsed.ok) return parsed.value;
+    findings.errors.push(...parsed.errors);
+    return null;
+  };
+}
+
+/** One path can be written in two ways, and the API server compares texts. */
+function pathSet<T>(item: Check<T>): Check<T[]> {
+  const texts = list(item, { max: MAX_PATHS_PER_CONTAINER, key: (_, text) => String(text) });
+  return mapped(texts, (paths) => [...new Set(paths)]);
+}
+
+export function parseMarkedEntry(text: string, at: readonly PathSegment[] = []): Parsed<ListEntry> {
+  const path = parseExecutablePath(text, at);
+  if (path.ok && executablePathBytes(path.value).length > MAX_MARKED_BYTES) {
+    const problem = { message: `${quote(text)} is too long`, expected: `at most ${MAX_MARKED_BYTES} bytes` };
+    return { ok: false, errors: [fieldError(at, problem)] };
+  }
+  return text.includes('*') ? parsePathPattern(text, at) : path;
+}
+
+function withinShapeLimit<T extends ListEntry>(set: Check<T[]>): Check<T[]> {
+  return (input, at, findings) => {
+    const entries = set(input, at, findings);
+    const all: readonly ListEntry[] = entries ?? [];
+    const excess = findExcessShape(all.filter(isPattern));
+    return excess === undefined ? entries : report(findings, at, describeExcessShape(excess));
+  };
+}
+
+export function describeExcessShape(pattern: string) {
+  return {
+    message: `${quote(pattern)} adds one shape too many to its directory`,
+    expected: `at most ${PATTERN_LIMITS.shapesPerDirectory} different positions of wildcards below one directory`,
+    remedy: 'merge some of the patterns',
+  };
+}
