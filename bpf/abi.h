@@ -58,6 +58,8 @@ enum policy_flag {
 	POLICY_ALLOWS_IMAGE_FILES = 32,
 	POLICY_DENIES_LIBRARIES = 64,
 	POLICY_DENIES_MEMORY_FILES = 128,
+	POLICY_HAS_DENIED = 256,
+	POLICY_ALLOWS_READ_ONLY_VOLUMES = 512,
 };
 
 enum container_flag {
@@ -68,6 +70,10 @@ enum container_flag {
 	CONTAINER_CANARY = 4,
 	/* Its policy is the default of its namespace. Only the next agent reads this. */
 	CONTAINER_BY_DEFAULT = 8,
+	/* A further policy applies. Its slot is in container_extensions. */
+	CONTAINER_HAS_NEXT = 16,
+	/* The writable mounts in container_extensions are known. */
+	CONTAINER_MOUNTS_CHECKED = 32,
 };
 
 /* From this bit on, container.flags holds the device of the container's root; 0 unless that is an overlay. */
@@ -75,6 +81,8 @@ enum container_flag {
 
 /* 'L', which precedes the path in the allow-list entry of a library. */
 #define LIBRARY_MARK_BYTE 76
+/* 'D', the same for a path that never runs. */
+#define DENIED_MARK_BYTE 68
 
 /*
  * Value of an allow-list entry. Compare the whole value, not a bit: pinned tables of earlier agents hold
@@ -127,6 +135,21 @@ struct container {
 	__u32 namespace_serial; /* see mount_namespace.h; 0: not known, then the inode number is compared */
 };
 
+/* Its own policy, its namespace's and the cluster's. */
+#define POLICIES_PER_CONTAINER 3
+#define WRITABLE_MOUNTS_MAX 7
+
+/*
+ * container_extensions[slot]. A field is valid only with its flag in containers[slot], because earlier agents
+ * do not know this map.
+ */
+struct container_extension {
+	/* A copy of this slot with the next policy. No cgroup points to it, and its `cgroup` is 0. */
+	__u32 next_slot;
+	/* Ids of read-only mounts whose files the container can write through another mount; 0: unused. */
+	__u32 writable_mounts[WRITABLE_MOUNTS_MAX];
+};
+
 /* Exact totals of a slot, also when records are lost. Only the program writes them. */
 struct container_counters {
 	__u64 violations;
@@ -154,6 +177,7 @@ enum reason {
 	REASON_NO_SCRATCH = 8,
 	REASON_NO_POLICY = 9,
 	REASON_CHANGED = 10,
+	REASON_DENIED = 11,
 };
 
 /* How a file relates to the container's image, see image.h. States from FILE_CREATED on are changes. */
@@ -221,7 +245,8 @@ enum event_kind {
 };
 
 enum event_flag {
-	EVENT_HOST_FILE = 1, /* see is_host_file in decide.h */
+	EVENT_HOST_FILE = 1,	     /* see is_host_file in decide.h */
+	EVENT_READ_ONLY_VOLUME = 64, /* see is_read_only_volume in image.h */
 };
 
 /* The flags of an event also hold an enum file_state in three bits, and an enum file_use in two. */

@@ -2,9 +2,9 @@
 /*
  * The maps, and what is fixed before the program is loaded. Capacities and flags may be changed at load.
  *
- * Agents carry bound containers over from the maps of any ABI (agent/src/kernel/load/carry-over.ts). So the names
- * of settings, cgroups, mount_namespaces, containers, container_counters, policies and allowed_*, their keys,
- * and the fields that their values have, stay as they are. New fields are added at the end; 0 means not
+ * Agents carry bound containers over from the maps of any ABI (agent/src/kernel/load/carry-over.ts). So the
+ * names of settings, cgroups, mount_namespaces, containers, container_counters, policies and allowed_*, their
+ * keys, and the fields that their values have, stay as they are. New fields are added at the end; 0 means not
  * known.
  */
 #ifndef RUNTIME_ENFORCER_MAPS_H
@@ -62,6 +62,13 @@ struct {
 	__type(key, __u32);
 	__type(value, struct container_counters);
 } container_counters SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 8192);
+	__type(key, __u32);
+	__type(value, struct container_extension);
+} container_extensions SEC(".maps");
 
 /* policy id -> list id, mode and flags in one word, so that they change together */
 struct {

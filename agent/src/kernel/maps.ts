@@ -22,6 +22,7 @@ export interface KernelMaps {
   readonly mountNamespaces: NativeMap;
   readonly containers: NativeMap;
   readonly containerCounters: NativeMap;
+  readonly containerExtensions: NativeMap;
   readonly policies: NativeMap;
   readonly monitorWindows: NativeMap;
   readonly patternHints: NativeMap;
@@ -42,6 +43,7 @@ export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'spare_scratches',
   'monitor_windows',
   'pattern_hints',
+  'container_extensions',
 ]);
 
 /** The maps of a loaded object that outlive the agent, by name. */
@@ -63,6 +65,7 @@ export function createKernelMaps(maps: ReadonlyMap<string, NativeMap>, plan: Loa
     mountNamespaces: map('mount_namespaces'),
     containers: map('containers'),
     containerCounters: map('container_counters'),
+    containerExtensions: map('container_extensions'),
     policies: map('policies'),
     monitorWindows: map('monitor_windows'),
     patternHints: map('pattern_hints'),

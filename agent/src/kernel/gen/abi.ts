@@ -11,6 +11,7 @@ export const POLICY_MODE_SHIFT = 32;
 export const POLICY_FLAGS_SHIFT = 40;
 export const CONTAINER_DEVICE_SHIFT = 12;
 export const LIBRARY_MARK_BYTE = 76;
+export const DENIED_MARK_BYTE = 68;
 export const SHAPE_AFFIX_BITS = 6;
 export const SHAPE_SECOND_SHIFT = 12;
 export const SHAPE_DISTANCE_SHIFT = 24;
@@ -18,6 +19,8 @@ export const SHAPE_DISTANCE_MAX = 31;
 export const SHAPES_PER_DIRECTORY = 16;
 export const PATTERN_DIRECTORY_BYTES_MAX = 248;
 export const PATTERN_HINT_BITS = 16;
+export const POLICIES_PER_CONTAINER = 3;
+export const WRITABLE_MOUNTS_MAX = 7;
 export const EVENT_STATE_SHIFT = 1;
 export const EVENT_USE_SHIFT = 4;
 
@@ -47,6 +50,8 @@ export const PolicyFlag = Object.freeze({
   POLICY_ALLOWS_IMAGE_FILES: 32,
   POLICY_DENIES_LIBRARIES: 64,
   POLICY_DENIES_MEMORY_FILES: 128,
+  POLICY_HAS_DENIED: 256,
+  POLICY_ALLOWS_READ_ONLY_VOLUMES: 512,
 } as const);
 export type PolicyFlag = (typeof PolicyFlag)[keyof typeof PolicyFlag];
 
@@ -55,6 +60,8 @@ export const ContainerFlag = Object.freeze({
   CONTAINER_REFUSED: 2,
   CONTAINER_CANARY: 4,
   CONTAINER_BY_DEFAULT: 8,
+  CONTAINER_HAS_NEXT: 16,
+  CONTAINER_MOUNTS_CHECKED: 32,
 } as const);
 export type ContainerFlag = (typeof ContainerFlag)[keyof typeof ContainerFlag];
 
@@ -82,6 +89,7 @@ export const Reason = Object.freeze({
   REASON_NO_SCRATCH: 8,
   REASON_NO_POLICY: 9,
   REASON_CHANGED: 10,
+  REASON_DENIED: 11,
 } as const);
 export type Reason = (typeof Reason)[keyof typeof Reason];
 
@@ -149,6 +157,7 @@ export type EventKind = (typeof EventKind)[keyof typeof EventKind];
 
 export const EventFlag = Object.freeze({
   EVENT_HOST_FILE: 1,
+  EVENT_READ_ONLY_VOLUME: 64,
 } as const);
 export type EventFlag = (typeof EventFlag)[keyof typeof EventFlag];
 
@@ -174,6 +183,14 @@ export const CONTAINER_LAYOUT = Object.freeze({
     generation: 20,
     init_pid: 24,
     namespace_serial: 28,
+  } as const),
+} as const);
+
+export const CONTAINER_EXTENSION_LAYOUT = Object.freeze({
+  size: 32,
+  offsets: Object.freeze({
+    next_slot: 0,
+    writable_mounts: 4,
   } as const),
 } as const);
 

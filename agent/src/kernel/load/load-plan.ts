@@ -63,6 +63,7 @@ export function planLoad(facts: LoadFacts, programs: readonly string[], capacity
   const maxEntries: Record<string, number> = {
     containers: CONTAINERS_MAX,
     container_counters: CONTAINERS_MAX,
+    container_extensions: CONTAINERS_MAX,
     cgroups: CONTAINERS_MAX,
     mount_namespaces: CONTAINERS_MAX,
     policies,
