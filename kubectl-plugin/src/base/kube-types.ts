@@ -8,12 +8,14 @@ import type {
   V1Namespace,
   V1Node,
   V1ObjectMeta,
+  V1OwnerReference,
   V1Pod,
   V1PodSpec,
   V1PodTemplateSpec,
   V1ReplicaSet,
   V1StatefulSet,
 } from '@kubernetes/client-node';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 
 /** A model of the Kubernetes API as the API server returns it: validated JSON, with times as strings. */
@@ -37,7 +39,9 @@ export type Unchecked<T> = T extends Date | string | number | boolean
   ? unknown
   : T extends readonly (infer Item)[]
     ? readonly Unchecked<Item>[] | NotAList
-    : { readonly [Field in keyof T]?: Unchecked<NonNullable<T[Field]>> | null | undefined };
+    : T extends ReadonlyMap<string, infer Value>
+      ? Readonly<Record<string, Unchecked<Value> | null | undefined>>
+      : { readonly [Field in keyof T]?: Unchecked<NonNullable<T[Field]>> | null | undefined };
 
 interface NotAList {
   readonly isList: false;
@@ -66,7 +70,12 @@ type Fields<Part extends 'spec' | 'status'> = NonNullable<V1Deployment[Part]> &
 
 /** Names the fields of parsed JSON. `T` is a Kubernetes model or any other interface. */
 export function unchecked<T extends object>(json: unknown): Unchecked<T> {
-  return (isJsonObject(json) ? json : {}) as Unchecked<T>;
+  return recordOf(json) as Unchecked<T>;
+}
+
+/** A policy or proposal as it is stored, for readers that must not fail on one that this version cannot parse. */
+export function uncheckedPolicy(json: unknown): Unchecked<WorkloadPolicy> {
+  return unchecked<WorkloadPolicy>(json);
 }
 
 /** A string or number as a string; empty for any other value. */
@@ -83,9 +92,14 @@ export function listOf<Item>(value: readonly Item[] | NotAList | null | undefine
   return Array.isArray(value) ? (value as readonly Item[]).filter((item) => item !== null) : [];
 }
 
+/** The fields of an object; none for any other value. */
+export function recordOf(value: unknown): Readonly<Record<string, unknown>> {
+  return isJsonObject(value) ? value : {};
+}
+
 /** The entries of an object that are strings, such as labels. */
 export function textsOf(value: unknown): ReadonlyMap<string, string> {
-  const entries = Object.entries(isJsonObject(value) ? value : {});
+  const entries = Object.entries(recordOf(value));
   return new Map(entries.filter((entry): entry is [string, string] => typeof entry[1] === 'string'));
 }
 
@@ -97,6 +111,11 @@ export function labelsOf(object: PodTemplate | KubeObject): ReadonlyMap<string, 
 export function ownerOf({ metadata }: KubeObject): string {
   const [owner] = listOf(unchecked<V1ObjectMeta>(metadata).ownerReferences);
   return owner === undefined ? '' : `${textOf(owner.kind)}/${textOf(owner.name)}`;
+}
+
+/** The owner that manages the object. */
+export function controllerOf({ metadata }: Stored): Model<V1OwnerReference> | undefined {
+  return metadata.ownerReferences?.find(({ controller }) => controller === true);
 }
 
 export type Condition = Readonly<Record<'status' | 'reason' | 'message', string>>;

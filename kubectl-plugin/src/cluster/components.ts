@@ -1,6 +1,7 @@
+import type { VersionInfo } from '@kubernetes/client-node';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { activeCondition, labelsOf, type Pod } from '../base/kube-types.ts';
+import { activeCondition, labelsOf, type Pod, textOf, unchecked } from '../base/kube-types.ts';
 import { listObjects, PODS } from './objects.ts';
 
 type ComponentName = 'agent' | 'controller' | 'debugger';
@@ -14,6 +15,10 @@ export async function findComponents(client: ApiClient): Promise<Record<Componen
   const pods = await listObjects(client, PODS, undefined, PRODUCT_SELECTOR);
   const select = (name: ComponentName) => pods.filter((pod) => labelsOf(pod).get(COMPONENT_LABEL) === name);
   return { agent: select('agent'), controller: select('controller'), debugger: select('debugger') };
+}
+
+export async function fetchServerVersion(client: ApiClient): Promise<string> {
+  return textOf(unchecked<VersionInfo>(await client.request({ path: '/version' })).gitVersion);
 }
 
 export function componentSelector(component: ComponentName): string {

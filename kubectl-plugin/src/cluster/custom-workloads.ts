@@ -1,6 +1,7 @@
+import type { V1APIGroup, V1APIGroupList, V1APIResourceList } from '@kubernetes/client-node';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
-import { fieldOf, listAt, textAt } from '../base/json-field.ts';
+import { listOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import { POD_TEMPLATE, type WorkloadResource } from './workloads.ts';
 
@@ -15,8 +16,9 @@ export async function findCustomWorkload(
   type: string,
 ): Promise<WorkloadResource | undefined> {
   const [name = '', ...domain] = type.toLowerCase().split('.');
-  const groups = listAt(await client.request({ path: '/apis' }), 'groups').filter((each) =>
-    domain.length === 0 ? textAt(each, 'name').includes('.') : textAt(each, 'name') === domain.join('.'),
+  const discovery = unchecked<V1APIGroupList>(await client.request({ path: '/apis' }));
+  const groups = listOf(discovery.groups).filter((each) =>
+    domain.length === 0 ? textOf(each.name).includes('.') : each.name === domain.join('.'),
   );
   const results = await Promise.all(groups.map(async (group) => await findInGroup(client, group, name)));
   const found = results.filter((each) => each !== undefined);
@@ -30,21 +32,21 @@ export async function findCustomWorkload(
 /** The versions of a group are in order of preference, and need not serve the same resources. */
 async function findInGroup(
   client: ApiClient,
-  apiGroup: unknown,
+  apiGroup: Unchecked<V1APIGroup>,
   name: string,
 ): Promise<WorkloadResource | undefined> {
-  const group = textAt(apiGroup, 'name');
-  for (const version of listAt(apiGroup, 'versions').map((each) => textAt(each, 'version'))) {
+  const group = textOf(apiGroup.name);
+  for (const version of listOf(apiGroup.versions).map((each) => textOf(each.version))) {
     const served = await client.request({ path: `/apis/${group}/${version}` }).catch((error: unknown) => {
       // An unavailable aggregated API must not hide the others.
       if (!(error instanceof ApiError)) throw error;
     });
-    for (const resource of listAt(served, 'resources')) {
-      const plural = textAt(resource, 'name');
-      const kind = textAt(resource, 'kind');
+    for (const resource of listOf(unchecked<V1APIResourceList>(served).resources)) {
+      const plural = textOf(resource.name);
+      const kind = textOf(resource.kind);
       const singular = kind.toLowerCase();
-      if (plural.includes('/') || fieldOf(resource, 'namespaced') !== true) continue;
-      if (![plural, singular, ...listAt(resource, 'shortNames')].includes(name)) continue;
+      if (plural.includes('/') || resource.namespaced !== true) continue;
+      if (![plural, singular, ...listOf(resource.shortNames)].includes(name)) continue;
       return {
         group,
         version,

@@ -9,7 +9,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { policyOf } from './objects.ts';
 import { isWithin, mountsFilledByInit, volumeMounts, type VolumeMount } from './pod-volumes.ts';
 import { editRules, type RuleEdit } from './rule-edits.ts';
-import { recordAt } from '../base/json-field.ts';
+import { recordOf } from '../base/kube-types.ts';
 
 /** The name of the policy that `protect-namespace` creates. */
 export const NAMESPACE_POLICY = 'namespace-default';
@@ -89,5 +89,5 @@ export function withVolumePlan(
     }));
   const { object } = editRules(policy, spec.rulesByContainer, edits);
   const binding = { ...spec.binding, namespaceDefault: true };
-  return { ...object, spec: { ...recordAt(object, 'spec'), mode: mode ?? spec.mode, binding } };
+  return { ...object, spec: { ...recordOf(object['spec']), mode: mode ?? spec.mode, binding } };
 }

@@ -1,5 +1,6 @@
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describe, expect, it } from 'vitest';
 import { podProtections } from './pod-protection.ts';
 
@@ -15,7 +16,7 @@ function policy(status?: object): WorkloadPolicy {
   return parsed.value;
 }
 
-const pod = (more: { label?: string; node?: string; phase?: string } = {}) => ({
+const pod = (more: { label?: string; node?: string; phase?: string } = {}): KubeObject => ({
   metadata: {
     name: 'web-0',
     namespace: 'shop',
@@ -65,7 +66,9 @@ describe('podProtections', () => {
   });
 
   it('shows a pod with a RuntimeClass as enforced only if Events can be listed', () => {
-    const pods = [{ ...pod({ label: 'web' }), spec: { nodeName: 'n1', runtimeClassName: 'gvisor' } }];
+    const pods: KubeObject[] = [
+      { ...pod({ label: 'web' }), spec: { nodeName: 'n1', runtimeClassName: 'gvisor' } },
+    ];
     const facts = { pods, policies: new Map([['shop/web', policy(ready)]]), agentNodes: undefined };
     expect(podProtections(facts)[0]?.enforcement.state).toBe('notEnforced');
     expect(podProtections({ ...facts, containerEvents: [] })[0]?.enforcement.state).toBe('enforced');
@@ -78,7 +81,7 @@ describe('podProtections', () => {
       'failed to create containerd container: container web-0/app was prevented from starting by runtime-enforcer: pod ' +
       "shop/web-0 has policy web associated, but the policy does not exist; NRI_FAILOPEN=true in the agent's environment";
     const state = { waiting: { reason: 'CreateContainerError', message } };
-    const refused = {
+    const refused: KubeObject = {
       ...labelled,
       status: { phase: 'Pending', containerStatuses: [{ name: 'app', state }] },
     };

@@ -11,9 +11,8 @@ import { issueOnNode } from '@runtime-enforcer/api/policy/explain';
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { containerNames } from './workloads.ts';
-import { labelsOf, listAt, textAt } from '../base/json-field.ts';
+import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 
 /** A pod with a policy, by its label or as the namespace's default, and its enforcement state. */
 export interface PodProtection {
@@ -38,7 +37,7 @@ export type Enforcement =
   | { readonly state: 'notEnforced'; readonly why: string };
 
 export interface ProtectionFacts {
-  readonly pods: readonly KubeObject[];
+  readonly pods: readonly Pod[];
   /** By `namespace/name`. */
   readonly policies: ReadonlyMap<string, WorkloadPolicy>;
   /** Nodes with a ready agent; undefined where the agents could not be listed. */
@@ -70,7 +69,7 @@ const UNCHECKED_REASONS: ReadonlySet<string> = new Set([
 const REFUSAL = /was prevented from starting by runtime-enforcer: (.*?)(?:; NRI_FAILOPEN=|$)/s;
 
 /** The product's own pods are never bound. */
-export function isProductPod(pod: KubeObject, namespaces: ProtectionFacts['productNamespaces']): boolean {
+export function isProductPod(pod: Pod, namespaces: ProtectionFacts['productNamespaces']): boolean {
   return (
     labelsOf(pod).get(PRODUCT_LABEL) === PRODUCT && namespaces?.has(pod.metadata.namespace ?? '') === true
   );
@@ -92,7 +91,7 @@ export function podProtections(facts: ProtectionFacts): readonly PodProtection[]
     }
     const policy = policies.get(`${namespace}/${policyName}`);
     const { kind, name } = workloadFromPod(podName, labels);
-    const nodeName = textAt(pod, 'spec', 'nodeName');
+    const nodeName = pod.spec?.nodeName ?? '';
     const base = {
       namespace,
       podName,
@@ -114,7 +113,7 @@ export function podProtections(facts: ProtectionFacts): readonly PodProtection[]
 }
 
 function modeOf(
-  pod: KubeObject,
+  pod: Pod,
   { spec }: WorkloadPolicy,
   fallback: WorkloadPolicy | undefined,
 ): PolicyMode | 'mixed' {
@@ -128,43 +127,41 @@ function modeOf(
   return other === undefined ? mode : 'mixed';
 }
 
-function refusalOf(pod: KubeObject): string | undefined {
-  for (const status of containerStatuses(pod)) {
-    const message =
-      textAt(status, 'state', 'waiting', 'message') || textAt(status, 'state', 'terminated', 'message');
-    const reason = REFUSAL.exec(message)?.[1];
-    if (reason !== undefined) return `container ${textAt(status, 'name')} was refused: ${reason}`;
+function refusalOf(pod: Pod): string | undefined {
+  for (const { name, state } of containerStatuses(pod)) {
+    const reason = REFUSAL.exec(state?.waiting?.message ?? state?.terminated?.message ?? '')?.[1];
+    if (reason !== undefined) return `container ${name} was refused: ${reason}`;
   }
   return undefined;
 }
 
 /** The agent's message if it reports that a container runs unchecked. */
-export function uncheckedReason(pod: KubeObject, container: string, events: readonly ContainerEvent[] = []) {
+export function uncheckedReason(pod: Pod, container: string, events: readonly ContainerEvent[] = []) {
   return eventsOf(pod, events).find(
     ({ fieldPath, reason }) => fieldPath === containerFieldPath(container) && UNCHECKED_REASONS.has(reason),
   )?.message;
 }
 
 /** Only an Event shows that a runtime has a kernel of its own. */
-function unverifiedRuntime(pod: KubeObject): string | undefined {
-  const name = textAt(pod, 'spec', 'runtimeClassName');
+function unverifiedRuntime(pod: Pod): string | undefined {
+  const name = pod.spec?.runtimeClassName ?? '';
   if (name === '') return undefined;
   return `RuntimeClass ${name} may not be enforceable; permission to list Events is required to verify it`;
 }
 
-function eventsOf(pod: KubeObject, events: readonly ContainerEvent[]): readonly ContainerEvent[] {
+function eventsOf(pod: Pod, events: readonly ContainerEvent[]): readonly ContainerEvent[] {
   const { name, namespace = '', uid = '' } = pod.metadata;
   return events.filter(
     (event) => event.podName === name && event.podNamespace === namespace && ['', uid].includes(event.podUid),
   );
 }
 
-function reportedProblem(pod: KubeObject, events: ProtectionFacts['containerEvents']): string | undefined {
+function reportedProblem(pod: Pod, events: ProtectionFacts['containerEvents']): string | undefined {
   if (events === undefined) return unverifiedRuntime(pod);
   const running = new Set(
     containerStatuses(pod)
-      .filter((status) => textAt(status, 'state', 'running', 'startedAt') !== '')
-      .map((status) => containerFieldPath(textAt(status, 'name'))),
+      .filter(({ state }) => state?.running !== undefined)
+      .map(({ name }) => containerFieldPath(name)),
   );
   return eventsOf(pod, events).find(
     ({ fieldPath, reason }) =>
@@ -173,19 +170,18 @@ function reportedProblem(pod: KubeObject, events: ProtectionFacts['containerEven
   )?.message;
 }
 
-function containerStatuses(pod: KubeObject): readonly unknown[] {
-  const lists = ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'];
-  return lists.flatMap((list) => listAt(pod, 'status', list));
+function containerStatuses({ status = {} }: Pod) {
+  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
+  return [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
 }
 
 function enforcementOf(
-  pod: KubeObject,
+  pod: Pod,
   nodeName: string,
   policy: WorkloadPolicy | undefined,
   agentNodes: ReadonlySet<string> | undefined,
 ): Enforcement {
-  const phase = textAt(pod, 'status', 'phase');
-  if (phase === 'Succeeded' || phase === 'Failed') return { state: 'finished' };
+  if (isFinished(pod)) return { state: 'finished' };
   if (policy === undefined) return { state: 'notEnforced', why: 'the policy does not exist' };
   if (nodeName === '') return { state: 'pending' };
   if (agentNodes?.has(nodeName) === false) {

@@ -1,9 +1,14 @@
+import type {
+  V1ConfigMapVolumeSource,
+  V1Container,
+  V1PodSpec,
+  V1ProjectedVolumeSource,
+} from '@kubernetes/client-node';
 import { posix } from 'node:path';
 import { containersOf, hookCommands } from '@runtime-enforcer/api/learning/hook-command';
-import { fieldOf, listAt, numberAt, textAt } from '../base/json-field.ts';
+import { listOf, numberOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 
 const EXECUTE_BITS = 0o111;
-const KUBELET_VOLUMES = ['configMap', 'secret', 'projected'];
 
 export interface VolumeMount {
   readonly container: string;
@@ -18,31 +23,28 @@ export interface VolumeMount {
 }
 
 export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
-  const volumes = new Map(listAt(podSpec, 'volumes').map((volume) => [textAt(volume, 'name'), volume]));
+  const volumes = new Map(listOf(unchecked<V1PodSpec>(podSpec).volumes).map((each) => [each.name, each]));
   return [...containersOf(podSpec)].flatMap(([container, spec]) =>
-    listAt(spec, 'volumeMounts').map((mount): VolumeMount => {
-      const volume = textAt(mount, 'name');
-      const source = KUBELET_VOLUMES.map((kind) => fieldOf(volumes.get(volume), kind)).find(Boolean);
+    listOf(unchecked<V1Container>(spec).volumeMounts).map((mount): VolumeMount => {
+      const { configMap, secret, projected } = volumes.get(mount.name) ?? {};
+      const source = configMap ?? secret ?? projected ?? undefined;
       return {
         container,
-        volume,
-        path: posix.resolve('/', textAt(mount, 'mountPath')),
-        hasSubPath: textAt(mount, 'subPath') !== '' || textAt(mount, 'subPathExpr') !== '',
+        volume: textOf(mount.name),
+        path: posix.resolve('/', textOf(mount.mountPath)),
+        hasSubPath: textOf(mount.subPath) !== '' || textOf(mount.subPathExpr) !== '',
         content: source === undefined ? 'other' : hasExecuteBit(source) ? 'scripts' : 'data',
-        isWritable: source === undefined && fieldOf(mount, 'readOnly') !== true,
+        isWritable: source === undefined && mount.readOnly !== true,
       };
     }),
   );
 }
 
-function hasExecuteBit(source: unknown): boolean {
-  const projected = listAt(source, 'sources').flatMap((each) => [
-    fieldOf(each, 'configMap'),
-    fieldOf(each, 'secret'),
-  ]);
-  const items = [source, ...projected].flatMap((each) => listAt(each, 'items'));
-  const modes = [numberAt(source, 'defaultMode'), ...items.map((item) => numberAt(item, 'mode'))];
-  return modes.some((mode = 0) => (mode & EXECUTE_BITS) !== 0);
+function hasExecuteBit(source: Unchecked<V1ConfigMapVolumeSource & V1ProjectedVolumeSource>): boolean {
+  const projected = listOf(source.sources).flatMap(({ configMap, secret }) => [configMap, secret]);
+  const items = [source, ...projected].flatMap((each) => listOf(each?.items));
+  const modes = [source.defaultMode, ...items.map(({ mode }) => mode)];
+  return modes.some((mode) => ((numberOf(mode) ?? 0) & EXECUTE_BITS) !== 0);
 }
 
 export function isWithin(path: string, directory: string): boolean {
@@ -53,7 +55,7 @@ export function isWithin(path: string, directory: string): boolean {
 export function mountsFilledByInit(
   podSpec: unknown,
 ): readonly (VolumeMount & { readonly programs: readonly string[] })[] {
-  const initNames = new Set(listAt(podSpec, 'initContainers').map((each) => textAt(each, 'name')));
+  const initNames = new Set(listOf(unchecked<V1PodSpec>(podSpec).initContainers).map(({ name }) => name));
   const mounts = volumeMounts(podSpec);
   // Init containers run in order, so the first one that can write fills the volume.
   const writerOf = (volume: string): string | undefined =>
@@ -62,7 +64,7 @@ export function mountsFilledByInit(
   return mounts
     .filter(({ container, volume }) => ![undefined, container].includes(writerOf(volume)))
     .map((mount) => {
-      const [command] = listAt(containersOf(podSpec).get(mount.container), 'command');
+      const [command] = listOf(unchecked<V1Container>(containersOf(podSpec).get(mount.container)).command);
       const commands = [String(command), ...(hookCommands(podSpec).get(mount.container) ?? [])];
       return { ...mount, programs: commands.filter((each) => isWithin(each, mount.path)) };
     });

@@ -3,11 +3,11 @@ import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import { customKind } from '@runtime-enforcer/api/resources/workload-type';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { fieldOf, listAt, textAt } from '../base/json-field.ts';
+import { isFinished, type PodSpec } from '../base/kube-types.ts';
 import type { Connection } from './connection.ts';
 import { findCustomWorkload } from './custom-workloads.ts';
 import { findObject, ignoreForbidden, listObjects, PODS } from './objects.ts';
-import { WORKLOADS } from './workloads.ts';
+import { templateOf, WORKLOADS } from './workloads.ts';
 
 /** Kubernetes cuts the prefix of a generated pod name to this length. */
 const POD_NAME_PREFIX_MAX = 58;
@@ -16,7 +16,7 @@ const POD_NAME_PREFIX_MAX = 58;
 export async function findPodSpec(
   { client, namespace }: Connection,
   { metadata }: WorkloadPolicyProposal,
-): Promise<unknown> {
+): Promise<PodSpec | undefined> {
   const workload = metadata.ownerReferences[0] ?? workloadOfProposal(metadata.name);
   const custom = workload && customKind(workload);
   const resource =
@@ -27,7 +27,7 @@ export async function findPodSpec(
   const object = await findObject(client, resource, { namespace, name: workload.name }).catch(
     ignoreForbidden,
   );
-  return fieldOf(object, ...resource.template, 'spec');
+  return (object && templateOf(object, resource).spec) ?? undefined;
 }
 
 /** The unfinished pods that are named after a proposal's workload. May include those of a workload with a longer name. */
@@ -37,16 +37,12 @@ export async function listRunningPods(
 ): Promise<readonly RunningPod[]> {
   const prefix = proposalWorkload(proposal)?.name.slice(0, POD_NAME_PREFIX_MAX) ?? '';
   return (await listObjects(client, PODS, namespace))
-    .filter(
-      (pod) =>
-        pod.metadata.name.startsWith(prefix) &&
-        !['Succeeded', 'Failed'].includes(textAt(pod, 'status', 'phase')),
-    )
+    .filter((pod) => pod.metadata.name.startsWith(prefix) && !isFinished(pod))
     .map((pod) => {
-      const createdMs = Date.parse(textAt(pod, 'metadata', 'creationTimestamp')) || 0;
+      const createdMs = Date.parse(pod.metadata.creationTimestamp ?? '') || 0;
       // A container that is not running is still starting.
-      const starts = listAt(pod, 'status', 'containerStatuses').map(
-        (status) => Date.parse(textAt(status, 'state', 'running', 'startedAt')) || Number.POSITIVE_INFINITY,
+      const starts = (pod.status?.containerStatuses ?? []).map(
+        (status) => Date.parse(status.state?.running?.startedAt ?? '') || Number.POSITIVE_INFINITY,
       );
       return { name: pod.metadata.name, createdMs, startedMs: Math.max(createdMs, ...starts) };
     });

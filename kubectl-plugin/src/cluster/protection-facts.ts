@@ -8,7 +8,7 @@ import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { reportError } from '../base/error-text.ts';
-import { textAt } from '../base/json-field.ts';
+import { type Event } from '../base/kube-types.ts';
 import type { ContainerEvent, ProtectionFacts } from './pod-protection.ts';
 import { findComponents, isReady, nodeOf } from './components.ts';
 import type { Connection } from './connection.ts';
@@ -58,7 +58,7 @@ export async function findContainerEvents(
   const query = { fieldSelector: `source=${AGENT_COMPONENT}` };
   try {
     const { objects } = await listAllPages(client, { path: collectionPath(EVENTS, namespace), query });
-    return toContainerEvents(objects);
+    return toContainerEvents(objects as Event[]);
   } catch (error) {
     if (error instanceof ApiError && (error.code === 403 || error.code === 404)) return undefined;
     throw error;
@@ -66,16 +66,18 @@ export async function findContainerEvents(
 }
 
 /** Keeps the latest of the agents' Events for each container, oldest first. */
-export function toContainerEvents(events: readonly KubeObject[]): readonly ContainerEvent[] {
+export function toContainerEvents(events: readonly Event[]): readonly ContainerEvent[] {
   const newest = new Map<string, ContainerEvent>();
   for (const event of events.toSorted((one, other) => timeOf(one) - timeOf(other))) {
-    const reason = textAt(event, 'reason');
+    const { reason = '', message = '', involvedObject } = event;
     if (!CONTAINER_REASONS.has(reason)) continue;
-    const fieldPath = textAt(event, 'involvedObject', 'fieldPath');
-    const pod = ['namespace', 'name', 'uid'].map((field) => textAt(event, 'involvedObject', field));
-    const [podNamespace = '', podName = '', podUid = ''] = pod;
-    const message = textAt(event, 'message');
-    const key = JSON.stringify([...pod, fieldPath]);
+    const {
+      namespace: podNamespace = '',
+      name: podName = '',
+      uid: podUid = '',
+      fieldPath = '',
+    } = involvedObject;
+    const key = JSON.stringify([podNamespace, podName, podUid, fieldPath]);
     newest.delete(key);
     newest.set(key, { podNamespace, podName, podUid, fieldPath, reason, message });
   }
@@ -84,8 +86,8 @@ export function toContainerEvents(events: readonly KubeObject[]): readonly Conta
 
 const CONTAINER_REASONS: ReadonlySet<string> = new Set(Object.values(CONTAINER_EVENT));
 
-function timeOf(event: KubeObject): number {
-  return Date.parse(textAt(event, 'lastTimestamp')) || 0;
+function timeOf(event: Event): number {
+  return Date.parse(event.lastTimestamp ?? '') || 0;
 }
 
 /** Where agents run. Both sets are undefined if listing pods is forbidden. */

@@ -2,12 +2,13 @@ import type { V1PodTemplateSpec } from '@kubernetes/client-node';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
-import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import {
   labelsOf,
   listOf,
   numberOf,
   type PodTemplate,
+  recordOf,
   textOf,
   unchecked,
   type Workload,
@@ -74,11 +75,11 @@ export function parseWorkload(operand: string): Readonly<{ resource: WorkloadRes
 }
 
 /** The pod template; empty if the object has none. */
-export function templateOf(object: KubeObject, { template }: WorkloadResource): PodTemplate {
-  const found = template.reduce(
-    (value: unknown, name) => (isJsonObject(value) ? value[name] : undefined),
-    object,
-  );
+export function templateOf(
+  object: KubeObject,
+  { template }: Pick<WorkloadResource, 'template'>,
+): PodTemplate {
+  const found = template.reduce((value: unknown, name) => recordOf(value)[name], object);
   return unchecked<V1PodTemplateSpec>(found);
 }
 

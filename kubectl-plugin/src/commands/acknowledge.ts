@@ -12,7 +12,7 @@ import {
   type RunCommand,
 } from '../cluster/command-context.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { listAt, numberAt, textAt, textsAt } from '../base/json-field.ts';
+import { listOf, textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { named } from '../output/named.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 
@@ -30,9 +30,8 @@ export const acknowledge: RunCommand = async (context, [operand = '', idText = '
   const connection = await context.connect({ dryRun: dryRun === 'server' });
   const place = { namespace: connection.namespace, name };
   const title = named('WorkloadPolicy', place);
-  const violation = listAt(await getObject(connection.client, POLICIES, place), 'status', 'violations').find(
-    (each) => numberAt(each, 'id') === id,
-  );
+  const { status } = uncheckedPolicy(await getObject(connection.client, POLICIES, place));
+  const violation = listOf(status?.violations).find((each) => each.id === id);
   if (violation === undefined) {
     throw new PluginError(
       `violation id ${id} not found in status.violations`,
@@ -43,7 +42,7 @@ export const acknowledge: RunCommand = async (context, [operand = '', idText = '
   const key = `${ACKNOWLEDGE_ANNOTATION_PREFIX}${id}`;
   const annotate = (policy: KubeObject): KubeObject | undefined => {
     const { metadata } = policy;
-    const annotations = Object.fromEntries(textsAt(policy, 'metadata', 'annotations'));
+    const { annotations = {} } = metadata;
     if (annotations[key] === reason) return undefined;
     return { ...policy, metadata: { ...metadata, annotations: { ...annotations, [key]: reason } } };
   };
@@ -58,10 +57,9 @@ export const acknowledge: RunCommand = async (context, [operand = '', idText = '
   }
   terminal.write(`Would acknowledge violation ${id} for ${title}.\n`);
   terminal.write(`annotation: ${key}: ${reason}\n`);
-  const [executable, container, pod] = ['executablePath', 'containerName', 'podName'].map((field) =>
-    escapeUnprintable(textAt(violation, field)),
-  );
-  terminal.write(`executable: ${executable ?? ''}, container: ${container ?? ''}, pod: ${pod ?? ''}\n`);
+  const { executablePath, containerName, podName } = violation;
+  const facts = `executable: ${textOf(executablePath)}, container: ${textOf(containerName)}, pod: ${textOf(podName)}`;
+  terminal.write(`${escapeUnprintable(facts)}\n`);
   terminal.write('Dry-run completed; no changes were persisted.\n');
   return EXIT_OK;
 };

@@ -15,6 +15,7 @@ import {
   findBuiltInWorkload,
   parseWorkload,
   splitWorkload,
+  templateOf,
   templatePolicy,
   type WorkloadResource,
 } from '../cluster/workloads.ts';
@@ -26,7 +27,7 @@ import {
 } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
-import { fieldOf, numberAt, ownerOf, recordAt } from '../base/json-field.ts';
+import { numberOf, ownerOf, type Workload } from '../base/kube-types.ts';
 import { named } from '../output/named.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { confirm } from '../base/terminal.ts';
@@ -65,7 +66,7 @@ async function change(
   const place: NamespacedName = { namespace: connection.namespace, name };
   const title = named(resource.kind, place);
   const object = await getObject(connection.client, resource, place);
-  if (custom && fieldOf(object, ...resource.template, 'spec', 'containers') === undefined)
+  if (custom && templateOf(object, resource).spec?.containers === undefined)
     throw new PluginError(`${title} has no pod template in spec.template`, OTHER_WAYS);
   const before = templatePolicy(object, resource);
   if (before === policy) {
@@ -104,7 +105,7 @@ async function change(
 
 function warnings(policy: WorkloadPolicy, object: KubeObject, resource: WorkloadResource): readonly string[] {
   const { name } = policy.metadata;
-  const containers = containerNames(recordAt(object, ...resource.template));
+  const containers = containerNames(templateOf(object, resource));
   const unlisted = containers.filter((container) => rulesOf(policy.spec, container) === undefined);
   const unused = [...policy.spec.rulesByContainer.keys()].filter(
     (container) => !containers.includes(container),
@@ -174,15 +175,17 @@ interface Progress {
 }
 
 /** Follows the rules of `kubectl rollout status`. */
-function progressOf(object: KubeObject): Progress {
-  const status = (field: string) => numberAt(object, 'status', field) ?? 0;
-  const isDaemonSet = object.kind === 'DaemonSet';
-  const total = isDaemonSet ? status('desiredNumberScheduled') : (numberAt(object, 'spec', 'replicas') ?? 1);
+function progressOf({ kind, metadata, spec, status }: Workload): Progress {
+  const count = (value: unknown) => numberOf(value) ?? 0;
+  const isDaemonSet = kind === 'DaemonSet';
+  const total = isDaemonSet ? count(status?.desiredNumberScheduled) : (numberOf(spec?.replicas) ?? 1);
   // Until the controller observes this generation, the status describes the previous template.
-  const isObserved = status('observedGeneration') >= (numberAt(object, 'metadata', 'generation') ?? 0);
-  const created = isObserved ? status(isDaemonSet ? 'updatedNumberScheduled' : 'updatedReplicas') : 0;
-  const old = isDaemonSet ? 0 : Math.max(0, status('replicas') - created);
+  const isObserved = count(status?.observedGeneration) >= count(metadata.generation);
+  const created = isObserved
+    ? count(isDaemonSet ? status?.updatedNumberScheduled : status?.updatedReplicas)
+    : 0;
+  const old = isDaemonSet ? 0 : Math.max(0, count(status?.replicas) - created);
   const updated = Math.max(0, created - old);
-  const available = status(isDaemonSet ? 'numberAvailable' : 'availableReplicas');
+  const available = count(isDaemonSet ? status?.numberAvailable : status?.availableReplicas);
   return { total, updated, available, isDone: isObserved && updated >= total && available >= total };
 }

@@ -13,7 +13,15 @@ import { policyName, proposalName } from '../cluster/resource-names.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { formatAge } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { findCondition, labelsOf, listAt, numberAt, ownerOf, recordAt, textAt } from '../base/json-field.ts';
+import {
+  findCondition,
+  labelsOf,
+  listOf,
+  ownerOf,
+  type Stored,
+  textOf,
+  uncheckedPolicy,
+} from '../base/kube-types.ts';
 import { parseOutputFormat, printObjects, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -21,7 +29,7 @@ import { UsageError } from '../base/plugin-error.ts';
 export const listPolicies: RunCommand = async (...given) => await list(POLICIES, policyColumns, ...given);
 export const listProposals: RunCommand = async (...given) => await list(PROPOSALS, proposalColumns, ...given);
 
-type Columns = (now: Date) => readonly Column<KubeObject>[];
+type Columns = (now: Date) => readonly Column<Stored>[];
 
 async function list(
   resource: NamedResource,
@@ -38,7 +46,7 @@ async function list(
     names.length > 0
       ? await Promise.all(names.map(async (name) => await getObject(client, resource, { namespace, name })))
       : await listObjects(client, resource, everywhere ? undefined : namespace, selector);
-  const place: readonly Column<KubeObject>[] = everywhere
+  const place: readonly Column<Stored>[] = everywhere
     ? [{ title: 'NAMESPACE', cell: (object) => object.metadata.namespace ?? '' }]
     : [];
   if (format.kind === 'table') {
@@ -52,61 +60,63 @@ async function list(
   return EXIT_OK;
 }
 
-function policyColumns(now: Date): readonly Column<KubeObject>[] {
+function policyColumns(now: Date): readonly Column<Stored>[] {
   return [
     nameColumn,
-    { title: 'MODE', cell: (policy) => textAt(policy, 'spec', 'mode') },
-    { title: 'STATUS', cell: (policy) => textAt(policy, 'status', 'phase') },
+    { title: 'MODE', cell: (policy) => textOf(uncheckedPolicy(policy).spec?.mode) },
+    { title: 'STATUS', cell: (policy) => textOf(statusOf(policy).phase) },
     {
       title: 'NODES',
       cell: (policy) => {
-        const total = numberAt(policy, 'status', 'totalNodes');
-        const ready = numberAt(policy, 'status', 'successfulNodes') ?? 0;
-        return total === undefined ? '' : `${ready}/${total}`;
+        const { totalNodes, successfulNodes } = statusOf(policy);
+        return totalNodes === undefined ? '' : `${textOf(successfulNodes ?? 0)}/${textOf(totalNodes)}`;
       },
     },
-    { title: 'ACTIVE VIOLATIONS', cell: (policy) => textAt(policy, 'status', 'activeViolationCount') },
-    { title: 'TOTAL VIOLATIONS', cell: (policy) => textAt(policy, 'status', 'violationCount') },
+    { title: 'ACTIVE VIOLATIONS', cell: (policy) => textOf(statusOf(policy).activeViolationCount) },
+    { title: 'TOTAL VIOLATIONS', cell: (policy) => textOf(statusOf(policy).violationCount) },
     { title: 'CONTAINERS', wide: true, cell: (policy) => containerNames(policy).join(',') },
     { title: 'PATHS', wide: true, cell: (policy) => String(pathCount(policy)) },
     ageColumn(now),
   ];
 }
 
-function proposalColumns(now: Date): readonly Column<KubeObject>[] {
+function proposalColumns(now: Date): readonly Column<Stored>[] {
   return [
     nameColumn,
     { title: 'WORKLOAD', cell: ownerOf },
     { title: 'CONTAINERS', cell: (proposal) => containerNames(proposal).join(',') },
     { title: 'PATHS', cell: (proposal) => String(pathCount(proposal)) },
     { title: 'PROMOTE', cell: (proposal) => labelsOf(proposal).get(PROMOTE_LABEL) ?? '' },
-    { title: 'FULL', wide: true, cell: (proposal) => textAt(findCondition(proposal, 'Full'), 'status') },
+    { title: 'FULL', wide: true, cell: (proposal) => findCondition(proposal, 'Full')?.status ?? '' },
     ageColumn(now),
   ];
 }
 
-const nameColumn: Column<KubeObject> = { title: 'NAME', cell: ({ metadata }) => metadata.name };
+const nameColumn: Column<Stored> = { title: 'NAME', cell: ({ metadata }) => metadata.name };
 
-function ageColumn(now: Date): Column<KubeObject> {
+function ageColumn(now: Date): Column<Stored> {
   return {
     title: 'AGE',
     cell: (object) => {
-      const created = Date.parse(textAt(object, 'metadata', 'creationTimestamp'));
+      const created = Date.parse(object.metadata.creationTimestamp ?? '');
       return Number.isNaN(created) ? '<unknown>' : formatAge(now.getTime() - created);
     },
   };
 }
 
+function statusOf(policy: KubeObject) {
+  return uncheckedPolicy(policy).status ?? {};
+}
+
 function containerNames(object: KubeObject): string[] {
-  return Object.keys(recordAt(object, 'spec', 'rulesByContainer')).toSorted();
+  return Object.keys(uncheckedPolicy(object).spec?.rulesByContainer ?? {}).toSorted();
 }
 
 function pathCount(object: KubeObject): number {
-  return Object.values(recordAt(object, 'spec', 'rulesByContainer'))
+  return Object.values(uncheckedPolicy(object).spec?.rulesByContainer ?? {})
     .map(
       (rules) =>
-        listAt(rules, 'executables', 'allowed').length +
-        listAt(rules, 'executables', 'allowedPatterns').length,
+        listOf(rules?.executables?.allowed).length + listOf(rules?.executables?.allowedPatterns).length,
     )
     .reduce((sum, count) => sum + count, 0);
 }

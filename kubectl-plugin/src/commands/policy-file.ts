@@ -11,7 +11,7 @@ import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
 import type { Connection } from '../cluster/connection.ts';
 import type { KubeFlags } from '../cluster/kube-flags.ts';
 import { readInput } from '../base/input-file.ts';
-import { textAt } from '../base/json-field.ts';
+import { textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 
@@ -36,7 +36,7 @@ export async function policiesFromFile(
   if (!parsed.ok) throw new PluginError(parsed.errors.map(formatDocumentError).join('\n'));
   const yaml = readYaml(content);
   const written = yaml.ok
-    ? resourceDocuments(yaml.documents).map(({ data }) => textAt(data, 'metadata', 'namespace'))
+    ? resourceDocuments(yaml.documents).map(({ data }) => textOf(uncheckedPolicy(data).metadata?.namespace))
     : [];
   for (const { metadata, spec } of parsed.values) {
     for (const warning of pathWarnings(spec))

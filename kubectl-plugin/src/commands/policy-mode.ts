@@ -7,7 +7,7 @@ import { policyName } from '../cluster/resource-names.ts';
 import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { recordAt, textAt } from '../base/json-field.ts';
+import { recordOf, textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { named } from '../output/named.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { waitInForce } from './wait-in-force.ts';
@@ -31,8 +31,8 @@ async function setMode(
   const change = (policy: KubeObject): KubeObject | undefined =>
     container === undefined ? withMode(policy, mode) : withContainerMode(policy, container, mode);
   const current = await getObject(connection.client, POLICIES, place);
-  for (const [each, rules] of Object.entries(recordAt(current, 'spec', 'rulesByContainer'))) {
-    const own = textAt(rules, 'mode');
+  for (const [each, rules] of Object.entries(uncheckedPolicy(current).spec?.rulesByContainer ?? {})) {
+    const own = textOf(rules?.mode);
     if (container === undefined && own !== '' && own !== mode)
       terminal.note(
         `warning: container ${quote(each)} stays in ${quote(own)} mode; change it with --container`,
@@ -72,21 +72,22 @@ export const setMonitorWindow: RunCommand = async (context, [operand = ''], opti
 
 /** Undefined if nothing changes. */
 function withMode(policy: KubeObject, mode: PolicyMode): KubeObject | undefined {
-  return textAt(policy, 'spec', 'mode') === mode ? undefined : withSpec(policy, { mode });
+  return uncheckedPolicy(policy).spec?.mode === mode ? undefined : withSpec(policy, { mode });
 }
 
 /** A container that gets the mode of its policy follows the policy from then on. */
 function withContainerMode(policy: KubeObject, container: string, mode: PolicyMode): KubeObject | undefined {
-  const all = recordAt(policy, 'spec', 'rulesByContainer');
+  const { spec } = uncheckedPolicy(policy);
+  const all = spec?.rulesByContainer ?? {};
   if (!Object.hasOwn(all, container))
     throw new PluginError(`container ${quote(container)} not found in policy`);
-  const own = textAt(policy, 'spec', 'mode') === mode ? undefined : mode;
-  const rules = recordAt(all, container);
-  return rules['mode'] === own
+  const own = spec?.mode === mode ? undefined : mode;
+  const rules = all[container];
+  return rules?.mode === own
     ? undefined
     : withSpec(policy, { rulesByContainer: { ...all, [container]: { ...rules, mode: own } } });
 }
 
 function withSpec(policy: KubeObject, fields: object): KubeObject {
-  return { ...policy, spec: { ...recordAt(policy, 'spec'), ...fields } };
+  return { ...policy, spec: { ...recordOf(policy['spec']), ...fields } };
 }

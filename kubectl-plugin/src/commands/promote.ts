@@ -41,7 +41,7 @@ import {
 import { parseDuration } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
-import { activeCondition, labelsOf, textAt } from '../base/json-field.ts';
+import { activeCondition, labelsOf, textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { counted, named } from '../output/named.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import {
@@ -215,8 +215,7 @@ async function waitForPolicy(
 
 /** Why the controller cannot promote a proposal. */
 function failureOf(proposal: KubeObject | undefined): string | undefined {
-  const failed = activeCondition(proposal, PROMOTION_FAILED_CONDITION);
-  return failed === undefined ? undefined : textAt(failed, 'message');
+  return proposal && activeCondition(proposal, PROMOTION_FAILED_CONDITION)?.message;
 }
 
 /** The policy promoted from this proposal. Ignores an unrelated policy of the same name. */
@@ -235,7 +234,7 @@ async function promotedPolicy(
 
 /** @throws PluginError if the policy is not in the requested mode */
 function requireMode({ metadata, ...policy }: KubeObject, asked: PolicyMode | undefined): void {
-  const mode = textAt(policy, 'spec', 'mode');
+  const mode = textOf(uncheckedPolicy(policy).spec?.mode);
   if (asked === undefined || asked === mode) return;
   const { name, namespace = '' } = metadata;
   throw new PluginError(

@@ -1,7 +1,7 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { PROPOSALS } from '../cluster/objects.ts';
-import { recordAt } from '../base/json-field.ts';
+import { uncheckedPolicy } from '../base/kube-types.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
 const LEARNED = ['/bin/sh', '/opt/1/run', '/opt/2/run'];
@@ -18,7 +18,7 @@ async function run(line: string) {
   const result = await cluster.run(`proposal ${line}`);
   return {
     ...result,
-    ...recordAt(cluster.get(PROPOSALS, 'web'), 'spec', 'rulesByContainer', 'app', 'executables'),
+    ...uncheckedPolicy(cluster.get(PROPOSALS, 'web')).spec?.rulesByContainer?.['app']?.executables,
   };
 }
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';
 import { createNamespacePolicy, NAMESPACE_POLICY } from '../cluster/namespace-policy.ts';
-import { fieldOf } from '../base/json-field.ts';
+import { uncheckedPolicy } from '../base/kube-types.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
 const POD = {
@@ -37,8 +37,7 @@ async function protectedCluster(flags = '--no-wait') {
   const cluster = createFakeCluster();
   cluster.put(PODS, POD);
   const result = await cluster.run(`protect-namespace shop ${flags}`);
-  const spec = (...path: string[]): unknown =>
-    fieldOf(cluster.get(POLICIES, NAMESPACE_POLICY), 'spec', ...path);
+  const spec = () => uncheckedPolicy(cluster.get(POLICIES, NAMESPACE_POLICY)).spec;
   return { cluster, result, spec };
 }
 
@@ -46,7 +45,7 @@ describe('protect-namespace', () => {
   it('allows the images and executable volumes, and names what init containers provide', async () => {
     const { result, spec } = await protectedCluster();
     expect(spec()).toMatchObject({ mode: 'monitor', binding: { namespaceDefault: true } });
-    expect(spec('defaultRules', 'executables')).toMatchObject({
+    expect(spec()?.defaultRules?.executables).toMatchObject({
       drift: 'Deny',
       imageFiles: 'All',
       allowed: ['/start.sh'],
@@ -68,11 +67,11 @@ describe('protect-namespace', () => {
     await cluster.run('policy allow namespace-default app /tools/wrapper');
     await cluster.run('policy allow namespace-default * /shared/tool');
     expect((await cluster.run('protect-namespace shop --no-wait')).stdout).toContain('"protect" mode');
-    expect(spec('rulesByContainer', 'app', 'executables')).toMatchObject({
+    expect(spec()?.rulesByContainer?.['app']?.executables).toMatchObject({
       imageFiles: 'All',
       allowed: ['/start.sh', '/tools/wrapper'],
     });
-    expect(spec('defaultRules', 'executables', 'allowed')).toEqual(['/start.sh', '/shared/tool']);
+    expect(spec()?.defaultRules?.executables?.allowed).toEqual(['/start.sh', '/shared/tool']);
   });
 
   it('is known to explain and status', async () => {
@@ -96,9 +95,9 @@ describe('protect-namespace', () => {
     });
     expect((await cluster.run('protect-namespace shop')).stderr).toContain('is already the default');
     await cluster.run('unprotect-namespace shop --dry-run');
-    expect(spec('binding', 'namespaceDefault')).toBe(true);
+    expect(spec()?.binding?.namespaceDefault).toBe(true);
     await cluster.run('unprotect-namespace shop');
     expect(spec()).toBeUndefined();
-    expect(fieldOf(cluster.get(POLICIES, 'base'), 'spec', 'binding')).toEqual({ autoBind: false });
+    expect(uncheckedPolicy(cluster.get(POLICIES, 'base')).spec?.binding).toEqual({ autoBind: false });
   });
 });

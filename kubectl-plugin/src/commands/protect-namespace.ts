@@ -17,7 +17,7 @@ import {
   updateObject,
 } from '../cluster/objects.ts';
 import { parsePolicies } from '../cluster/protection-facts.ts';
-import { WORKLOADS } from '../cluster/workloads.ts';
+import { templateOf, WORKLOADS } from '../cluster/workloads.ts';
 import { dryRunOf, modeOf, type CommandContext, type RunCommand } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
@@ -27,7 +27,7 @@ import {
   planVolumes,
   withVolumePlan,
 } from '../cluster/namespace-policy.ts';
-import { fieldOf, recordAt } from '../base/json-field.ts';
+import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { named } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
@@ -84,7 +84,7 @@ export const unprotectNamespace: RunCommand = async ({ terminal, connect }, [ope
   const connection = await connect({ dryRun: dryRun === 'server' });
   const { client } = connection;
   const defaults = (await listObjects(client, POLICIES, namespace)).filter(
-    (policy) => fieldOf(policy, 'spec', 'binding', 'namespaceDefault') === true,
+    (policy) => uncheckedPolicy(policy).spec?.binding?.namespaceDefault === true,
   );
   if (defaults.length === 0) terminal.write(`Namespace ${quote(namespace)} has no default policy.\n`);
   // Newest first, so that no superseded policy becomes the default in between.
@@ -146,7 +146,7 @@ async function listPodSpecs(
       terminal.note(
         `warning: you may not list ${resource.plural}, so scripts on their volumes are not allowed`,
       );
-    return (objects ?? []).map((object) => fieldOf(object, ...resource.template, 'spec'));
+    return (objects ?? []).map((object) => templateOf(object, resource).spec);
   });
   return (await Promise.all(lists)).flat();
 }
@@ -174,6 +174,6 @@ function createdAt({ metadata }: KubeObject): number {
 }
 
 function withoutDefault(policy: KubeObject): KubeObject {
-  const { namespaceDefault: _, ...binding } = recordAt(policy, 'spec', 'binding');
-  return { ...policy, spec: { ...recordAt(policy, 'spec'), binding } };
+  const { namespaceDefault: _, ...binding } = uncheckedPolicy(policy).spec?.binding ?? {};
+  return { ...policy, spec: { ...recordOf(policy['spec']), binding } };
 }

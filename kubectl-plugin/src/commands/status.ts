@@ -3,12 +3,12 @@ import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { findComponents, isReady, nodeOf } from '../cluster/components.ts';
+import { fetchServerVersion, findComponents, isReady, nodeOf } from '../cluster/components.ts';
 import { ignoreForbidden, listObjects, NODES, PROPOSALS } from '../cluster/objects.ts';
 import { fetchProtectionFacts } from '../cluster/protection-facts.ts';
 import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { labelsOf, textAt } from '../base/json-field.ts';
+import { labelsOf } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
@@ -49,7 +49,7 @@ async function summarize(
   pods: readonly PodProtection[],
 ) {
   const [version, proposals, components, nodes] = await Promise.all([
-    client.request({ path: '/version' }),
+    fetchServerVersion(client),
     listObjects(client, PROPOSALS, namespace),
     findComponents(client).catch(ignoreForbidden),
     listObjects(client, NODES, undefined).catch(ignoreForbidden),
@@ -62,7 +62,7 @@ async function summarize(
   const podCount = (state: PodProtection['enforcement']['state']) =>
     pods.filter(({ enforcement }) => enforcement.state === state).length;
   return {
-    kubernetes: textAt(version, 'gitVersion'),
+    kubernetes: version,
     agents: agents && {
       ready: ready.size,
       nodes: nodes?.length,

@@ -6,7 +6,7 @@ import { ignoreForbidden, POLICIES } from '../cluster/objects.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
-import { fieldOf, listAt } from '../base/json-field.ts';
+import { listOf, unchecked } from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { CommandSpec } from '../cli/command-spec.ts';
 import { parseAction } from '../ui/server/actions.ts';
@@ -15,7 +15,7 @@ import { createClusterCache } from '../ui/server/cluster-cache.ts';
 import { type LocalServerOptions, startLocalServer } from '../ui/server/local-server.ts';
 import { loadPageFiles } from '../ui/server/page-files.ts';
 import { reviewPermission } from '../ui/server/permissions.ts';
-import { parseRoute } from '../ui/server/protocol.ts';
+import { type Action, parseRoute } from '../ui/server/protocol.ts';
 import { type ActionTarget, runAction } from '../ui/server/run-action.ts';
 import { toFrame } from '../ui/server/views.ts';
 
@@ -82,12 +82,13 @@ export async function serveUi(
 }
 
 function createActionHandlers(target: ActionTarget): LocalServerOptions['handlers'] {
-  const actionIn = (body: unknown) => parseAction(fieldOf(body, 'action'));
+  const fieldsOf = unchecked<{ action: Action; changes: string[] }>;
+  const actionIn = (body: unknown) => parseAction(fieldsOf(body).action);
   return {
     'POST /api/permission': async ({ body }) => await reviewPermission(target.client, actionIn(body)),
     'POST /api/preview': async ({ body }) => await runAction(target, actionIn(body), { kind: 'preview' }),
     'POST /api/apply': async ({ body }) =>
-      await runAction(target, actionIn(body), { kind: 'apply', changes: listAt(body, 'changes') }),
+      await runAction(target, actionIn(body), { kind: 'apply', changes: listOf(fieldsOf(body).changes) }),
   };
 }
 

@@ -1,10 +1,9 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { findComponents, imagesOf } from '../cluster/components.ts';
+import { fetchServerVersion, findComponents, imagesOf } from '../cluster/components.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
-import { textAt } from '../base/json-field.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 
 /** `version`: prints the versions of the plugin, the API server and the component images. */
@@ -25,7 +24,7 @@ export const version: RunCommand = async ({ terminal, connect }, _operands, opti
   let problem: string | undefined;
   try {
     const connection = await connect();
-    server = textAt(await connection.client.request({ path: '/version' }), 'gitVersion');
+    server = await fetchServerVersion(connection.client);
     const found = await findComponents(connection.client);
     components = Object.entries(found).map(([component, pods]) => ({ component, images: imagesOf(pods) }));
   } catch (error) {

@@ -6,8 +6,16 @@ import {
   PROMOTE_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import type { WorkloadResource } from '../cluster/workloads.ts';
-import { fieldOf, listAt, recordAt, textAt, textsAt } from '../base/json-field.ts';
+import { templateOf, type WorkloadResource } from '../cluster/workloads.ts';
+import {
+  labelsOf,
+  listOf,
+  recordOf,
+  type Stored,
+  textsOf,
+  uncheckedPolicy,
+  type Workload,
+} from '../base/kube-types.ts';
 
 /** The API group of Rancher's Runtime Enforcer before 0.9. */
 export const OLD_GROUP = 'security.rancher.io';
@@ -19,14 +27,14 @@ const OLD_PREFIX = /^(workloadpolicy\.)?security\.rancher\.io\//;
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 
 /** Converts a policy or proposal of the old group to an object that can be created. The status is not copied. */
-export function toCurrentGroup(old: KubeObject): KubeObject {
+export function toCurrentGroup(old: Stored): KubeObject {
   const {
     name,
     namespace = '',
     labels: { [READY_LABEL]: ready, ...labels } = {},
     annotations = {},
   } = old.metadata;
-  const spec = Object.entries(recordAt(old, 'spec'));
+  const spec = Object.entries(recordOf(old['spec']));
   return {
     apiVersion: API_VERSION,
     kind: old.kind ?? '',
@@ -43,10 +51,10 @@ export function toCurrentGroup(old: KubeObject): KubeObject {
           ([key]) => key !== LAST_APPLIED && !key.startsWith(ACKNOWLEDGE_ANNOTATION_PREFIX),
         ),
       ),
-      ownerReferences: listAt(old, 'metadata', 'ownerReferences')
+      ownerReferences: (old.metadata.ownerReferences ?? [])
         // The copy must survive the deletion of the old objects.
-        .filter((owner) => !textAt(owner, 'apiVersion').startsWith(`${OLD_GROUP}/`))
-        .map((owner) => ({ ...recordAt(owner), blockOwnerDeletion: false })),
+        .filter((owner) => !owner.apiVersion.startsWith(`${OLD_GROUP}/`))
+        .map((owner) => ({ ...owner, blockOwnerDeletion: false })),
     },
     // Early proposals have a selector, which nothing reads.
     spec: Object.fromEntries(spec.filter(([field]) => field !== 'selector')),
@@ -59,41 +67,39 @@ function renamed(values: Readonly<Record<string, string>>): (readonly [string, s
 
 /** Adds the paths of an old proposal to a current one. Returns undefined if it has them all. */
 export function withOldPaths(current: KubeObject, old: KubeObject): KubeObject | undefined {
-  const rules = new Map(Object.entries(recordAt(current, 'spec', 'rulesByContainer')));
+  const rulesOf = (object: KubeObject) =>
+    Object.entries(uncheckedPolicy(object).spec?.rulesByContainer ?? {});
+  const rules = new Map(rulesOf(current));
   let isChanged = false;
-  for (const [container, oldRules] of Object.entries(recordAt(old, 'spec', 'rulesByContainer'))) {
-    const executables = recordAt(rules.get(container), 'executables');
-    const known = new Set(listAt(executables, 'allowed'));
-    const all = known.union(new Set(listAt(oldRules, 'executables', 'allowed')));
+  for (const [container, oldRules] of rulesOf(old)) {
+    const executables = rules.get(container)?.executables;
+    const known = new Set(listOf(executables?.allowed));
+    const all = known.union(new Set(listOf(oldRules?.executables?.allowed)));
     if (all.size === known.size) continue;
     isChanged = true;
     rules.set(container, {
-      ...recordAt(rules.get(container)),
+      ...rules.get(container),
       executables: { ...executables, allowed: [...all] },
     });
   }
-  const spec = { ...recordAt(current, 'spec'), rulesByContainer: Object.fromEntries(rules) };
+  const spec = { ...recordOf(current['spec']), rulesByContainer: Object.fromEntries(rules) };
   return isChanged ? { ...current, spec } : undefined;
 }
 
 /** The policy that a pod template names by the old label, unless it also has the current one. */
-export function oldTemplatePolicy(workload: KubeObject, { template }: WorkloadResource): string | undefined {
-  const labels = textsAt(workload, ...template, 'metadata', 'labels');
+export function oldTemplatePolicy(workload: KubeObject, resource: WorkloadResource): string | undefined {
+  const labels = labelsOf(templateOf(workload, resource));
   return labels.has(POLICY_LABEL) ? undefined : labels.get(OLD_POLICY_LABEL);
 }
 
 /** Replaces the old label of a pod template. It stays if the selector, which is immutable, depends on it. */
-export function withCurrentLabel(
-  workload: KubeObject,
-  { template }: WorkloadResource,
-  policy: string,
-): KubeObject {
-  const selector = fieldOf(workload, ...template.slice(0, -1), 'selector');
+export function withCurrentLabel(workload: Workload, resource: WorkloadResource, policy: string): KubeObject {
+  const selector = (workload.spec?.jobTemplate ?? workload).spec?.selector;
   const isSelected =
-    textsAt(selector, 'matchLabels').has(OLD_POLICY_LABEL) ||
-    listAt(selector, 'matchExpressions').some((expression) => textAt(expression, 'key') === OLD_POLICY_LABEL);
+    textsOf(selector?.matchLabels).has(OLD_POLICY_LABEL) ||
+    listOf(selector?.matchExpressions).some(({ key }) => key === OLD_POLICY_LABEL);
   const changed = structuredClone(workload);
-  const labels = Object.assign(recordAt(changed, ...template, 'metadata', 'labels'), {
+  const labels = Object.assign(recordOf(templateOf(changed, resource).metadata?.labels), {
     [POLICY_LABEL]: policy,
   });
   if (!isSelected) Reflect.deleteProperty(labels, OLD_POLICY_LABEL);

@@ -6,7 +6,7 @@ import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { type NamedResource, POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import { listAt, fieldOf, textAt, activeCondition } from '../base/json-field.ts';
+import { activeCondition, controllerOf, isFinished } from '../base/kube-types.ts';
 import { oldTemplatePolicy, toCurrentGroup, withOldPaths } from './old-group.ts';
 
 /** Each object has its `kind`. */
@@ -86,10 +86,7 @@ function planWorkload(
   if (owner !== undefined) {
     // Their owners replace these, and keep the previous ones as history.
     if (resource.kind === 'ReplicaSet' || resource.kind === 'Job') return undefined;
-    return skip(
-      object,
-      `${textAt(owner, 'kind')} ${quote(textAt(owner, 'name'))} controls it; change the label there`,
-    );
+    return skip(object, `${owner.kind} ${quote(owner.name)} controls it; change the label there`);
   }
   if (resource.kind === 'Job')
     return skip(object, `its template is immutable; recreate it with the label ${POLICY_LABEL}`);
@@ -101,7 +98,7 @@ function planWorkload(
 /** Reports the pods that no other step accounts for. */
 function planPods({ pods, workloads }: MigrationFacts, workloadSteps: readonly Step[]): Step[] {
   const planned = new Set(workloadSteps.map(({ object }) => object.metadata.uid));
-  const isCovered = (object: KubeObject): boolean => planned.has(textAt(controllerOf(object), 'uid'));
+  const isCovered = (object: KubeObject): boolean => planned.has(controllerOf(object)?.uid ?? '');
   for (const { object } of workloads) if (isCovered(object)) planned.add(object.metadata.uid);
   return pods
     .filter((pod) => !isCovered(pod) && !hasEnded(pod))
@@ -109,12 +106,8 @@ function planPods({ pods, workloads }: MigrationFacts, workloadSteps: readonly S
 }
 
 function hasEnded(object: KubeObject): boolean {
-  if (object.kind === 'Pod') return ['Succeeded', 'Failed'].includes(textAt(object, 'status', 'phase'));
+  if (object.kind === 'Pod') return isFinished(object);
   return ['Complete', 'Failed'].some((type) => activeCondition(object, type) !== undefined);
-}
-
-function controllerOf(object: KubeObject): unknown {
-  return listAt(object, 'metadata', 'ownerReferences').find((owner) => fieldOf(owner, 'controller') === true);
 }
 
 function invalid(object: KubeObject, { errors }: Extract<Parsed<unknown>, { ok: false }>): Step {

@@ -11,7 +11,7 @@ import {
 } from '../../cluster/objects.ts';
 import { policyName } from '../../cluster/resource-names.ts';
 import { containerNames, templatePolicy, WORKLOADS } from '../../cluster/workloads.ts';
-import { listAt, numberAt, ownerOf, recordAt, textAt } from '../../base/json-field.ts';
+import { listOf, ownerOf, textOf, uncheckedPolicy } from '../../base/kube-types.ts';
 import type { CompletionSource } from '../option-spec.ts';
 import type { Candidate, Completable } from './command-line.ts';
 
@@ -24,17 +24,17 @@ export async function clusterCandidates(
   connection: Connection,
 ): Promise<readonly Candidate[]> {
   const { client, namespace } = connection;
-  const names = async (resource: NamedResource, describe: (object: KubeObject) => string) =>
+  const names = async <T extends KubeObject>(resource: NamedResource<T>, describe: (object: T) => string) =>
     (await listObjects(client, resource, namespace))
       .filter(({ metadata }) => !operands.includes(metadata.name))
       .map((object) => candidate(object.metadata.name, describe(object)));
   switch (source) {
     case 'policies':
-      return await names(POLICIES, (policy) => textAt(policy, 'spec', 'mode'));
+      return await names(POLICIES, (policy) => textOf(uncheckedPolicy(policy).spec?.mode));
     case 'proposals':
       return await names(PROPOSALS, ownerOf);
     case 'pods':
-      return await names(PODS, (pod) => textAt(pod, 'status', 'phase'));
+      return await names(PODS, (pod) => pod.status?.phase ?? '');
     case 'namespaces':
       return (await listObjects(client, NAMESPACES, undefined)).map(({ metadata }) =>
         candidate(metadata.name, ''),
@@ -62,24 +62,23 @@ function ofPolicy(
   policy: KubeObject,
   container: string,
 ): readonly Candidate[] {
-  const violations = listAt(policy, 'status', 'violations');
+  const { spec, status } = uncheckedPolicy(policy);
+  const violations = listOf(status?.violations);
   switch (source) {
     case 'policyContainers':
-      return Object.keys(recordAt(policy, 'spec', 'rulesByContainer')).map((name) => candidate(name, ''));
+      return Object.keys(spec?.rulesByContainer ?? {}).map((name) => candidate(name, ''));
     case 'allowedPaths':
-      return listAt(policy, 'spec', 'rulesByContainer', container, 'executables', 'allowed')
+      return listOf(spec?.rulesByContainer?.[container]?.executables?.allowed)
         .filter((path) => typeof path === 'string')
         .map((path) => candidate(path, ''));
     case 'allowablePaths': {
       const paths = violations
-        .filter((violation) => textAt(violation, 'containerName') === container)
-        .map((violation) => textAt(violation, 'executablePath'));
+        .filter((violation) => violation.containerName === container)
+        .map((violation) => textOf(violation.executablePath));
       return [...new Set(paths)].map((path) => candidate(path, ''));
     }
     case 'violationIds':
-      return violations.map((violation) =>
-        candidate(String(numberAt(violation, 'id') ?? ''), textAt(violation, 'executablePath')),
-      );
+      return violations.map((violation) => candidate(textOf(violation.id), textOf(violation.executablePath)));
   }
 }
 

@@ -16,7 +16,7 @@ import {
 import type { KubeFlags } from '../../cluster/kube-flags.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
 import { parseExecutableArgument } from '../../base/executable-argument.ts';
-import { textAt } from '../../base/json-field.ts';
+import { unchecked } from '../../base/kube-types.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { UsageError } from '../../base/plugin-error.ts';
 import type { Action } from './protocol.ts';
@@ -44,7 +44,8 @@ const CHECKS: Readonly<Record<Action['kind'], Check<Action>>> = {
 
 /** Validates an action that the page sent. Throws a UsageError. */
 export function parseAction(json: unknown): Action {
-  const [, check] = Object.entries(CHECKS).find(([kind]) => kind === textAt(json, 'kind')) ?? [];
+  const [, check] =
+    Object.entries(CHECKS).find(([kind]) => kind === unchecked<Pick<Action, 'kind'>>(json).kind) ?? [];
   if (check === undefined) throw new UsageError('unknown action');
   const parsed = parseWith(check, json);
   if (parsed.ok) return parsed.value;

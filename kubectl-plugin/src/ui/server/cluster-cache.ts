@@ -7,6 +7,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { matchesLabels } from '@runtime-enforcer/kube/label-selector';
 import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
+import type { Event } from '../../base/kube-types.ts';
 import { componentSelector, isReady, nodeOf } from '../../cluster/components.ts';
 import { PODS, POLICIES, policyOf, proposalOf, PROPOSALS } from '../../cluster/objects.ts';
 import { toContainerEvents } from '../../cluster/protection-facts.ts';
@@ -74,6 +75,7 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
   const events = createResourceWatch({
     ...scoped,
     resource: EVENTS,
+    transform: (object) => object as Event,
     fieldSelector: `source=${AGENT_COMPONENT}`,
   });
   const workloads = WORKLOADS.map((resource) =>

@@ -1,8 +1,9 @@
+import type { V1SelfSubjectAccessReview } from '@kubernetes/client-node';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { POLICIES, PROPOSALS } from '../../cluster/objects.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
-import { fieldOf } from '../../base/json-field.ts';
+import { unchecked } from '../../base/kube-types.ts';
 import type { Action, Permission } from './protocol.ts';
 
 interface Write {
@@ -21,7 +22,7 @@ export async function reviewPermission(client: ApiClient, action: Action): Promi
       path: '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews',
       body: { spec: { resourceAttributes } },
     });
-    if (fieldOf(review, 'status', 'allowed') !== true)
+    if (unchecked<V1SelfSubjectAccessReview>(review).status?.allowed !== true)
       return { denial: `You may not ${verb} ${resource.plural} in namespace ${namespace}.` };
   }
   return {};

@@ -3,7 +3,6 @@ import { type ReviewedPattern, reviewPatterns } from '@runtime-enforcer/api/lear
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { activeCondition, textAt } from '../../base/json-field.ts';
 import { compareText } from '../../output/named.ts';
 import {
   CONCERN_TEXTS,
@@ -23,15 +22,17 @@ export function toProposalView(
 ): ProposalView {
   const { metadata, spec } = proposal;
   const workload = workloadKeyOf(proposal);
-  const podSpec = workloads.find(({ key }) => key === workload)?.template['spec'];
+  const podSpec = workloads.find(({ key }) => key === workload)?.template.spec;
   const { paths } = reviewProposal(proposal);
   const patterns = reviewPatterns(spec.rulesByContainer, podSpec);
-  const failure = textAt(activeCondition(proposal, PROMOTION_FAILED_CONDITION), 'message');
+  const failure = proposal.status?.conditions.find(
+    (each) => each.type === PROMOTION_FAILED_CONDITION && each.status === 'True',
+  );
   return {
     kind: 'proposal',
     proposal: { namespace: metadata.namespace, name: metadata.name },
     warnings: [
-      ...(failure === '' ? [] : [`promotion failed: ${failure}`]),
+      ...(failure ? [`promotion failed: ${failure.message}`] : []),
       ...ruleWarnings(proposal, patterns),
     ],
     containers: learningCoverage(proposal, podSpec).map((coverage) => {

@@ -1,4 +1,5 @@
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describe, expect, it } from 'vitest';
 import { policyOf } from '../../cluster/objects.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
@@ -23,7 +24,7 @@ function ownedBy(kind: string, name: string) {
   return { namespace, ownerReferences: [{ kind, name, controller: true }] };
 }
 
-function pod(name: string, labels = {}, containers = ['app']) {
+function pod(name: string, labels = {}, containers = ['app']): KubeObject {
   return {
     metadata: {
       name,
@@ -95,15 +96,20 @@ describe('the state of a workload', () => {
     ['running', 'notCovered'],
     ['terminated', 'protected'],
   ])('with a %s debug container is %s', (phase, state) => {
-    const { metadata, spec } = pod('a', BOUND);
+    const { metadata } = pod('a', BOUND);
     const status = { ephemeralContainerStatuses: [{ name: 'debug', state: { [phase]: {} } }] };
-    const pods = [{ metadata, spec: { ...spec, ephemeralContainers: [{ name: 'debug' }] }, status }];
+    const spec = {
+      nodeName: 'node-1',
+      containers: [{ name: 'app' }],
+      ephemeralContainers: [{ name: 'debug' }],
+    };
+    const pods: KubeObject[] = [{ metadata, spec, status }];
     expect(rowsOf({ pods })).toMatchObject([{ state }]);
   });
 
   it('counts the ReplicaSets of a custom resource for their owner', () => {
     const workloads = ['rs/a', 'rs/b'].map((each) => workload(each, {}, ownedBy('Rollout', 'web')));
-    const pods = [{ metadata: { name: 'a', ...ownedBy('ReplicaSet', 'a') } }];
+    const pods: KubeObject[] = [{ metadata: { name: 'a', ...ownedBy('ReplicaSet', 'a') } }];
     expect(rowsOf({ workloads, pods })).toMatchObject([{ kind: 'Rollout', name: 'web', pods: 1 }]);
   });
 
@@ -113,7 +119,7 @@ describe('the state of a workload', () => {
       workload('job/backup-1', {}, ownedBy('CronJob', 'backup')),
       workload('job/done'),
     ];
-    const pods = [{ metadata: { name: 'a', ...ownedBy('Job', 'backup-1') } }];
+    const pods: KubeObject[] = [{ metadata: { name: 'a', ...ownedBy('Job', 'backup-1') } }];
     expect(rowsOf({ workloads, pods })).toMatchObject([{ kind: 'CronJob', name: 'backup', pods: 1 }]);
   });
 });

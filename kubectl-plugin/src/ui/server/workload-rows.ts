@@ -1,11 +1,11 @@
 import { findNamespaceDefault, isRestricted } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { workloadOfProposal, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { containerNames, type WorkloadResource } from '../../cluster/workloads.ts';
-import { fieldOf, listAt, recordAt, textAt } from '../../base/json-field.ts';
+import { containerNames, templateOf, type WorkloadResource } from '../../cluster/workloads.ts';
+import { controllerOf, type Pod } from '../../base/kube-types.ts';
 import { compareText } from '../../output/named.ts';
 import { type PodProtection, podProtections, type ProtectionFacts } from '../../cluster/pod-protection.ts';
 import { STATES, type WorkloadRow } from './protocol.ts';
@@ -20,7 +20,7 @@ export interface WorkloadObject {
   readonly key: WorkloadKey;
   readonly owner: WorkloadKey | undefined;
   /** The pod template as a pod. Its name is the key, which no real pod can have. */
-  readonly template: KubeObject;
+  readonly template: Pod;
 }
 
 /** The objects of one namespace. */
@@ -33,18 +33,15 @@ export interface WorkloadFacts extends Pick<
   readonly proposals: readonly WorkloadPolicyProposal[];
   readonly workloads: readonly WorkloadObject[];
   /** Unfinished pods; undefined if the user may not see pods. */
-  readonly pods: readonly KubeObject[] | undefined;
+  readonly pods: readonly Pod[] | undefined;
 }
 
-export function toWorkloadObject(object: KubeObject, { kind, template }: WorkloadResource): WorkloadObject {
+export function toWorkloadObject(object: KubeObject, resource: WorkloadResource): WorkloadObject {
   const { name, namespace = '' } = object.metadata;
-  const key = `${kind}/${name}`;
-  const metadata = { ...recordAt(object, ...template, 'metadata'), name: key, namespace };
-  return {
-    key,
-    owner: controllerOf(object),
-    template: { metadata, spec: fieldOf(object, ...template, 'spec') },
-  };
+  const key = `${resource.kind}/${name}`;
+  const { metadata, spec } = templateOf(object, resource);
+  const template = { metadata: { ...metadata, name: key, namespace }, spec } as Pod;
+  return { key, owner: toKey(controllerOf(object)), template };
 }
 
 export function workloadKeyOf({ metadata }: WorkloadPolicyProposal): WorkloadKey {
@@ -90,7 +87,7 @@ export function toWorkloadRows(facts: WorkloadFacts): readonly WorkloadRow[] {
       pod,
       protection: protections.get(pod.metadata.name),
     }));
-    const isBindable = template !== undefined && textAt(template, 'metadata', 'labels', POLICY_LABEL) === '';
+    const isBindable = template !== undefined && !template.metadata.labels?.[POLICY_LABEL];
     const policies = [
       ...new Set(judged.flatMap(({ protection }) => protection?.policy?.metadata.name ?? [])),
     ];
@@ -133,7 +130,7 @@ export function toWorkloadRows(facts: WorkloadFacts): readonly WorkloadRow[] {
 
 /** @param fallback the default of the namespace, which applies to containers that the policy does not name */
 function judgePod(
-  pod: KubeObject,
+  pod: Pod,
   { enforcement, policy, mode }: PodProtection,
   fallback?: WorkloadPolicy,
 ): Verdict {
@@ -151,17 +148,17 @@ function judgePod(
 }
 
 /** A debug container stays in the spec after it has ended, and never starts again. */
-function activeContainers(pod: KubeObject): readonly string[] {
-  const ended = listAt(pod, 'status', 'ephemeralContainerStatuses')
-    .filter((status) => fieldOf(status, 'state', 'terminated') !== undefined)
-    .map((status) => textAt(status, 'name'));
+function activeContainers(pod: Pod): readonly string[] {
+  const ended = (pod.status?.ephemeralContainerStatuses ?? [])
+    .filter(({ state }) => state?.terminated !== undefined)
+    .map(({ name }) => name);
   return containerNames(pod).filter((name) => !ended.includes(name));
 }
 
-function workloadOfPod(pod: KubeObject, objects: ReadonlyMap<WorkloadKey, WorkloadObject>): WorkloadKey {
-  const owner = controllerOf(pod);
+function workloadOfPod(pod: Pod, objects: ReadonlyMap<WorkloadKey, WorkloadObject>): WorkloadKey {
+  const owner = toKey(controllerOf(pod));
   if (owner === undefined || owner.startsWith('Node/')) return `Pod/${pod.metadata.name}`;
-  const suffix = `-${textAt(pod, 'metadata', 'labels', TEMPLATE_HASH_LABEL)}`;
+  const suffix = `-${pod.metadata.labels?.[TEMPLATE_HASH_LABEL] ?? ''}`;
   if (owner.startsWith('ReplicaSet/') && owner.endsWith(suffix))
     return owner.slice(0, -suffix.length).replace('ReplicaSet', 'Deployment');
   const parent = objects.get(owner)?.owner;
@@ -173,13 +170,6 @@ function isListedWithoutPods({ key, owner }: WorkloadObject): boolean {
   return !key.startsWith('Job/') && !(key.startsWith('ReplicaSet/') && owner !== undefined);
 }
 
-function controllerOf(object: KubeObject): WorkloadKey | undefined {
-  const owner = listAt(object, 'metadata', 'ownerReferences').find(
-    (each) => fieldOf(each, 'controller') === true,
-  );
-  return toKey(owner);
-}
-
-function toKey(reference: unknown): WorkloadKey | undefined {
-  return reference === undefined ? undefined : `${textAt(reference, 'kind')}/${textAt(reference, 'name')}`;
+function toKey(reference: WorkloadReference | undefined): WorkloadKey | undefined {
+  return reference && `${reference.kind}/${reference.name}`;
 }

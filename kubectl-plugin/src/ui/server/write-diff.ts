@@ -10,7 +10,7 @@ import type { ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { diffArrays } from 'diff';
 import { policyOf, proposalOf } from '../../cluster/objects.ts';
-import { recordAt, textAt, textsAt } from '../../base/json-field.ts';
+import { recordOf, textOf, textsOf, uncheckedPolicy } from '../../base/kube-types.ts';
 import type { DiffLine } from './protocol.ts';
 
 /** Unchanged lines that are shown next to a change. */
@@ -22,9 +22,9 @@ const CONTEXT_LINES = 8;
  * @param before the version of the object that the write replaces
  */
 export function diffOfWrite({ method, body }: ApiRequest, before: unknown): readonly DiffLine[] {
-  if (method === 'PATCH') return compare([], toLines({ spec: recordAt(body, 'spec') }));
-  const label = textAt(body, 'metadata', 'labels', PROMOTE_LABEL);
-  const promotion = decidePromotion({ ...recordAt(body), status: undefined }, label);
+  if (method === 'PATCH') return compare([], toLines({ spec: uncheckedPolicy(body).spec }));
+  const label = textOf(uncheckedPolicy(body).metadata?.labels?.[PROMOTE_LABEL]);
+  const promotion = decidePromotion({ ...recordOf(body), status: undefined }, label);
   if (promotion.action === 'create') return compare([], policyLines(promotion.policy));
   const diff = compare(objectLines(before), objectLines(body));
   return diff.some(isChanged) ? diff : compare([], annotationLines(before, body));
@@ -36,9 +36,8 @@ export function isChanged({ change }: DiffLine): boolean {
 
 /** The annotations that a write sets, such as an acknowledgement. */
 function annotationLines(before: unknown, after: unknown): string[] {
-  const added = [...textsAt(after, 'metadata', 'annotations')].filter(
-    ([key, value]) => textAt(before, 'metadata', 'annotations', key) !== value,
-  );
+  const annotationsOf = (json: unknown) => textsOf(uncheckedPolicy(json).metadata?.annotations);
+  const added = [...annotationsOf(after)].filter(([key, value]) => annotationsOf(before).get(key) !== value);
   return added.length === 0 ? [] : toLines({ metadata: { annotations: Object.fromEntries(added) } });
 }
 
