@@ -7,7 +7,7 @@ import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-obje
 import { allowEntries, allRules, type RuleEntries } from '@runtime-enforcer/api/policy/rule-changes';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { policyOf } from './objects.ts';
-import { isWithin, mountsFilledByInit, volumeMounts, type VolumeMount } from './pod-volumes.ts';
+import { isWithin, kernelPaths, mountsFilledByInit, volumeMounts } from './pod-volumes.ts';
 import { editRules, type RuleEdit } from './rule-edits.ts';
 import { recordOf } from '../base/kube-types.ts';
 
@@ -31,31 +31,30 @@ export function planVolumes(podSpecs: readonly unknown[]): VolumePlan {
         ? `container ${container} starts ${programs.join(', ')} from volume ${volume}, which an init container fills; that is a violation until you allow it`
         : `an init container fills volume ${volume}; programs that container ${container} starts from ${path} are violations until you allow them`,
     );
-  const patterns = [...new Set(scripts.flatMap(resolvedPaths))].sort().flatMap((directory) => {
-    const pattern = parsePathPattern(`${directory}/**`);
-    if (!pattern.ok || directory.includes('*') || isBroad(pattern.value)) {
-      warnings.push(`no safe pattern covers the volume at ${directory}; allow its scripts by their paths`);
-      return [];
-    }
-    for (const { container, path, isWritable } of mounts) {
-      if (isWritable && (isWithin(path, directory) || isWithin(directory, path)))
-        warnings.push(
-          `the pattern ${pattern.value} can also match files that container ${container} writes to its volume at ${path}`,
-        );
-    }
-    return [pattern.value];
-  });
-  const files = new Set(scripts.filter(({ hasSubPath }) => hasSubPath).flatMap(resolvedPaths));
+  const patterns = [...new Set(scripts.flatMap(({ path }) => kernelPaths(path)))]
+    .sort()
+    .flatMap((directory) => {
+      const pattern = parsePathPattern(`${directory}/**`);
+      if (!pattern.ok || directory.includes('*') || isBroad(pattern.value)) {
+        warnings.push(`no safe pattern covers the volume at ${directory}; allow its scripts by their paths`);
+        return [];
+      }
+      for (const { container, path, isWritable } of mounts) {
+        if (isWritable && (isWithin(path, directory) || isWithin(directory, path)))
+          warnings.push(
+            `the pattern ${pattern.value} can also match files that container ${container} writes to its volume at ${path}`,
+          );
+      }
+      return [pattern.value];
+    });
+  const files = new Set(
+    scripts.filter(({ hasSubPath }) => hasSubPath).flatMap(({ path }) => kernelPaths(path)),
+  );
   const paths = [...files]
     .sort()
     .map((file) => parseExecutablePath(file))
     .flatMap((path) => (path.ok ? [path.value] : []));
   return { entries: { paths, patterns }, warnings: [...new Set(warnings)].map(escapeUnprintable) };
-}
-
-/** The kernel reports resolved paths, and most images make these directories symbolic links. */
-function resolvedPaths({ path }: VolumeMount): readonly string[] {
-  return [path, path.replace(/^\/var\/run\//, '/run/').replace(/^\/(s?bin|lib)\//, '/usr/$1/')];
 }
 
 /** A default policy that allows only the unchanged files of each container's image. */

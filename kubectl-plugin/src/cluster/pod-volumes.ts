@@ -3,6 +3,7 @@ import type {
   V1Container,
   V1PodSpec,
   V1ProjectedVolumeSource,
+  V1Volume,
 } from '@kubernetes/client-node';
 import { posix } from 'node:path';
 import { containersOf, hookCommands } from '@runtime-enforcer/api/learning/hook-command';
@@ -20,24 +21,59 @@ export interface VolumeMount {
   /** `scripts` and `data`: a read-only ConfigMap, Secret or projected volume, with and without an execute bit. */
   readonly content: 'scripts' | 'data' | 'other';
   readonly isWritable: boolean;
+  /** The container can write to its files through no mount, so `readOnlyVolumes: Allow` applies. */
+  readonly isReadOnly: boolean;
 }
 
 export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
   const volumes = new Map(listOf(unchecked<V1PodSpec>(podSpec).volumes).map((each) => [each.name, each]));
-  return [...containersOf(podSpec)].flatMap(([container, spec]) =>
-    listOf(unchecked<V1Container>(spec).volumeMounts).map((mount): VolumeMount => {
-      const { configMap, secret, projected } = volumes.get(mount.name) ?? {};
-      const source = configMap ?? secret ?? projected ?? undefined;
+  return [...containersOf(podSpec)].flatMap(([container, spec]) => {
+    const mounts = listOf(unchecked<V1Container>(spec).volumeMounts).map((mount) => {
+      const volume = volumes.get(mount.name) ?? {};
+      const source = volume.configMap ?? volume.secret ?? volume.projected ?? undefined;
+      const isAlwaysReadOnly =
+        Boolean(source ?? volume.downwardAPI ?? volume.image) ||
+        [volume.csi, volume.persistentVolumeClaim, volume.nfs].some((each) => each?.readOnly === true);
       return {
         container,
         volume: textOf(mount.name),
         path: posix.resolve('/', textOf(mount.mountPath)),
         hasSubPath: textOf(mount.subPath) !== '' || textOf(mount.subPathExpr) !== '',
         content: source === undefined ? 'other' : hasExecuteBit(source) ? 'scripts' : 'data',
-        isWritable: source === undefined && mount.readOnly !== true,
-      };
-    }),
-  );
+        isWritable: !isAlwaysReadOnly && mount.readOnly !== true,
+        files: posix.join(storageOf(volume), textOf(mount.subPath), '/'),
+      } as const;
+    });
+    const writable = mounts.filter(({ isWritable }) => isWritable).map(({ files }) => files);
+    return mounts.map(({ files, ...mount }) => ({
+      ...mount,
+      isReadOnly: !writable.some((other) => other.startsWith(files) || files.startsWith(other)),
+    }));
+  });
+}
+
+/** Names the files of a volume as a path. Two volumes can have the same claim or directory of the host. */
+function storageOf({ name, hostPath, persistentVolumeClaim: claim }: Unchecked<V1Volume>): string {
+  if (hostPath) return `host/${textOf(hostPath.path)}`;
+  return claim ? `claim/${textOf(claim.claimName)}` : `volume/${textOf(name)}`;
+}
+
+/** The innermost mount of a container that holds a path, in any of its {@link kernelPaths}. */
+export function mountOf(podSpec: unknown, container: string, path: string): VolumeMount | undefined {
+  const resolved = resolveUsualLinks(path);
+  return volumeMounts(podSpec)
+    .filter((mount) => mount.container === container && isWithin(resolved, resolveUsualLinks(mount.path)))
+    .sort((one, other) => resolveUsualLinks(other.path).length - resolveUsualLinks(one.path).length)[0];
+}
+
+/** The paths that the kernel can report for a path of a pod spec. Only the image decides which. */
+export function kernelPaths(path: string): readonly string[] {
+  return [...new Set([path, resolveUsualLinks(path)])];
+}
+
+/** The kernel reports resolved paths, and most images make these directories symbolic links. */
+function resolveUsualLinks(path: string): string {
+  return path.replace(/^\/var\/run(?=\/|$)/, '/run').replace(/^\/(s?bin|lib|lib64)(?=\/|$)/, '/usr/$1');
 }
 
 function hasExecuteBit(source: Unchecked<V1ConfigMapVolumeSource & V1ProjectedVolumeSource>): boolean {
