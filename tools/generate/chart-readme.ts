@@ -3,12 +3,7 @@ import { join } from 'node:path';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import { parse } from 'yaml';
 import { CHART } from '../host/repository.ts';
-
-interface SchemaNode {
-  readonly description?: string;
-  readonly properties?: Readonly<Record<string, SchemaNode>>;
-  readonly enum?: readonly unknown[];
-}
+import type { SchemaNode } from './resource-definitions.ts';
 
 const INTRODUCTION = `# runtime-enforcer
 
@@ -31,7 +26,7 @@ Labels and annotations apply to all objects except the CRDs and \`extraObjects\`
 
 ## Values
 
-\`npm run chart:readme\` generates this reference from \`values.yaml\` and \`values.schema.json\`. The chart rejects unknown keys.`;
+\`npm run generate\` generates this reference from \`values.yaml\` and \`values.schema.json\`. The chart rejects unknown keys.`;
 
 /** Generates the chart's README from the default values and their schema. */
 export async function createChartReadme(): Promise<string> {

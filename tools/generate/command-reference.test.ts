@@ -1,15 +1,5 @@
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { ROOT } from '@runtime-enforcer/kubectl-plugin/cli/root-command';
-import { commandReference, withReference } from './command-reference.ts';
-
-describe('docs/reference/commands.md', () => {
-  it('has a current command reference (node tools/generate/write-commands.ts)', async () => {
-    const document = await readFile(join(import.meta.dirname, '../../docs/reference/commands.md'), 'utf8');
-    expect(document).toBe(withReference(document, ROOT));
-  });
-});
+import { commandReference } from './command-reference.ts';
 
 describe('commandReference', () => {
   it('renders operands, options and examples of commands, and skips groups', () => {

@@ -1,25 +1,12 @@
 import type { CommandSpec } from '@runtime-enforcer/kubectl-plugin/cli/command-spec';
 import type { OptionSpec } from '@runtime-enforcer/kubectl-plugin/cli/option-spec';
-
-/** Markers around the generated reference. */
-export const REFERENCE_START = '<!-- commands: made by tools/generate/write-commands.ts -->';
-export const REFERENCE_END = '<!-- end of commands -->';
+import { escapeMarkdown } from './markdown.ts';
 
 const PROGRAM = 'kubectl runtime-enforcer';
 
 /** Renders every command as Markdown from the command tree. */
 export function commandReference(root: CommandSpec): string {
   return (root.subcommands ?? []).map((command) => sections(command, PROGRAM)).join('');
-}
-
-/** Regenerates the reference in a document. Throws if the markers are missing. */
-export function withReference(document: string, root: CommandSpec): string {
-  const start = document.indexOf(REFERENCE_START);
-  const end = document.indexOf(REFERENCE_END);
-  if (start < 0 || end < start)
-    throw new Error(`the document has no lines ${REFERENCE_START} and ${REFERENCE_END}`);
-  const before = document.slice(0, start + REFERENCE_START.length);
-  return `${before}\n\n${commandReference(root)}${document.slice(end)}`;
 }
 
 function sections(command: CommandSpec, parent: string): string {
@@ -37,7 +24,7 @@ function section(
     return optional ? `[${word}]` : word;
   });
   const title = [path.slice(PROGRAM.length + 1), ...words].join(' ');
-  const lines = [`### \`${title}\``, '', `${summary}.${details === undefined ? '' : ` ${details}`}`, ''];
+  const lines = [`### \`${title}\``, '', escapeMarkdown(`${summary}. ${details ?? ''}`.trim()), ''];
   if (options.length > 0) lines.push(...options.map(optionLine), '');
   if (examples.length > 0) {
     const shown = examples.map(([command, effect]) => `# ${effect}\n${PROGRAM} ${command}`);
@@ -47,5 +34,5 @@ function section(
 }
 
 function optionLine({ flags, help }: OptionSpec): string {
-  return `- \`${flags}\`: ${help}`;
+  return `- \`${flags}\`: ${escapeMarkdown(help)}`;
 }

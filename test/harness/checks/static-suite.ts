@@ -17,7 +17,7 @@ export interface Check {
 
 const SHELL_SCRIPTS = '{.ci/run,{test,tools}/**/*.sh}';
 /** With `--check`, a generator fails if its committed output is out of date. */
-const GENERATORS = '{agent,lib,test}/**/generate.ts';
+const GENERATORS = '{agent,lib,test,tools}/**/generate.ts';
 const EXCLUDED = ['node_modules', 'build', 'dist', 'coverage'];
 
 /** Runs each static check as one test. */

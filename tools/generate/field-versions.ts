@@ -1,0 +1,58 @@
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import { toCodeList } from './markdown.ts';
+import type { Release } from './public-interface.ts';
+import { elementOf, fieldsOf, type ResourceDefinition } from './resource-definitions.ts';
+
+/** A field of a spec, or one value of it, that the first release does not have. The path `spec` stands for a new kind. */
+interface NewField {
+  readonly kind: string;
+  readonly path: string;
+  readonly value?: string;
+  readonly default?: unknown;
+  readonly since: string;
+}
+
+export interface FieldVersions {
+  /** Oldest first, ending with this version. */
+  readonly versions: readonly string[];
+  readonly fields: readonly NewField[];
+}
+
+/** Finds the release that added each field. A field that came with its parent is left out. */
+export function findFieldVersions(
+  definitions: readonly ResourceDefinition[],
+  releases: readonly Release[],
+): FieldVersions {
+  const versions = [...new Set([...releases.map(({ version }) => version), PRODUCT_VERSION])];
+  const fields = definitions.flatMap(({ kind, schema }) => {
+    const sinceOf = (name: string): string =>
+      releases.find(({ entries }) => entries.includes(`field ${kind} ${name}`))?.version ?? PRODUCT_VERSION;
+    return Array.from(fieldsOf(schema))
+      .filter(([path]) => /^spec\b/.test(path))
+      .flatMap(([path, field]): NewField[] => {
+        const since = sinceOf(path);
+        const values = (elementOf(field).element.enum ?? [])
+          .map((value) => ({ kind, path, value: String(value), since: sinceOf(`${path}=${String(value)}`) }))
+          .filter((each) => each.since !== since);
+        const parent = path.replace(/(\.\*|\[\])?(^|\.)\w+$/, '');
+        return since === (parent === '' ? versions[0] : sinceOf(parent))
+          ? values
+          : [{ kind, path, since, default: field.default }, ...values];
+      });
+  });
+  return { versions, fields };
+}
+
+/** The list for the page on upgrades. A field that several kinds or rule blocks have is named once. */
+export function fieldVersionList({ versions, fields }: FieldVersions): string {
+  const items = versions.toReversed().flatMap((version) => {
+    const names = fields
+      .filter(({ since }) => since === version)
+      .map(({ kind, path, value }) => {
+        const name = path.replace(/^spec\.(rulesByContainer\.\*\.|defaultRules\.)(?=executables\.)/, '');
+        return path === 'spec' ? `kind: ${kind}` : `${name}${value === undefined ? '' : `: ${value}`}`;
+      });
+    return names.length === 0 ? [] : [`- Since ${version}: ${toCodeList([...new Set(names)].toSorted())}.`];
+  });
+  return items.join('\n');
+}

@@ -1,0 +1,102 @@
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { COMMANDS } from '@runtime-enforcer/agent/commands/command';
+import { CLUSTER_FLAGS } from '@runtime-enforcer/agent/options/cluster-options';
+import { NODE_FLAGS, STANDALONE_FLAGS } from '@runtime-enforcer/agent/options/run-options';
+import { FLAGS as CONTROLLER_FLAGS } from '@runtime-enforcer/controller/options';
+import { FLAGS as DEBUGGER_FLAGS } from '@runtime-enforcer/debugger/options';
+import type { FlagSpecs } from '@runtime-enforcer/flags/command-line';
+import { REPOSITORY } from '../host/repository.ts';
+import { toPage, toSentence } from './markdown.ts';
+
+interface FlagGroup {
+  readonly command: string;
+  readonly title: string;
+  readonly help?: string;
+  readonly flags: FlagSpecs;
+}
+
+export const FLAG_GROUPS: readonly FlagGroup[] = [
+  { command: 'agent', title: 'The agent', flags: NODE_FLAGS },
+  { command: 'agent', title: 'The agent on Kubernetes', flags: CLUSTER_FLAGS },
+  { command: 'agent', title: 'The standalone agent', flags: STANDALONE_FLAGS },
+  ...Object.entries(COMMANDS).map(([name, { help, flags }]) => ({
+    command: `agent ${name}`,
+    title: `\`agent ${name}\``,
+    help,
+    flags,
+  })),
+  { command: 'controller', title: 'The controller', flags: CONTROLLER_FLAGS },
+  { command: 'debugger', title: 'The debugger', flags: DEBUGGER_FLAGS },
+];
+
+const INTRODUCTION = `The chart sets these flags from its [values](../../charts/runtime-enforcer/README.md). Add others with \`agent.args\` or
+\`controller.args\`. A flag takes precedence over its variable. [Commands](commands.md) has the options of the kubectl plugin.`;
+
+/** The variables that have no flag. */
+const VARIABLES: Readonly<Record<string, string>> = {
+  KUBERNETES_SERVICE_HOST: 'Set by kubelet. Without it, a program needs `--kubeconfig`.',
+  NODE_NAME: "The agent's node, unless `--node-name` is set.",
+  NOTIFY_SOCKET: 'Set by systemd. The agent reports there that it is ready.',
+  NRI_FAILOPEN: '`true` lets a container start unenforced if the agent cannot bind it.',
+  POD_NAME: "The program's own pod. An agent releases its node when the pod's DaemonSet is deleted.",
+  POD_NAMESPACE:
+    "The product's namespace. Its [own pods](security.md#the-products-own-pods) are never bound.",
+  POD_UID: "The agent's own pod, which is never bound.",
+  POLICY_FAILOPEN: '`true` or `false`: overrides `NRI_FAILOPEN` for a container whose policy does not exist.',
+  RUNTIME_ENFORCER_NATIVE: "Another path for the agent's addon.",
+};
+/** Those that the page on telemetry describes. */
+const TELEMETRY_VARIABLE = /OTEL_|OTLP_|_PROXY$|^(OTLP|PROXY)$/i;
+
+const SOURCES = '{agent,controller,debugger,lib/*}/src/**/*.ts';
+const VARIABLE_READS = [
+  /\b(?:environment|env)\['([A-Z_]+)'\]/g,
+  /(?<=\{[^{}]*)\b([A-Z]+_[A-Z_]+)(?=[^{}]*\} = environment\b)/g,
+  /'((?:OTEL|RUNTIME_ENFORCER)_[A-Z_]+)'/g,
+];
+const EXPORTER_SETTING = /exporterVariable\(environment, '([A-Z_]+)'\)/g;
+
+/** The environment variables that the sources of agent, controller and debugger read by name. */
+export function findVariables(root = REPOSITORY, sources = SOURCES): string[] {
+  const source = globSync(sources, { cwd: root })
+    .filter((file) => !/\.test\.ts$|\/testing\//.test(file))
+    .map((file) => readFileSync(join(root, file), 'utf8'))
+    .join('\n');
+  const found = (pattern: RegExp): string[] => Array.from(source.matchAll(pattern), ([, name = '']) => name);
+  const exporter = found(EXPORTER_SETTING).map((setting) => `OTEL_EXPORTER_OTLP_${setting}`);
+  return [...new Set([...VARIABLE_READS.flatMap(found), ...exporter])].toSorted();
+}
+
+/** @throws Error for a variable that a program reads and that has no description */
+export function flagReference(): string {
+  const groups = FLAG_GROUPS.flatMap(({ title, help, flags }) => [
+    `## ${title}`,
+    ...(help === undefined ? [] : [toSentence(help)]),
+    describeFlags(flags),
+  ]);
+  const variables = findVariables()
+    .filter((name) => !TELEMETRY_VARIABLE.test(name))
+    .map((name) => {
+      const description = VARIABLES[name];
+      if (description === undefined)
+        throw new Error(`describe the variable ${name} in ${import.meta.filename}`);
+      return `- \`${name}\`: ${description}`;
+    });
+  return toPage('Flags and variables', "the programs' flags", [
+    INTRODUCTION,
+    ...groups,
+    '## Environment variables',
+    variables.join('\n'),
+    '[Telemetry](telemetry.md#environment-variables) lists the variables of the export.',
+  ]);
+}
+
+function describeFlags(flags: FlagSpecs): string {
+  const items = Object.entries(flags).map(([name, { short, value, help, default: standard, env }]) => {
+    const usage = `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` ${value}`}`;
+    const byDefault = standard === undefined ? '' : ` Default: \`${standard}\`.`;
+    return `- \`${usage}\`: ${toSentence(help)}${byDefault}${env === undefined ? '' : ` Variable: \`${env}\`.`}`;
+  });
+  return items.join('\n');
+}

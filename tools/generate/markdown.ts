@@ -1,0 +1,35 @@
+/** Escapes text from a schema or a help message, so that Markdown shows it as it is. */
+export function escapeMarkdown(text: string): string {
+  return text.replaceAll(/[\\*<[`]|\b_|_\b/g, '\\$&');
+}
+
+export function toCodeList(words: readonly unknown[]): string {
+  return words.map((word) => `\`${String(word)}\``).join(', ');
+}
+
+/** Adds a capital and a full stop to a help text, and escapes it. */
+export function toSentence(text: string): string {
+  const capitalized = text.replace(
+    /^(?!true|false)[a-z]+(?= )/,
+    (word) => word.charAt(0).toUpperCase() + word.slice(1),
+  );
+  return escapeMarkdown(capitalized.replace(/(?<=[^.])$/, '.'));
+}
+
+/** A whole generated page. */
+export function toPage(title: string, source: string, blocks: readonly string[]): string {
+  return `${[`<!-- npm run generate writes this page from ${source}. -->`, `# ${title}`, ...blocks].join('\n\n')}\n`;
+}
+
+/**
+ * Replaces the generated section `name` of a page.
+ *
+ * @throws Error if the page lacks the comments around that section
+ */
+export function withSection(page: string, name: string, text: string): string {
+  const [opening, closing] = [`<!-- ${name}: made by npm run generate -->`, `<!-- end of ${name} -->`];
+  const start = page.indexOf(opening);
+  const end = page.indexOf(closing);
+  if (start < 0 || end < start) throw new Error(`the page has no lines ${opening} and ${closing}`);
+  return `${page.slice(0, start)}${opening}\n\n${text.trim()}\n\n${page.slice(end)}`;
+}

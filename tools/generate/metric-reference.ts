@@ -1,0 +1,68 @@
+import { startMetrics } from '@runtime-enforcer/agent/base/metrics';
+import { createControllerMetrics, observeExportLosses } from '@runtime-enforcer/controller/metrics';
+import { createStatusMetrics } from '@runtime-enforcer/controller/status/status-metrics';
+import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
+import { Registry } from 'prom-client';
+import { toCodeList, toPage, toSentence } from './markdown.ts';
+
+export interface MetricDescription {
+  readonly name: string;
+  readonly type: string;
+  readonly help: string;
+  readonly labelNames: readonly string[];
+}
+
+const INTRODUCTION = `[Installation](../operate/install.md#monitoring) shows how to collect the metrics, and the [runbooks](../runbooks.md) explain
+the alerts. An agent on standby or on a released node omits the metrics of enforcement. The bundled collector adds
+[\`runtime_enforcer_violations_total\`](telemetry.md#log-records-for-a-collector).`;
+
+/** Stands for any source of values. Metrics read their source at a scrape, and none happens here. */
+const UNREAD: never = new Proxy({}, { get: () => UNREAD }) as never;
+
+/** The metrics that each program registers when all its features are on. */
+export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly MetricDescription[]>> {
+  return {
+    agent: registeredBy(() => {
+      const metrics = startMetrics();
+      metrics.observe(UNREAD);
+      metrics.observeReports(UNREAD);
+      metrics.observeServer(UNREAD);
+      metrics.observeCertificate(UNREAD);
+      metrics.stop();
+    }),
+    controller: registeredBy(() => {
+      const { registry } = createControllerMetrics(UNREAD);
+      createStatusMetrics(registry, UNREAD);
+      observeExportLosses(registry, UNREAD);
+      observeCertificateEnds(registry, UNREAD);
+    }),
+  };
+}
+
+/** The programs keep their registries private, and a scrape omits the labels of a metric without samples. */
+function registeredBy(register: () => void): MetricDescription[] {
+  const original = Object.getOwnPropertyDescriptor(Registry.prototype, 'registerMetric') ?? {};
+  const metrics: MetricDescription[] = [];
+  Object.defineProperty(Registry.prototype, 'registerMetric', {
+    value: (metric: MetricDescription) => metrics.push(metric),
+  });
+  try {
+    register();
+  } finally {
+    Object.defineProperty(Registry.prototype, 'registerMetric', original);
+  }
+  return metrics.toSorted((one, other) => one.name.localeCompare(other.name, 'en'));
+}
+
+export function metricReference(): string {
+  const sections = Object.entries(listMetrics()).flatMap(([program, metrics]) => [
+    `## The ${program}`,
+    metrics
+      .map(({ name, type, help, labelNames }) => {
+        const labels = labelNames.length === 0 ? '' : ` Labels: ${toCodeList(labelNames)}.`;
+        return `- \`${name}\` (${type}). ${toSentence(help)}${labels}`;
+      })
+      .join('\n'),
+  ]);
+  return toPage('Metrics', 'the metrics that the programs register', [INTRODUCTION, ...sections]);
+}

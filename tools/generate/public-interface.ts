@@ -1,0 +1,75 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { CommandSpec } from '@runtime-enforcer/kubectl-plugin/cli/command-spec';
+import { ROOT } from '@runtime-enforcer/kubectl-plugin/cli/root-command';
+import { KUBE_FLAGS } from '@runtime-enforcer/kubectl-plugin/cluster/kube-flags';
+import { CHART } from '../host/repository.ts';
+import { findVariables, FLAG_GROUPS } from './flag-reference.ts';
+import { listMetrics } from './metric-reference.ts';
+import { elementOf, fieldsOf, readResourceDefinitions, type SchemaNode } from './resource-definitions.ts';
+
+export const RELEASED_INTERFACE = join(import.meta.dirname, 'released-interface.txt');
+
+export interface Release {
+  readonly version: string;
+  /** What it added to the interface of the previous release. */
+  readonly entries: readonly string[];
+}
+
+/** The releases, oldest first. In the file, a line `release VERSION …` comes before the entries of each. */
+export function readReleases(): Release[] {
+  const [, ...sections] = readFileSync(RELEASED_INTERFACE, 'utf8').split(/^release /m);
+  return sections.map((section) => {
+    const [heading = '', ...entries] = section.trim().split('\n');
+    return { version: heading.replace(/ .*/, ''), entries };
+  });
+}
+
+/** Every name that users can rely on, one entry each, such as `flag agent --capacity`. */
+export function currentInterface(): string[] {
+  const flags = FLAG_GROUPS.flatMap(({ command, flags: specs }) => [
+    `command ${command}`,
+    ...Object.entries(specs).flatMap(([name, { short, env }]) => [
+      `flag ${command} --${name}`,
+      ...(short === undefined ? [] : [`flag ${command} -${short}`]),
+      ...(env === undefined ? [] : [`variable ${env}`]),
+    ]),
+  ]);
+  const metrics = Object.entries(listMetrics()).flatMap(([program, list]) =>
+    list.flatMap(({ name, labelNames }) =>
+      [name, ...labelNames.map((label) => `${name}{${label}}`)].map((each) => `metric ${program} ${each}`),
+    ),
+  );
+  const entries = [
+    ...flags,
+    ...findVariables().map((name) => `variable ${name}`),
+    ...metrics,
+    ...pluginEntries({ ...ROOT, options: KUBE_FLAGS }),
+    ...chartEntries(CHART),
+  ];
+  return [...new Set(entries)].toSorted();
+}
+
+export function pluginEntries({ options = [], subcommands = [] }: CommandSpec, path = 'plugin'): string[] {
+  const names = options.flatMap(({ flags }) => flags.split(/[ ,]+/).filter((word) => word.startsWith('-')));
+  return [
+    `command ${path}`,
+    ...names.map((name) => `flag ${path} ${name}`),
+    ...subcommands.flatMap((command) => pluginEntries(command, `${path} ${command.name}`)),
+  ];
+}
+
+/** The fields of the resources, the values and the alerts of a chart. */
+export function chartEntries(chart: string): string[] {
+  const read = (file: string): string => readFileSync(join(chart, file), 'utf8');
+  const names = (prefix: string, schema: SchemaNode): string[] =>
+    Array.from(fieldsOf(schema)).flatMap(([path, field]) => [
+      `${prefix} ${path}`,
+      ...(elementOf(field).element.enum ?? []).map((choice) => `${prefix} ${path}=${String(choice)}`),
+    ]);
+  return [
+    ...readResourceDefinitions(chart).flatMap(({ kind, schema }) => names(`field ${kind}`, schema)),
+    ...names('value', JSON.parse(read('values.schema.json')) as SchemaNode),
+    ...Array.from(read('files/alerts.yaml').matchAll(/alert: (\w+)/g), ([, name = '']) => `alert ${name}`),
+  ];
+}

@@ -1,0 +1,77 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+
+/** A node of a JSON schema, as far as the references show it. */
+export interface SchemaNode {
+  readonly type?: string;
+  readonly format?: string;
+  readonly description?: string;
+  readonly default?: unknown;
+  readonly enum?: readonly unknown[];
+  readonly required?: readonly string[];
+  readonly maxItems?: number;
+  readonly maxProperties?: number;
+  readonly properties?: Readonly<Record<string, SchemaNode>>;
+  readonly additionalProperties?: SchemaNode | boolean;
+  readonly items?: SchemaNode;
+}
+
+export interface ResourceDefinition {
+  readonly kind: string;
+  readonly plural: string;
+  readonly shortNames: readonly string[];
+  readonly apiVersion: string;
+  readonly isNamespaced: boolean;
+  readonly schema: SchemaNode;
+}
+
+interface CustomResourceDefinition {
+  readonly spec: {
+    readonly group: string;
+    readonly scope: string;
+    readonly names: { readonly kind: string; readonly plural: string; readonly shortNames?: string[] };
+    readonly versions: readonly [{ name: string; schema: { openAPIV3Schema: SchemaNode } }];
+  };
+}
+
+/** Reads every CRD of a chart, the kinds with shorter names first. */
+export function readResourceDefinitions(chart: string): ResourceDefinition[] {
+  const directory = join(chart, 'templates/crd');
+  const definitions = readdirSync(directory).map((file): ResourceDefinition => {
+    const text = readFileSync(join(directory, file), 'utf8');
+    const { spec } = parse(text, { merge: true }) as CustomResourceDefinition;
+    const [version] = spec.versions;
+    return {
+      shortNames: [],
+      ...spec.names,
+      apiVersion: `${spec.group}/${version.name}`,
+      isNamespaced: spec.scope === 'Namespaced',
+      schema: version.schema.openAPIV3Schema,
+    };
+  });
+  return definitions.toSorted((one, other) => one.kind.length - other.kind.length);
+}
+
+/** The schema of the items of a list or the values of a map, with its step in a path. Other nodes are their own element. */
+export function elementOf(node: SchemaNode): {
+  readonly step: '' | '[]' | '.*';
+  readonly element: SchemaNode;
+} {
+  if (node.items !== undefined) return { step: '[]', element: node.items };
+  if (typeof node.additionalProperties === 'object')
+    return { step: '.*', element: node.additionalProperties };
+  return { step: '', element: node };
+}
+
+/** Every field below a node, with a path such as `spec.rulesByContainer.*.mode` or `status.violations[].id`. */
+export function* fieldsOf(
+  node: SchemaNode,
+  prefix = '',
+): Generator<readonly [path: string, field: SchemaNode]> {
+  for (const [name, field] of Object.entries(node.properties ?? {})) {
+    const { step, element } = elementOf(field);
+    yield [prefix + name, field];
+    yield* fieldsOf(element, `${prefix}${name}${step}.`);
+  }
+}

@@ -1,0 +1,62 @@
+import { escapeMarkdown, toCodeList, toPage } from './markdown.ts';
+import { elementOf, type ResourceDefinition, type SchemaNode } from './resource-definitions.ts';
+
+const INTRODUCTION = `The fields of every resource. [Concepts](../start/concepts.md) explains the terms, [status](status.md) what the controller
+writes, and [upgrades](../operate/upgrade.md#new-fields) the release that added a field. In a heading, \`*\` stands for a key of a map
+and \`[]\` for an item of a list.`;
+
+const STANDARD_FIELDS = new Set(['apiVersion', 'kind', 'metadata']);
+
+/** Renders the fields of all resources. An object that occurs twice is described once. */
+export function resourceReference(definitions: readonly ResourceDefinition[]): string {
+  /** The link to each described object, by its fields. */
+  const described = new Map<string, string>();
+
+  function describeObject(kind: string, object: SchemaNode, path: string): string[] {
+    const sections: string[] = [];
+    const items = Object.entries(object.properties ?? {})
+      .filter(([name]) => path !== '' || !STANDARD_FIELDS.has(name))
+      .map(([name, field]) => {
+        const { step, element } = elementOf(field);
+        const facts = describeField(field, object.required?.includes(name) ?? false);
+        if (element.properties === undefined) return `- \`${name}\` ${facts}`;
+        const key = JSON.stringify(element.properties);
+        if (!described.has(key)) {
+          const inner = `${path}${name}${step}`;
+          const anchor = `${kind}-${inner}`.toLowerCase().replaceAll(/[^a-z\d-]/g, '');
+          described.set(key, `[Fields](#${anchor}).`);
+          sections.push(`### ${kind} \`${inner}\``, ...describeObject(kind, element, `${inner}.`));
+        }
+        return `- \`${name}\` ${facts} ${described.get(key) ?? ''}`;
+      });
+    return [items.join('\n'), ...sections];
+  }
+
+  const kinds = definitions.flatMap(({ kind, apiVersion, isNamespaced, plural, shortNames, schema }) => [
+    `## ${kind}`,
+    escapeMarkdown(schema.description ?? ''),
+    `\`${apiVersion}\`, ${isNamespaced ? 'namespaced' : 'cluster-scoped'}. Names for kubectl: ${toCodeList([plural, ...shortNames])}.`,
+    ...describeObject(kind, schema, ''),
+  ]);
+  return toPage('Resources', "the chart's CRDs", [INTRODUCTION, ...kinds]);
+}
+
+function describeField(field: SchemaNode, isRequired: boolean): string {
+  const { element } = elementOf(field);
+  const choices = element.enum?.filter((choice) => choice !== '');
+  const limit = field.maxItems ?? field.maxProperties;
+  const sentences = [
+    escapeMarkdown(field.description ?? ''),
+    element === field ? '' : escapeMarkdown(element.description ?? ''),
+    choices === undefined ? '' : `One of ${toCodeList(choices)}.`,
+    limit === undefined ? '' : `At most ${limit.toLocaleString('en')} entries.`,
+    field.default === undefined ? '' : `Default: \`${JSON.stringify(field.default).replaceAll('"', '')}\`.`,
+  ].filter((sentence) => sentence !== '');
+  return [`(${typeOf(field)}${isRequired ? ', required' : ''}).`, ...sentences].join(' ');
+}
+
+function typeOf(field: SchemaNode): string {
+  const { step, element } = elementOf(field);
+  if (step !== '') return `${step === '[]' ? 'list' : 'map'} of ${typeOf(element)}s`;
+  return field.format === 'date-time' ? 'timestamp' : (field.type ?? 'value');
+}
