@@ -1,24 +1,81 @@
-import { readFile } from 'node:fs/promises';
+import { open, readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PluginError } from './plugin-error.ts';
+
+export const MIB = 1024 * 1024;
+export const MAX_INPUT_BYTES = 256 * MIB;
+const MAX_DIRECTORY_FILES = 10_000;
+const MANIFEST_NAME = /\.(?:json|ya?ml)$/i;
 
 const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file or directory',
   EACCES: 'permission denied',
   EISDIR: 'it is a directory',
   ENOTDIR: 'a path component is not a directory',
+  ELOOP: 'its symbolic links form a loop',
 };
 
-/** The bytes of a file, or of standard input for `-`. Throws a PluginError. */
-export async function readInput(file: string): Promise<Buffer> {
+/**
+ * The bytes of a file, or of standard input for `-`. A regular file beyond the limit is not read, and a pipe or a
+ * device only up to the limit.
+ *
+ * @throws PluginError
+ */
+export async function readInput(file: string, maxBytes = MAX_INPUT_BYTES): Promise<Buffer> {
+  let content: Buffer | undefined;
   try {
-    if (file !== '-') return await readFile(file);
-    const chunks: Buffer[] = [];
-    for await (const chunk of process.stdin) chunks.push(chunk as Buffer);
-    return Buffer.concat(chunks);
+    content = await (file === '-' ? readStream(process.stdin, maxBytes) : readPath(file, maxBytes));
   } catch (cause) {
     throw unreadable(file, cause);
   }
+  if (content !== undefined) return content;
+  const name = file === '-' ? 'standard input' : quote(file);
+  throw new PluginError(`${name} is larger than the limit of ${maxBytes / MIB} MiB`);
+}
+
+async function readPath(file: string, maxBytes: number): Promise<Buffer | undefined> {
+  const handle = await open(file);
+  try {
+    const stats = await handle.stat();
+    if (!stats.isFile()) return await readStream(handle.createReadStream({ autoClose: false }), maxBytes);
+    return stats.size > maxBytes ? undefined : await handle.readFile();
+  } finally {
+    await handle.close();
+  }
+}
+
+async function readStream(stream: Readable, maxBytes: number): Promise<Buffer | undefined> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    size += chunk.length;
+    if (size > maxBytes) return undefined;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+/** The path itself, or the YAML and JSON files of a directory, sorted. Like kubectl, omits subdirectories. */
+export async function listManifestFiles(path: string): Promise<readonly string[]> {
+  let files: string[];
+  try {
+    if (path === '-' || !(await stat(path)).isDirectory()) return [path];
+    files = (await readdir(path, { withFileTypes: true }))
+      .filter((entry) => !entry.isDirectory() && MANIFEST_NAME.test(entry.name))
+      .map(({ name }) => join(path, name));
+  } catch (cause) {
+    throw unreadable(path, cause);
+  }
+  if (files.length === 0) {
+    throw new PluginError(
+      `the directory ${quote(path)} has no .yaml, .yml or .json file`,
+      'subdirectories are not read; pass the directory that holds the files',
+    );
+  }
+  if (files.length <= MAX_DIRECTORY_FILES) return files.toSorted();
+  throw new PluginError(`the directory ${quote(path)} has more than ${MAX_DIRECTORY_FILES} files`);
 }
 
 export function unreadable(file: string, cause: unknown): PluginError {

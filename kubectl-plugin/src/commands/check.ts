@@ -15,12 +15,10 @@ import { junitReport } from '../output/junit.ts';
 import { counted } from '../output/named.ts';
 import { printData } from '../output/print.ts';
 import { asWarning, checkPaths, checkStarts, type Finding } from '../drafts/findings.ts';
+import { type Manifest, parseManifest, readManifests } from '../base/manifest-files.ts';
 import {
   findWorkloads,
-  type Manifest,
   type ManifestWorkload,
-  parseManifest,
-  readManifests,
   titleOf,
   type WorkloadContainer,
 } from '../drafts/manifests.ts';

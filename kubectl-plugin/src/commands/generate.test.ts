@@ -39,6 +39,11 @@ spec:
   });
 });
 
+it('escapes the characters that YAML forbids', async () => {
+  const file = writeImage([{ 'a\uffff': PROGRAM }], { entrypoint: ['/a\uffff'] });
+  expect((await generate(`image ${file}`)).stdout).toContain(String.raw`- "/a\uffff"`);
+});
+
 it('adds the rest of the image with --all', async () => {
   const { stdout } = await generate(`image ${image()} --all`);
   expect(stdout).toMatch(/name: web\n.*monitor.*main:.*start # entrypoint\n.*dash # image\n/s);

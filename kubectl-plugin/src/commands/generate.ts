@@ -7,7 +7,8 @@ import { listExecutables } from '../image/executables.ts';
 import { parseImageOptions } from '../image/image-options.ts';
 import { withImageReader } from '../image/image-reader.ts';
 import { type Draft, policyNameOf, printDrafts } from '../drafts/draft.ts';
-import { defaultPolicyName, findWorkloads, labelOf, readManifests, titleOf } from '../drafts/manifests.ts';
+import { readManifests } from '../base/manifest-files.ts';
+import { defaultPolicyName, findWorkloads, labelOf, titleOf } from '../drafts/manifests.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import {
   type ContainerView,

@@ -1,17 +1,18 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import {
-  formatDocumentError,
-  parsePolicyDocuments,
-  resourceDocuments,
-} from '@runtime-enforcer/api/resources/policy-document';
+  GROUP,
+  WORKLOAD_POLICY_KIND,
+  WORKLOAD_POLICY_PROPOSAL_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { POLICY_TEST_KIND } from '@runtime-enforcer/api/policy/policy-test';
+import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Connection } from '../cluster/connection.ts';
 import type { KubeFlags } from '../cluster/kube-flags.ts';
-import { readInput } from '../base/input-file.ts';
-import { textOf, uncheckedPolicy } from '../base/kube-types.ts';
+import { type Manifest, readManifests } from '../base/manifest-files.ts';
+import { counted } from '../output/named.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 
@@ -22,7 +23,7 @@ export interface FilePolicy {
 }
 
 /**
- * Reads all policies of a file. Warns about allowed paths that probably name no file.
+ * Reads all policies of a file or a directory, and skips objects of other kinds. Warns about allowed paths that probably name no file.
  *
  * @param file `-` for standard input
  * @throws PluginError with every error of the file
@@ -31,18 +32,30 @@ export async function policiesFromFile(
   file: string,
   { note }: Pick<Terminal, 'note'>,
 ): Promise<readonly FilePolicy[]> {
-  const content = await readInput(file);
-  const parsed = parsePolicyDocuments({ file: file === '-' ? 'standard input' : file, content });
+  const objects = await readManifests([file]);
+  const found = objects.filter(isMeantAsPolicy);
+  // Without a policy, the error names the kind of the first object.
+  const manifests = found.length > 0 ? found : objects.slice(0, 1);
+  const parsed = parseResources(manifests, parseWorkloadPolicy, file === '-' ? 'standard input' : file);
   if (!parsed.ok) throw new PluginError(parsed.errors.map(formatDocumentError).join('\n'));
-  const yaml = readYaml(content);
-  const written = yaml.ok
-    ? resourceDocuments(yaml.documents).map(({ data }) => textOf(uncheckedPolicy(data).metadata?.namespace))
-    : [];
+  if (objects.length > found.length)
+    note(
+      `skipped ${counted(objects.length - found.length, 'object')} of other kinds than ${WORKLOAD_POLICY_KIND}`,
+    );
   for (const { metadata, spec } of parsed.values) {
     for (const warning of pathWarnings(spec))
       note(escapeUnprintable(`warning: policy ${quote(metadata.name)}, ${warning}`));
   }
-  return parsed.values.map((policy, index) => ({ policy, writtenNamespace: written[index] ?? '' }));
+  return parsed.values.map((policy, index) => ({
+    policy,
+    writtenNamespace: manifests[index]?.namespace ?? '',
+  }));
+}
+
+/** Includes a policy whose kind or API version is mistyped or missing, so that it is reported. */
+function isMeantAsPolicy({ group, kind }: Manifest): boolean {
+  if (kind === WORKLOAD_POLICY_PROPOSAL_KIND || kind === POLICY_TEST_KIND) return false;
+  return group === GROUP || kind === '' || kind.toLowerCase() === WORKLOAD_POLICY_KIND.toLowerCase();
 }
 
 /** Returns the only policy of a file, or the one called `name`. Throws like {@link policiesFromFile}. */

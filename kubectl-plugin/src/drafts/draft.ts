@@ -8,7 +8,7 @@ import {
   MAX_POLICY_NAME_CHARACTERS,
   parseWorkloadPolicy,
 } from '@runtime-enforcer/api/resources/workload-policy';
-import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { escapeInYamlQuotes, yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { parseDocument, type Scalar, type YAMLSeq } from 'yaml';
 import type { Image } from '../image/image-reader.ts';
 import { toImageReference } from '../image/reference.ts';
@@ -83,5 +83,5 @@ function toYaml(draft: Draft): string {
       if (comment) item.comment = ` ${escapeUnprintable(comment)}`;
     }
   }
-  return document.toString({ lineWidth: 0 });
+  return escapeInYamlQuotes(document.toString({ lineWidth: 0 }));
 }

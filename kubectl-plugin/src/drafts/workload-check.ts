@@ -7,10 +7,10 @@ import type { ImageReader } from '../image/image-reader.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { type ContainerView, createContainerView } from './exec-analysis/container-view.ts';
 import { asWarning, checkPaths, checkStarts, type Finding } from './findings.ts';
+import { type Manifest } from '../base/manifest-files.ts';
 import {
   defaultPolicyName,
   labelOf,
-  type Manifest,
   type ManifestWorkload,
   mayShareNamespace,
   titleOf,

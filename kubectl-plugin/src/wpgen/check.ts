@@ -16,7 +16,8 @@ import { type Directory, type FileFormat, resolvePath } from '../image/file-tree
 import { withImageReader } from '../image/image-reader.ts';
 import { counted } from '../output/named.ts';
 import { printData } from '../output/print.ts';
-import { parseManifest, readManifests, type WorkloadContainer } from '../drafts/manifests.ts';
+import { parseManifest, readManifests } from '../base/manifest-files.ts';
+import { type WorkloadContainer } from '../drafts/manifests.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { formatsOf, imageOptionsOf, readWorkloads } from './input.ts';

@@ -3,7 +3,8 @@ import type { CommandOptions } from '../cluster/command-context.ts';
 import { STARTABLE_FORMATS } from '../image/executables.ts';
 import type { FileFormat } from '../image/file-tree.ts';
 import { type ImageOptions, parseImageOptions } from '../image/image-options.ts';
-import { findWorkloads, type ManifestWorkload, readManifests } from '../drafts/manifests.ts';
+import { readManifests } from '../base/manifest-files.ts';
+import { findWorkloads, type ManifestWorkload } from '../drafts/manifests.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
 const KINDS = ['Deployment', 'ReplicaSet', 'DaemonSet', 'StatefulSet', 'Job', 'CronJob'];

@@ -1,6 +1,16 @@
 import { DEFAULT_NAMESPACE } from './api-names.ts';
 import { dnsLabel, objectName } from '../schema/kubernetes-name.ts';
-import { flag, list, mapOf, mapped, object, text, wholeNumber, type Check } from '../schema/validators.ts';
+import {
+  flag,
+  isObject,
+  list,
+  mapOf,
+  mapped,
+  object,
+  text,
+  wholeNumber,
+  type Check,
+} from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
 
 /** The part of Kubernetes' ObjectMeta that the product reads or writes. */
@@ -35,9 +45,6 @@ const short = text({ max: 253 });
 const textMap = mapOf(text({ max: 317 }), text({ max: MAX_VALUE_CHARACTERS }), { max: MAX_ENTRIES });
 /** Fields that the product neither reads nor writes. */
 const ignored: Check<never> = () => null;
-/** Kubernetes tools print `creationTimestamp: null` for a new object. */
-const timestampOrNull: Check<string> = (input, at, findings) =>
-  input === null ? null : timestamp(input, at, findings);
 
 const ownerReference: Check<OwnerReference> = object(
   { kind: short, name: short },
@@ -53,7 +60,7 @@ export function objectMeta(maxName?: number): Check<ObjectMeta> {
       uid: short,
       resourceVersion: short,
       generation: wholeNumber({ min: 0 }),
-      creationTimestamp: timestampOrNull,
+      creationTimestamp: timestamp,
       deletionTimestamp: timestamp,
       labels: textMap,
       annotations: textMap,
@@ -65,11 +72,18 @@ export function objectMeta(maxName?: number): Check<ObjectMeta> {
       selfLink: ignored,
     },
   );
-  return mapped(check, (meta) => ({
+  const withoutUnset: typeof check = (input, at, findings) =>
+    check(isObject(input) ? Object.fromEntries(Object.entries(input).filter(isSet)) : input, at, findings);
+  return mapped(withoutUnset, (meta) => ({
     ...meta,
     namespace: meta.namespace ?? DEFAULT_NAMESPACE,
     labels: meta.labels ?? new Map<string, string>(),
     annotations: meta.annotations ?? new Map<string, string>(),
     ownerReferences: meta.ownerReferences ?? [],
   }));
+}
+
+/** Templates leave `labels:` or `namespace: ""` behind, and tools print `creationTimestamp: null`. */
+function isSet([field, value]: readonly [string, unknown]): boolean {
+  return value !== null && (field !== 'namespace' || value !== '');
 }

@@ -87,36 +87,50 @@ function parseDocuments<T extends Named>(
 ): Documents<T> {
   const yaml = readYaml(content);
   if (!yaml.ok) return { ok: false, errors: yaml.errors.map((error) => ({ file, field: '', ...error })) };
+  const documents = resourceDocuments(yaml.documents).map((document) => ({ ...document, file }));
+  return parseResources(documents, parse, file);
+}
+
+/**
+ * Validates resources of one kind: at least one, no two of the same name and namespace. All or nothing.
+ *
+ * @param source names the files if they hold no resource
+ */
+export function parseResources<T extends Named>(
+  documents: readonly (ResourceDocument & { readonly file: string })[],
+  parse: (input: unknown) => Parsed<T>,
+  source: string,
+): Documents<T> {
   const values: T[] = [];
   const errors: DocumentError[] = [];
-  const lineByName = new Map<string, number>();
-  for (const document of resourceDocuments(yaml.documents)) {
+  const firstByName = new Map<string, (typeof documents)[number]>();
+  for (const document of documents) {
+    const { file } = document;
     const parsed = parse(document.data);
     if (!parsed.ok) {
       errors.push(...ofOneKind(parsed.errors).map((error) => located(file, document, error)));
       continue;
     }
     const { name, namespace } = parsed.value.metadata;
-    const { line, column } = document.locate(['metadata', 'name']);
-    const firstLine = lineByName.get(`${namespace}/${name}`);
-    if (firstLine !== undefined) {
+    const first = firstByName.get(`${namespace}/${name}`);
+    if (first !== undefined) {
+      const place = `line ${first.locate(['metadata', 'name']).line}${first.file === file ? '' : ` of ${first.file}`}`;
       errors.push({
         file,
-        line,
-        column,
+        ...document.locate(['metadata', 'name']),
         field: 'metadata.name',
-        message: `${namespace}/${name} is already defined in line ${firstLine}`,
+        message: `${namespace}/${name} is already defined in ${place}`,
         expected: 'every name once',
         remedy: 'remove one of the two documents, or rename it',
       });
     }
-    lineByName.set(`${namespace}/${name}`, firstLine ?? line);
+    firstByName.set(`${namespace}/${name}`, first ?? document);
     values.push(parsed.value);
   }
   if (errors.length > 0) return { ok: false, errors };
   if (values.length > 0) return { ok: true, values };
   const empty = { message: 'the file holds no document', expected: 'at least one resource' };
-  return { ok: false, errors: [{ file, line: 1, column: 1, field: '', ...empty }] };
+  return { ok: false, errors: [{ file: source, line: 1, column: 1, field: '', ...empty }] };
 }
 
 /** For a different kind, omits the errors about unknown fields. */

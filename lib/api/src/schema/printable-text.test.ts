@@ -12,8 +12,10 @@ const HOSTILE = [
   '\u200b',
   '\u{e0041}',
   '\r',
+  '\ufffe',
+  '\uffff',
 ];
-const RAW = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
+const RAW = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\ufffe\uffff]/u;
 
 describe('escapeUnprintable', () => {
   it.each(HOSTILE)('escapes the control characters in %j', (text) => {
@@ -37,9 +39,11 @@ describe('escapeInQuotes', () => {
     );
   });
 
-  it.each(HOSTILE.filter((text) => !text.includes('\u{e0041}')))('keeps YAML with %j readable', (text) => {
+  it.each(HOSTILE)('keeps YAML with %j readable', (text) => {
     const yaml = escapeInQuotes(yamlText({ text }));
     expect(yaml.trimEnd()).not.toMatch(RAW);
+    // kubectl refuses escaped surrogates.
+    expect(yaml).not.toMatch(/\\ud[89ab]/);
     const read = readYaml(new TextEncoder().encode(yaml));
     expect(read.ok && read.documents[0]?.data).toEqual({ text });
   });

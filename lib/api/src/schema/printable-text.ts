@@ -1,4 +1,4 @@
-const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]/gu;
+const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}\ufffe\uffff]/gu;
 
 /** Makes untrusted text safe for one terminal line: writes control, direction and invisible characters as `\u{…}`. */
 export function escapeUnprintable(text: string): string {

@@ -9,6 +9,7 @@ import {
   Parser,
   type Alias,
   type Pair,
+  type Tags,
   type YAMLMap,
 } from 'yaml';
 import { quote, type PathSegment } from './field-error.ts';
@@ -16,6 +17,9 @@ import { escapeUnprintable } from './printable-text.ts';
 import { decodeText, type Position } from './text-file.ts';
 
 export const MAX_YAML_BYTES = 8 * 1024 * 1024;
+/** The parser needs several hundred bytes for each value. */
+const MAX_SEPARATORS = 600_000;
+const SEPARATOR = /[,[{]|[-?:](?=\s)|\n[ \t]*(?=[#\n])/g;
 const MAX_DOCUMENTS = 1000;
 /** Deepest nesting of a document; a policy needs seven levels. */
 const MAX_DEPTH = 32;
@@ -56,6 +60,8 @@ export function readYaml(content: Uint8Array): YamlResult {
   }
   const decoded = decodeText(content);
   if (decoded.error) return { ok: false, errors: [{ ...decoded.error, expected: 'a YAML file in UTF-8' }] };
+  const tooMany = checkValueCount(decoded.text);
+  if (tooMany !== undefined) return { ok: false, errors: [tooMany] };
   const text = decoded.text.replaceAll(LINE_START, (start) => start.replaceAll('\u00a0', ' '));
   const aliasBudget = { characters: Math.min(MAX_YAML_BYTES, MAX_ALIAS_FACTOR * text.length) };
   const lines = new LineCounter();
@@ -65,7 +71,12 @@ export function readYaml(content: Uint8Array): YamlResult {
   };
   const documents: YamlDocument[] = [];
   const errors: YamlError[] = [];
-  const composer = new Composer({ uniqueKeys: false, prettyErrors: false, logLevel: 'silent' });
+  const composer = new Composer({
+    customTags: withOctalNumbers,
+    uniqueKeys: false,
+    prettyErrors: false,
+    logLevel: 'silent',
+  });
   for (const document of composer.compose(new Parser(lines.addNewLine).parse(text), false, text.length)) {
     const [error] = document.errors;
     if (error !== undefined) {
@@ -88,6 +99,21 @@ export function readYaml(content: Uint8Array): YamlResult {
     documents.push({ data, locate: (segments) => position(offsetOf(root, segments)) });
   }
   return errors.length === 0 ? { ok: true, documents } : { ok: false, errors };
+}
+
+/** kubectl reads `0444` as an octal number, as YAML 1.1 does. */
+export function withOctalNumbers(tags: Tags): Tags {
+  const resolve = (digits: string): number => Number.parseInt(digits, 8);
+  return [{ tag: 'tag:yaml.org,2002:int', default: true, test: /^0[0-7]+$/, resolve }, ...tags];
+}
+
+/** Estimates the values, comments and empty lines of a text without parsing it. */
+export function checkValueCount(text: string): YamlError | undefined {
+  if (text.length <= MAX_SEPARATORS) return undefined;
+  const separators = text.matchAll(SEPARATOR);
+  if (separators.drop(MAX_SEPARATORS).next().done === true) return undefined;
+  const expected = `at most ${MAX_SEPARATORS}`;
+  return { line: 1, column: 1, message: 'the document has too many values', expected, remedy: 'split it' };
 }
 
 /** Nothing but comments between two separators; an explicit null has a source. */

@@ -2,7 +2,8 @@
 const PLAIN = /^[A-Za-z/_](?: ?[A-Za-z0-9/_.\\+@%=~-])*$/;
 const OTHER_MEANING = /^(?:null|true|false|yes|no|on|off|y|n)$/i;
 /** Characters of a JSON string that are invalid in YAML or invisible. */
-const UNPRINTABLE = /[\u007f-\u00a0\u2028\u2029\ufeff\ufffe\uffff]/g;
+const UNPRINTABLE =
+  /[\u007f-\u00a0\u2028\u2029\ufeff\ufffe\uffff]|(?=[\u{10000}-\u{10ffff}])[\p{Cf}\p{Co}]/gu;
 const INDENT = '  ';
 
 /**
@@ -62,8 +63,13 @@ function scalar(value: unknown): string {
 
 /** JSON's strings are YAML's double-quoted ones. */
 function quoted(text: string): string {
-  return JSON.stringify(text).replace(
-    UNPRINTABLE,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
+  return escapeInYamlQuotes(JSON.stringify(text));
+}
+
+/** Escapes what YAML forbids and other writers leave raw. Only double-quoted strings and comments may have any of it. */
+export function escapeInYamlQuotes(yaml: string): string {
+  return yaml.replace(UNPRINTABLE, (character) => {
+    const digits = (character.codePointAt(0) ?? 0).toString(16);
+    return digits.length > 4 ? `\\U${digits.padStart(8, '0')}` : `\\u${digits.padStart(4, '0')}`;
+  });
 }
