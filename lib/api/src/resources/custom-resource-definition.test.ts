@@ -52,8 +52,7 @@ describe('the CRDs', () => {
         versions: [{ name: VERSION, served: true, storage: true, subresources: { status: {} } }],
       },
     });
-    // Helm would interpret it as a template.
-    // The chart's condition is in comments, so that the file is also plain YAML.
+    // An action that readCrd does not expand.
     expect(text.replaceAll(/^#.*/gm, '')).not.toContain('{{');
   });
 
@@ -76,17 +75,6 @@ describe('the CRDs', () => {
     expect(defaults.length).toBeGreaterThan(0);
     const ajv = new Ajv({ strict: false, formats: { int32: true, int64: true } });
     for (const [path, node] of defaults) expect(ajv.validate(node, node['default']), path).toBe(true);
-  });
-
-  it('state the same schema for every path and for the rules of both kinds', () => {
-    expect(at(proposalSchema, '.spec.rulesByContainer')).toEqual(at(policySchema, '.spec.rulesByContainer'));
-    expect(at(proposalSchema, '.status.observations[].executablePath')).toEqual(
-      at(policySchema, `${ALLOWED}[]`),
-    );
-    expect(at(proposalSchema, '.status.mergedFrom')).toEqual(at(policySchema, '.status.mergedFrom'));
-    expect(at(policySchema, '.status.acknowledgedViolations[].violation')).toEqual(
-      at(policySchema, '.status.violations[]'),
-    );
   });
 
   it('have every setting of the table, with its values and a description', () => {

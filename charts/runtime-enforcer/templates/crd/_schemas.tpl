@@ -1,0 +1,331 @@
+{{/*
+The schemas that several CRDs or fields share. Tests and generators read the CRDs without Helm, so this folder
+uses no other action than `include "runtime-enforcer.schema.NAME" . | nindent N`.
+*/}}
+
+{{- define "runtime-enforcer.schema.path" -}}
+type: string
+description: >-
+  An absolute path of 2 to 4,095 bytes from the container's root, with symbolic links
+  resolved. Write bytes that are not printable UTF-8 as \xHH and a backslash as \\; do not
+  escape other printable ASCII. The path must not contain "//" or a "." or ".." component.
+  The schema counts characters; the agent also rejects paths over 4,095 bytes.
+maxLength: 16380
+# Patterns are used because a CEL rule would exceed the API server's cost limit.
+pattern: '^(/([^./]|\.[^./]|\.\.[^/])[^/]*)+$'
+allOf:
+  - pattern: '^([^\\\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}\p{Zs}]| |\\\\|\\x(0[1-9a-fA-F]|1[0-9a-fA-F]|7[fF]|[89a-fA-F][0-9a-fA-F]))*$'
+# An escaped byte takes four characters.
+anyOf:
+  - maxLength: 4095
+  - pattern: '\\'
+x-kubernetes-validations:
+  - rule: self.startsWith('/')
+    message: must start with "/"; write the full path from the root of the container, such as /usr/bin/ls
+  - rule: "!self.endsWith('/')"
+    message: must not end with "/"; name one executable, because directories are not matched
+  - rule: "!self.startsWith('/memfd:')"
+    message: must not start with "/memfd:"; remove it, because a file that exists only in memory can never be allowed
+  - rule: "!self.endsWith(' (deleted)')"
+    message: must not end with " (deleted)"; remove it, because a deleted file can never be allowed
+{{- end }}
+
+{{- define "runtime-enforcer.schema.executables" -}}
+type: object
+properties:
+  allowed:
+    type: array
+    description: The executables that may be started. Empty or missing means none.
+    maxItems: 1000
+    x-kubernetes-list-type: set
+    items: {{- include "runtime-enforcer.schema.path" . | nindent 6 }}
+  allowedPatterns:
+    type: array
+    description: Patterns for further executables that may be started.
+    maxItems: 1000
+    x-kubernetes-list-type: set
+    items:
+      type: string
+      description: >-
+        A path of at most 505 bytes with one or two wildcards. "*" matches any characters within
+        one component, and a final "/**" matches everything below a directory. The controller's
+        webhook checks the limits.
+      maxLength: 2020
+  drift:
+    type: string
+    description: >-
+      Deny forbids files that were changed or created in the container, even if they are
+      listed. Missing means Allow.
+    enum:
+      - Allow
+      - Deny
+  imageFiles:
+    type: string
+    description: >-
+      All permits every unchanged file of the image without listing it. Missing means Listed.
+    enum:
+      - Listed
+      - All
+  libraries:
+    type: string
+    description: >-
+      Deny forbids mapping a file as executable unless it is from the image, is a listed file
+      on a volume, or matches allowedLibraries. Missing means the value of drift.
+    enum:
+      - Allow
+      - Deny
+  allowedLibraries:
+    type: array
+    description: Paths and patterns of at most 240 bytes that may be mapped although libraries is Deny.
+    maxItems: 1000
+    x-kubernetes-list-type: set
+    items:
+      type: string
+      maxLength: 960
+  memoryFiles:
+    type: string
+    description: >-
+      Deny forbids mapping a memfd file as executable. Missing means the value of libraries.
+    enum:
+      - Allow
+      - Deny
+  foreignRoot:
+    type: string
+    description: >-
+      Allow permits every file of the host, started through /proc/1/root or in the host's mount
+      namespace. Missing means Deny.
+    enum:
+      - Allow
+      - Deny
+  otherMountNamespaces:
+    type: string
+    description: >-
+      How to treat an exec outside the container's mount namespace, where any file can appear
+      under any path. deny treats it as a violation regardless of its path; unchecked skips the
+      check.
+    enum:
+      - deny
+      - unchecked
+    default: deny
+{{- end }}
+
+{{- define "runtime-enforcer.schema.containerRules" -}}
+mode:
+  type: string
+  description: Overrides the mode of the policy for this container.
+  enum:
+    - monitor
+    - protect
+executables: {{- include "runtime-enforcer.schema.executables" . | nindent 2 }}
+{{- end }}
+
+{{- define "runtime-enforcer.schema.rulesByContainer" -}}
+type: object
+description: >-
+  Allow-lists by container name. Applies to init, sidecar, regular and ephemeral containers.
+maxProperties: 64
+x-kubernetes-validations:
+  - rule: self.all(name, name.size() <= 63 && name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'))
+    message: >-
+      every key must be the name of a container: at most 63 lower-case letters, digits and "-", starting and ending
+      with a letter or digit
+additionalProperties:
+  type: object
+  properties: {{- include "runtime-enforcer.schema.containerRules" . | nindent 4 }}
+{{- end }}
+
+{{- define "runtime-enforcer.schema.violation" -}}
+type: object
+required:
+  - id
+  - lastObservedTimestamp
+  - podName
+  - containerName
+  - executablePath
+  - nodeName
+  - action
+properties:
+  id:
+    type: integer
+    format: int64
+    description: The ID of the violation, unique within the policy.
+    minimum: 0
+  lastObservedTimestamp:
+    type: string
+    format: date-time
+  firstObservedTimestamp:
+    type: string
+    format: date-time
+  occurrences:
+    type: integer
+    format: int64
+    minimum: 0
+    default: 1
+  podName:
+    type: string
+    maxLength: 253
+  containerName:
+    type: string
+    maxLength: 253
+  executablePath:
+    type: string
+    description: >-
+      The path in display form. It can be "/memfd:NAME" or "PATH (deleted)", which cannot be
+      allowed.
+    maxLength: 16396
+  nodeName:
+    type: string
+    maxLength: 253
+  action:
+    type: string
+    enum:
+      - monitor
+      - protect
+  reason:
+    type: string
+    description: The reason why the exec is a violation.
+    enum:
+      - Unlisted
+      - UnlistedContainer
+      - Unresolved
+      - TooLong
+      - Unlinked
+      - Memfd
+      - ForeignMount
+      - OtherMountNamespace
+      - NoScratch
+      - NoPolicy
+      - Changed
+      - Denied
+  readOnlyVolume:
+    type: boolean
+    description: >-
+      The file is on a volume that the container cannot write, which readOnlyVolumes can allow.
+  fileState:
+    type: string
+    description: >-
+      How the file relates to the image. Modified includes chmod and chown, unless the overlay
+      uses metacopy.
+    enum:
+      - Image
+      - Volume
+      - Created
+      - Modified
+      - Metadata
+  loadedAs:
+    type: string
+    description: >-
+      How the file was executed.
+    enum:
+      - Program
+      - Interpreter
+      - Library
+      - Script
+  foreignRoot:
+    type: boolean
+    description: The executable is a file of the host.
+  origin:
+    type: string
+    description: >-
+      The origin of the latest occurrence: the container's process tree, a command run from outside,
+      or a probe or lifecycle hook.
+    enum:
+      - entrypoint
+      - exec
+      - probe
+      - snapshot
+      - unknown
+  workloadName:
+    type: string
+    maxLength: 253
+  workloadKind:
+    type: string
+    maxLength: 63
+  pid:
+    type: integer
+    format: int64
+    description: The process ID of the latest occurrence, in the node's PID namespace.
+    minimum: 0
+    maximum: 4194304
+  uid:
+    type: integer
+    format: int64
+    minimum: 0
+    maximum: 4294967295
+  parentName:
+    type: string
+    description: The command name of the parent process. The workload controls this value.
+    maxLength: 64
+  containerId:
+    type: string
+    maxLength: 253
+  image:
+    type: string
+    maxLength: 1024
+{{- end }}
+
+{{- define "runtime-enforcer.schema.conditions" -}}
+type: array
+maxItems: 16
+x-kubernetes-list-type: map
+x-kubernetes-list-map-keys:
+  - type
+items:
+  type: object
+  required:
+    - type
+    - status
+    - reason
+    - message
+    - lastTransitionTime
+  properties:
+    type:
+      type: string
+      maxLength: 316
+      pattern: '^[A-Za-z]([A-Za-z0-9_.-]*[A-Za-z0-9])?$'
+    status:
+      type: string
+      enum:
+        - 'True'
+        - 'False'
+        - Unknown
+    reason:
+      type: string
+      maxLength: 256
+      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+    message:
+      type: string
+      maxLength: 1024
+    lastTransitionTime:
+      type: string
+      format: date-time
+    observedGeneration:
+      type: integer
+      format: int64
+      minimum: 0
+{{- end }}
+
+{{- define "runtime-enforcer.schema.mergedFrom" -}}
+type: array
+description: >-
+  For each agent, the cursor of the last entry that this status includes. Internal to the controller.
+maxItems: 5000
+x-kubernetes-list-type: atomic
+items:
+  type: object
+  required:
+    - nodeName
+    - incarnation
+    - sequence
+  properties:
+    nodeName:
+      type: string
+      maxLength: 253
+    incarnation:
+      type: string
+      maxLength: 128
+    sequence:
+      type: integer
+      format: int64
+      minimum: 0
+{{- end }}
