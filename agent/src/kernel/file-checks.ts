@@ -13,6 +13,8 @@ export type FileHook = (typeof FILE_HOOKS)[number];
 const HOOKS_BY_CHECK: Readonly<Record<FlagSetting, readonly FileHook[]>> = {
   otherMountNamespaces: [],
   foreignRoot: [],
+  readOnlyVolumes: [],
+  denied: ['interpreter'],
   drift: ['interpreter', 'open'],
   imageFiles: [],
   libraries: ['mmap', 'mprotect'],

@@ -1,7 +1,6 @@
 import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { withMark } from '@runtime-enforcer/api/policy/policy-digest';
-import { LISTS } from '@runtime-enforcer/api/resources/rule-settings';
+import { LISTS, withMark } from '@runtime-enforcer/api/resources/rule-settings';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { viewOf } from '../kernel/bytes.ts';
 import type { CountFailure } from '../kernel/failures.ts';

@@ -1,4 +1,5 @@
 import { rulesByContainer, containerRules } from '@runtime-enforcer/api/resources/container-rules';
+import { checkRuleLimits } from '@runtime-enforcer/api/resources/rule-limits';
 import { LIST_NAMES, LISTS } from '@runtime-enforcer/api/resources/rule-settings';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
@@ -27,9 +28,14 @@ export function reviewAllowLists({ object }: Pick<AdmissionRequest, 'object'>): 
   const defaultRules = fieldOf(object?.['spec'], 'defaultRules') ?? {};
   if (!isObject(rules)) return ALLOWED;
   const parsed = parseWith(allRules, { rulesByContainer: rules, defaultRules });
-  if (parsed.ok) return { allowed: true, warnings: pathWarnings(parsed.value).take(MAX_WARNINGS).toArray() };
-  // Other errors are reported in the policy's status.
   const findings: Findings = { errors: [] };
+  if (parsed.ok) {
+    checkRuleLimits(parsed.value, ['spec'], findings);
+    const [error] = findings.errors;
+    if (error !== undefined) return refused(422, formatFieldError(error), { field: error.path });
+    return { allowed: true, warnings: pathWarnings(parsed.value).take(MAX_WARNINGS).toArray() };
+  }
+  // Other errors are reported in the policy's status.
   for (const place of [['defaultRules'], ...Object.keys(rules).map((name) => ['rulesByContainer', name])]) {
     for (const field of LIST_NAMES.filter((name) => name !== 'allowed')) {
       const at = ['spec', ...place, 'executables', field];

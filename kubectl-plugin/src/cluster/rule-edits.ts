@@ -12,7 +12,7 @@ import { isBroad } from '@runtime-enforcer/api/paths/pattern-suggestion';
 import {
   type ChangedRules,
   type RulesRefusal,
-  allRules,
+  writtenRules,
   OTHER_CONTAINERS,
   type RuleEntries,
 } from '@runtime-enforcer/api/policy/rule-changes';
@@ -41,7 +41,10 @@ export function editRules(
   edits: readonly RuleEdit[],
 ): EditedObject {
   const defaults = parseWith(containerRules, fieldOf(object, 'spec', 'defaultRules'));
-  let rules = allRules({ rulesByContainer: before, ...(defaults.ok && { defaultRules: defaults.value }) });
+  let rules = writtenRules({
+    rulesByContainer: before,
+    ...(defaults.ok && { defaultRules: defaults.value }),
+  });
   const changed = new Map<string, readonly string[]>();
   const stored = { ...recordAt(object, 'spec', 'rulesByContainer') };
   for (const { container, apply } of edits) {

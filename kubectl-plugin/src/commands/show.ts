@@ -102,6 +102,7 @@ function describeRules(terminal: Terminal, rules: RulesByContainer): void {
       terminal.write(`  pattern ${escapeUnprintable(pattern)}\n`);
     for (const library of executables.allowedLibraries ?? [])
       terminal.write(`  library ${escapeUnprintable(library)}\n`);
+    for (const entry of executables.denied ?? []) terminal.write(`  denied ${escapeUnprintable(entry)}\n`);
   }
   for (const warning of pathWarnings({ rulesByContainer: rules }))
     terminal.note(escapeUnprintable(`warning: ${warning}`));

@@ -51,6 +51,24 @@ properties:
         one component, and a final "/**" matches everything below a directory. The controller's
         webhook checks the limits.
       maxLength: 2020
+  denied:
+    type: array
+    description: >-
+      Paths and patterns of at most 240 bytes that never run as a program or interpreter, whatever else allows
+      them. Symbolic links are resolved first, so an entry cannot pick an applet of busybox.
+    maxItems: 1000
+    x-kubernetes-list-type: set
+    items:
+      type: string
+      maxLength: 960
+  readOnlyVolumes:
+    type: string
+    description: >-
+      Allow treats files on a volume that the container cannot write like unchanged files of the image. Missing
+      means Deny.
+    enum:
+      - Allow
+      - Deny
   drift:
     type: string
     description: >-
@@ -132,6 +150,11 @@ x-kubernetes-validations:
 additionalProperties:
   type: object
   properties: {{- include "runtime-enforcer.schema.containerRules" . | nindent 4 }}
+    extendsDefault:
+      type: boolean
+      description: >-
+        Whether the entry adds to defaultRules instead of replacing them. Lists are joined, within the same limits;
+        its mode and other settings override, except otherMountNamespaces: deny.
 {{- end }}
 
 {{- define "runtime-enforcer.schema.violation" -}}

@@ -77,6 +77,7 @@ spec:
                   format: date-time
                   description: >-
                     Until this time, pods with the label runtimeenforcer.kubewarden.io/mode=monitor are in monitor mode.
+                    It has no effect with binding.allPods.
                 binding:
                   type: object
                   properties:
@@ -99,6 +100,11 @@ spec:
                       type: boolean
                       description: Whether to add the policy label to new pods of the workload.
                       default: false
+                    allPods:
+                      type: boolean
+                      description: >-
+                        Whether the policy applies to every pod of its namespace, in addition to the pod's own policy or
+                        the namespace default. No label of a pod weakens it. Of several such policies, the oldest applies.
                     namespaceDefault:
                       type: boolean
                       description: >-

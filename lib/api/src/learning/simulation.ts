@@ -1,4 +1,4 @@
-import { parseExecutablePath } from '../paths/executable-path.ts';
+import { parseExecutablePath, type ExecutableKind } from '../paths/executable-path.ts';
 import { toFileFacts, type FileFacts } from '../resources/file-state.ts';
 import { observationsOfRules, observationKey } from './learned-paths.ts';
 import { type Decision, decidePath, isCovered } from '../policy/matcher.ts';
@@ -37,6 +37,12 @@ const UNLISTABLE_REASONS: ReadonlySet<ViolationReason> = new Set([
   'ForeignMount',
   'NoScratch',
 ]);
+
+const KIND_BY_REASON: Partial<Record<ViolationReason, ExecutableKind>> = {
+  Memfd: 'memfd',
+  Unlinked: 'deleted',
+  ForeignMount: 'foreignMount',
+};
 
 /** Evaluates recorded execs against a policy, merging equal ones. */
 export function simulate(
@@ -102,22 +108,22 @@ export function execsOfProposal(proposal: WorkloadPolicyProposal): RecordedExec[
 /** A file whose state was not recorded counts as unchanged. */
 export function decideRecorded(policy: Parameters<typeof simulate>[0], exec: RecordedExec): Decision {
   const { containerName: container, executablePath, reason } = exec;
-  const kind = reason === 'Memfd' ? 'memfd' : reason === 'Unlinked' ? 'deleted' : 'file';
-  const path = parseExecutablePath(
-    kind === 'deleted' ? executablePath.replace(/ \(deleted\)$/, '') : executablePath,
-  );
+  const name = executablePath.replace(/ \(deleted\)$/, '');
+  const kind = (reason && KIND_BY_REASON[reason]) ?? (name === executablePath ? 'file' : 'deleted');
+  const path = parseExecutablePath(name);
   const isUnlistable = reason !== undefined && UNLISTABLE_REASONS.has(reason);
   // Even without a valid path, the matcher decides whether the container is restricted.
-  const mountNamespace = reason === 'OtherMountNamespace' ? 'other' : 'own';
-  const hasPath = path.ok && (!isUnlistable || kind === 'deleted');
+  const hasPath = path.ok && (!isUnlistable || kind === 'deleted' || kind === 'foreignMount');
   const decision = decidePath(policy, container, hasPath ? path.value : undefined, {
     ...(reason === 'Changed' && { fileState: 'Modified' }),
     ...toFileFacts(exec),
     kind,
-    mountNamespace,
+    mountNamespace: reason === 'OtherMountNamespace' ? 'other' : 'own',
     foreignRoot: isHostFile(exec),
   });
-  return decision.outcome === 'violation' && isUnlistable ? { ...decision, reason } : decision;
+  return decision.outcome === 'violation' && isUnlistable && decision.reason !== 'Denied'
+    ? { ...decision, reason }
+    : decision;
 }
 
 function add(known: RecordedExec, repeat: RecordedExec): RecordedExec {

@@ -1,4 +1,9 @@
-import type { PolicyMode, ContainerRules } from '../resources/container-rules.ts';
+import {
+  extendRules,
+  type PolicyMode,
+  type ContainerRules,
+  type RulesByContainer,
+} from '../resources/container-rules.ts';
 import { formatFieldError } from '../schema/field-error.ts';
 import { POLICY_LABEL, MODE_LABEL } from '../resources/api-names.ts';
 import { objectNameError } from '../schema/kubernetes-name.ts';
@@ -33,23 +38,44 @@ export function isCanary(labels: ReadonlyMap<string, string>): boolean {
   return labels.get(MODE_LABEL) === 'monitor';
 }
 
+type RuleSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>;
+type WindowSpec = Partial<Pick<WorkloadPolicySpec, 'allowPodMonitorUntil' | 'binding'>>;
+
+/** The end of the monitor window. A policy for all pods has none, because no label of a pod may weaken it. */
+export function monitorWindowOf({ allowPodMonitorUntil, binding }: WindowSpec): string | undefined {
+  return binding?.allPods === true ? undefined : allowPodMonitorUntil;
+}
+
 /** The mode of a container. With `pod`, an open monitor window counts too. */
 export function containerMode(
-  spec: Pick<WorkloadPolicySpec, 'mode' | 'rulesByContainer' | 'defaultRules' | 'allowPodMonitorUntil'>,
+  spec: RuleSpec & WindowSpec & Pick<WorkloadPolicySpec, 'mode'>,
   container: string,
   pod?: { readonly labels: ReadonlyMap<string, string>; readonly nowMs: number },
 ): PolicyMode {
-  if (pod && isCanary(pod.labels) && pod.nowMs < Date.parse(spec.allowPodMonitorUntil ?? ''))
-    return 'monitor';
+  if (pod && isCanary(pod.labels) && pod.nowMs < Date.parse(monitorWindowOf(spec) ?? '')) return 'monitor';
   return rulesOf(spec, container)?.mode ?? spec.mode;
 }
 
-/** The container's own rules, or else the policy's `defaultRules`. */
+/** Rules are read for every exec that a tool decides. */
+const extended = new WeakMap<ContainerRules, { base: ContainerRules | undefined; rules: ContainerRules }>();
+
+/** The rules in effect for a container: its entry, with `extendsDefault` resolved, or else `defaultRules`. */
 export function rulesOf(
-  spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>,
+  { rulesByContainer, defaultRules }: RuleSpec,
   container: string,
 ): ContainerRules | undefined {
-  return spec.rulesByContainer.get(container) ?? spec.defaultRules;
+  const entry = rulesByContainer.get(container);
+  if (entry?.extendsDefault !== true) return entry ?? defaultRules;
+  const known = extended.get(entry);
+  if (known !== undefined && known.base === defaultRules) return known.rules;
+  const rules = extendRules(defaultRules, entry);
+  extended.set(entry, { base: defaultRules, rules });
+  return rules;
+}
+
+/** The rules in effect for each container that has an entry. */
+export function mergedRules(spec: RuleSpec): RulesByContainer {
+  return new Map(Array.from(spec.rulesByContainer, ([name, entry]) => [name, rulesOf(spec, name) ?? entry]));
 }
 
 /** Whether the policy checks the execs of the container. */
@@ -62,14 +88,19 @@ interface DefaultCandidate {
   readonly spec: Pick<WorkloadPolicySpec, 'binding'>;
 }
 
-/** The default among the policies of one namespace: the oldest with `namespaceDefault`, then the first by name. */
+/** The default among the policies of one namespace: the oldest with `namespaceDefault`. */
 export function findNamespaceDefault<T extends DefaultCandidate>(policies: Iterable<T>): T | undefined {
+  return findOldest(Array.from(policies).filter(({ spec }) => spec.binding.namespaceDefault === true));
+}
+
+/** Of equally old ones, the first by name. */
+export function findOldest<T extends Pick<DefaultCandidate, 'metadata'>>(
+  policies: readonly T[],
+): T | undefined {
   const createdAt = ({ metadata }: T): number => Date.parse(String(metadata.creationTimestamp)) || 0;
-  return Array.from(policies)
-    .filter(({ spec }) => spec.binding.namespaceDefault === true)
-    .sort(
-      (one, other) => createdAt(one) - createdAt(other) || (one.metadata.name < other.metadata.name ? -1 : 1),
-    )[0];
+  return policies.toSorted(
+    (one, other) => createdAt(one) - createdAt(other) || (one.metadata.name < other.metadata.name ? -1 : 1),
+  )[0];
 }
 
 /** The default of each namespace that has one. */

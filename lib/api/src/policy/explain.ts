@@ -1,4 +1,11 @@
-import { readPolicyBinding, containerMode, isCanary, isBoundByDefault, rulesOf } from './binding.ts';
+import {
+  readPolicyBinding,
+  containerMode,
+  isCanary,
+  isBoundByDefault,
+  monitorWindowOf,
+  rulesOf,
+} from './binding.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { comparesWithImage, SETTINGS, SWITCH_NAMES, isEnabled } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
@@ -179,7 +186,7 @@ function* modeSteps(
     yield { question: 'Does the container have its own mode?', answer: `yes: ${ownMode}` };
   if (!isCanary(labels)) return;
   const question = "Does the pod's label for monitor mode apply?";
-  const until = spec.allowPodMonitorUntil;
+  const until = monitorWindowOf(spec);
   if (until === undefined) yield { question, answer: 'no: the policy does not set allowPodMonitorUntil' };
   else
     yield {

@@ -114,13 +114,50 @@ describe('decide', () => {
     expect(decide(policyOf(rules([path])), attempt(path), 508)).toEqual(violation('TooLong'));
   });
 
+  it.each<[string, Partial<ExecAttempt>, string]>([
+    ['/usr/bin/dpkg', {}, 'Denied'],
+    ['/usr/bin/apt-get', {}, 'Denied'],
+    ['/usr/bin/dpkg', { loadedAs: 'Interpreter' }, 'Denied'],
+    ['/usr/bin/dpkg', { kind: 'deleted' }, 'Denied'],
+    ['/usr/bin/dpkg', { mountNamespace: 'other' }, 'Denied'],
+    ['/usr/bin/dpkg', { kind: 'foreignMount', foreignRoot: true }, 'Denied'],
+    ['/usr/bin/dpkg', { loadedAs: 'Library' }, 'allowed'],
+    ['/usr/bin/dpkg', { loadedAs: 'Script' }, 'allowed'],
+    ['/usr/bin/dpkg', { kind: 'memfd' }, 'Memfd'],
+    ['/usr/bin/ls', {}, 'allowed'],
+    ['/usr/bin/ls', { mountNamespace: 'other' }, 'unchecked'],
+    ['', { fileState: 'Image' }, 'Unresolved'],
+    ['', { mountNamespace: 'other' }, 'OtherMountNamespace'],
+    [`/${'a'.repeat(4095)}`, { loadedAs: 'Interpreter' }, 'TooLong'],
+  ])('tests denied before everything else: %#', (path, facts, expected) => {
+    const open = { imageFiles: 'All', foreignRoot: 'Allow', otherMountNamespaces: 'unchecked' };
+    const spec = policyOf(rules(['/usr/bin/dpkg'], { ...open, denied: ['/usr/bin/apt*', '/usr/bin/dpkg'] }));
+    const decision = decide(spec, attempt(path, facts));
+    expect(decision.outcome === 'violation' ? decision.reason : decision.outcome).toBe(expected);
+  });
+
+  it('treats a file on a read-only volume like one of the image, under readOnlyVolumes: Allow', () => {
+    for (const imageFiles of ['All', 'Listed'])
+      for (const loadedAs of FILE_USES) {
+        const answer = (readOnlyVolumes: string, facts: Partial<ExecAttempt>) =>
+          decide(
+            policyOf(rules([], { drift: 'Deny', imageFiles, readOnlyVolumes })),
+            attempt('/a', { loadedAs, ...facts }),
+          );
+        const readOnly = { fileState: 'Volume', readOnlyVolume: true } as const;
+        expect(answer('Allow', readOnly)).toEqual(answer('Deny', { fileState: 'Image' }));
+        expect(answer('Deny', readOnly)).toEqual(answer('Allow', { fileState: 'Volume' }));
+      }
+  });
+
   it('consults every setting of the table', () => {
-    const strict = policyOf(rules([], { drift: 'Deny' }));
+    const strict = policyOf(rules([], { drift: 'Deny', denied: ['/b'] }));
     const places: Partial<ExecAttempt>[] = [
       {},
       { kind: 'memfd' },
       { mountNamespace: 'other' },
       { foreignRoot: true },
+      { readOnlyVolume: true },
     ];
     const steps: MatcherStep[] = [];
     for (const place of places)

@@ -56,7 +56,7 @@ export type DecidingSpec = Pick<
   'mode' | 'unlistedContainers' | 'rulesByContainer' | 'defaultRules'
 >;
 
-export type ExecFacts = Partial<Omit<ExecAttempt, 'container' | 'path' | 'shortened'>>;
+export type AttemptFacts = Partial<Omit<ExecAttempt, 'container' | 'path' | 'shortened'>>;
 
 const REASON_BY_KIND = {
   deleted: 'Unlinked',
@@ -87,7 +87,7 @@ export function decide(
 export function toAttempt(
   container: string,
   path: ExecutablePath | undefined,
-  { mountNamespace = 'own', foreignRoot = false, kind = 'file', ...facts }: ExecFacts = {},
+  { mountNamespace = 'own', foreignRoot = false, kind = 'file', ...facts }: AttemptFacts = {},
 ): ExecAttempt {
   const bytes = path === undefined ? new Uint8Array() : executablePathBytes(lookedUpInVolume(path).path);
   return {
@@ -106,7 +106,7 @@ export function decidePath(
   policy: DecidingSpec,
   container: string,
   path: ExecutablePath | undefined,
-  facts?: ExecFacts,
+  facts?: AttemptFacts,
 ): Decision {
   return decide(policy, toAttempt(container, path, facts));
 }
@@ -122,6 +122,7 @@ export function isCovered(rules: ExecutableRules | undefined, path: ExecutablePa
 /** The only access to the rules, so that every setting that matters becomes a step. */
 interface Reader {
   isOn(setting: SwitchName): boolean;
+  has(setting: ListName): boolean;
   lists(setting: ListName): boolean;
 }
 
@@ -136,6 +137,7 @@ function createReader(
   };
   return {
     isOn: (setting) => take({ setting, holds: isEnabled(rules, setting) }),
+    has: (setting) => isEnabled(rules, setting),
     lists(setting) {
       const entry = findEntry(rules, setting, attempt);
       const isMatch = entry !== undefined && setting !== 'allowed' && isPattern(entry);
@@ -164,15 +166,21 @@ function match(
   attempt: ExecAttempt,
   maxPathBytes: number,
 ): 'allowed' | 'unchecked' | ViolationReason {
-  const { path, kind, mountNamespace, foreignRoot = false, fileState, loadedAs } = attempt;
-  if (mountNamespace === 'other' && rules.isOn('otherMountNamespaces')) return 'unchecked';
-  if (foreignRoot && rules.isOn('foreignRoot')) return 'unchecked';
-  if (isExempt(rules, attempt)) return 'allowed';
+  const { path, kind, mountNamespace, foreignRoot = false, fileState, loadedAs = 'Program' } = attempt;
+  const pathProblem = path[0] === SLASH ? (path.length > maxPathBytes ? 'TooLong' : undefined) : 'Unresolved';
+  const mayBeDenied =
+    rules.has('denied') && kind !== 'memfd' && (loadedAs === 'Program' || loadedAs === 'Interpreter');
+  if (mayBeDenied && pathProblem === undefined && rules.lists('denied')) return 'Denied';
+  // Without its path, a file could be a denied one.
+  if (!mayBeDenied || pathProblem === undefined) {
+    if (mountNamespace === 'other' && rules.isOn('otherMountNamespaces')) return 'unchecked';
+    if (foreignRoot && rules.isOn('foreignRoot')) return 'unchecked';
+    if (isExempt(rules, attempt)) return 'allowed';
+  }
   if (mountNamespace === 'other') return 'OtherMountNamespace';
   if (kind !== 'file') return REASON_BY_KIND[kind];
   if (foreignRoot) return 'ForeignMount';
-  if (path[0] !== SLASH) return 'Unresolved';
-  if (path.length > maxPathBytes) return 'TooLong';
+  if (pathProblem !== undefined) return pathProblem;
   if (isChanged(fileState) && (loadedAs === 'Library' || rules.isOn('drift'))) return 'Changed';
   if (rules.lists('allowed') || rules.lists('allowedPatterns')) return 'allowed';
   return isChanged(fileState) && rules.isOn('imageFiles') ? 'Changed' : 'Unlisted';
@@ -181,8 +189,11 @@ function match(
 /** Whether the file may run without being on the allow-list. */
 function isExempt(rules: Reader, attempt: ExecAttempt): boolean {
   const { path, kind, mountNamespace, foreignRoot = false, loadedAs = 'Program' } = attempt;
-  const { fileState = kind === 'file' && !foreignRoot && path[0] === SLASH ? 'Image' : 'Volume' } = attempt;
+  const { fileState: state = kind === 'file' && !foreignRoot && path[0] === SLASH ? 'Image' : 'Volume' } =
+    attempt;
   const isOwn = mountNamespace === 'own';
+  const isReadOnly = state === 'Volume' && isOwn && attempt.readOnlyVolume === true;
+  const fileState = isReadOnly && rules.isOn('readOnlyVolumes') ? 'Image' : state;
   if (loadedAs === 'Program') return fileState === 'Image' && isOwn && rules.isOn('imageFiles');
   if (fileState === 'Image' || (fileState === 'Volume' && (!isOwn || loadedAs === 'Script'))) return true;
   if (loadedAs !== 'Library') return !rules.isOn('drift');

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
+import { policyWith } from '../testing/rules-example.ts';
 import { pathWarnings } from './path-warnings.ts';
 
 function warningsOf(path: string): string[] {
@@ -10,6 +11,7 @@ function warningsOf(path: string): string[] {
 it.each([
   ['/usr/bin/*', 'contains "*"'],
   ['/opt/{{ .Values.name }}/run', 'contains the unexpanded variable'],
+  ['/opt/app-%VERSION%/run', 'contains the unexpanded variable %VERSION%'],
   ['/app/server --port=80', 'appears to contain arguments'],
   ['/opt/python /app/main.py', 'appears to contain arguments'],
   ['/usr/bin/redis-cli ping', 'appears to contain arguments'],
@@ -18,6 +20,29 @@ it.each([
   expect(warningsOf(path)).toEqual([expect.stringContaining(`container "app": ${path} ${mistake}`)]);
 });
 
-it.each(['/usr/bin/[', '/opt/My App/bin/run', '/opt/a - b/Plex Media Server'])('accepts %j', (path) => {
-  expect(warningsOf(path)).toEqual([]);
+it.each(['/usr/bin/[', '/opt/a%C3%A9%20b', '/opt/My App/bin/run', '/opt/a - b/Plex Media Server'])(
+  'accepts %j',
+  (path) => {
+    expect(warningsOf(path)).toEqual([]);
+  },
+);
+
+it.each<[object, object, string[]]>([
+  [
+    {},
+    { drift: 'Deny', denied: ['/usr/bin/dpkg'] },
+    ['"app": its entry replaces defaultRules and drops drift: Deny, denied;'],
+  ],
+  [{ executables: { drift: 'Allow' } }, { drift: 'Deny' }, []],
+  [{ extendsDefault: true, executables: { denied: ['/usr/bin/apt*'] } }, { drift: 'Deny' }, []],
+  [{ extendsDefault: true }, { denied: ['/usr/bin/dpkg'] }, ['"*": without drift: Deny']],
+  [
+    { extendsDefault: true, executables: { drift: 'Allow' } },
+    { drift: 'Deny', denied: ['/a'] },
+    ['"app": without drift: Deny'],
+  ],
+  [{ executables: { drift: 'Deny', denied: ['/usr/bin/wget'] } }, {}, ['applets of busybox']],
+])('warns about the entry %j under the default rules %j', (app, executables, expected) => {
+  const { spec } = policyWith(app, { defaultRules: { executables } });
+  expect([...pathWarnings(spec)]).toEqual(expected.map((text): unknown => expect.stringContaining(text)));
 });

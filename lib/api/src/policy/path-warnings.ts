@@ -1,28 +1,70 @@
 import { quote } from '../schema/field-error.ts';
-import { allRules } from './rule-changes.ts';
+import { rulesOf } from './binding.ts';
+import { writtenRules } from './rule-changes.ts';
+import type { ContainerRules } from '../resources/container-rules.ts';
+import { entriesOf, isEnabled, SWITCH_NAMES, SWITCHES } from '../resources/rule-settings.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
-/** A variable of Helm, Jinja, envsubst, Kustomize or ERB. Inner delimiters end a match, which keeps it linear. */
-const VARIABLE = /\$\{[^{}]*\}|\$\([^()]*\)|\$[A-Z_][A-Z0-9_]*(?!\w)|\{\{[^{}]*\}\}|\{%[^%]*%\}|<%[^%]*%>/;
+/** A variable of Helm, Jinja, envsubst, Kustomize, ERB or Windows. Inner delimiters end a match, which keeps it linear. */
+const VARIABLE =
+  /\$\{[^{}]*\}|\$\([^()]*\)|\$[A-Z_][A-Z0-9_]*(?!\w)|\{\{[^{}]*\}\}|\{%[^%]*%\}|<%[^%]*%>|%[A-Z_][A-Z0-9_]{2,}%/;
 /** An option, a second path, or any word after a program in a `bin` directory. */
 const ARGUMENTS = / (?:--?\w|\.?\/)|\/s?bin\/[^/ ]+ \S/;
 
 const DATED = "appears to contain the kubelet's dated directory, which patterns do not see; remove it";
 
-/** Yields a warning for each allowed path or pattern that is valid, but probably names no file. */
+/** Paths that are usually links: those below a merged `/usr`, and the applets of busybox that people want to deny. */
+const LIKELY_LINK =
+  /^\/s?bin\/|\/(?:a?sh|wget|nc|telnet|t?ftp(?:get|put)?|vi|awk|su|mount|nsenter|chroot|base64)$/;
+
+/** Yields a warning for each path that is valid but probably names no file, and for rules that do less than they seem to. */
 export function* pathWarnings(
   spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>,
 ): Generator<string, undefined> {
-  for (const [container, { executables }] of allRules(spec)) {
-    for (const path of executables.allowed) {
-      const mistake = mistakeIn(path);
-      if (mistake !== undefined) yield `container ${quote(container)}: ${path} ${mistake}`;
-    }
-    for (const pattern of executables.allowedPatterns ?? []) {
-      const mistake = pattern.includes('/..') ? DATED : mistakeIn(pattern.replaceAll('*', '_'));
-      if (mistake !== undefined) yield `container ${quote(container)}: ${pattern} ${mistake}`;
-    }
+  for (const [container, entry] of writtenRules(spec)) {
+    for (const warning of entryWarnings(entry, rulesOf(spec, container), spec.defaultRules))
+      yield `container ${quote(container)}: ${warning}`;
   }
+}
+
+function* entryWarnings(
+  entry: ContainerRules,
+  merged: ContainerRules | undefined,
+  defaults: ContainerRules | undefined,
+): Generator<string> {
+  const { allowed, allowedPatterns = [], denied = [], drift } = entry.executables;
+  const dropped = entry === defaults || entry.extendsDefault === true ? [] : findDropped(entry, defaults);
+  if (dropped.length > 0)
+    yield `its entry replaces defaultRules and drops ${dropped.join(', ')}; set extendsDefault: true to keep that`;
+  const isDeniedWeakened =
+    denied.length > 0 || (drift !== undefined && isEnabled(merged?.executables, 'denied'));
+  if (isDeniedWeakened && !isEnabled(merged?.executables, 'drift'))
+    yield 'without drift: Deny, a copy of a denied program can run under any allowed path';
+  const link = denied.find((path) => LIKELY_LINK.test(path));
+  if (link !== undefined)
+    yield `denied sees resolved paths: if ${link} is a link, deny its target; it cannot pick applets of busybox`;
+  for (const path of allowed) {
+    const mistake = mistakeIn(path);
+    if (mistake !== undefined) yield `${path} ${mistake}`;
+  }
+  for (const pattern of [...allowedPatterns, ...denied]) {
+    const mistake = pattern.includes('/..') ? DATED : mistakeIn(pattern.replaceAll('*', '_'));
+    if (mistake !== undefined) yield `${pattern} ${mistake}`;
+  }
+}
+
+/** The restrictions of `defaultRules` that an entry lacks without saying so. */
+function findDropped({ executables: own }: ContainerRules, defaults: ContainerRules | undefined): string[] {
+  const base = defaults?.executables;
+  const switches = SWITCH_NAMES.filter(
+    (name) =>
+      SWITCHES[name].effect === 'restricts' &&
+      base?.[name] === SWITCHES[name].on &&
+      own[name] === undefined &&
+      !isEnabled(own, name),
+  ).map((name) => `${name}: ${SWITCHES[name].on}`);
+  const denied = new Set(own.denied);
+  return entriesOf(base, 'denied').every((entry) => denied.has(entry)) ? switches : [...switches, 'denied'];
 }
 
 function mistakeIn(path: string): string | undefined {

@@ -1,17 +1,13 @@
 import { hash } from 'node:crypto';
 import { withExecutables, type PolicyMode } from '../resources/container-rules.ts';
 import {
-  entriesOf,
   FLAG_SETTINGS,
   isEnabled,
-  isPattern,
-  LIST_NAMES,
-  LISTS,
   SWITCHES,
+  toListEntries,
   type FlagSetting,
-  type ListEntry,
-  type Settings,
 } from '../resources/rule-settings.ts';
+import { mergedRules, monitorWindowOf } from './binding.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
@@ -43,16 +39,14 @@ export interface NodeRule {
 type EnforcedSpec = Pick<
   WorkloadPolicySpec,
   'rulesByContainer' | 'defaultRules' | 'unlistedContainers' | 'allowPodMonitorUntil'
->;
+> &
+  Partial<Pick<WorkloadPolicySpec, 'binding'>>;
 
 /** The rules that a node loads. `unlistedContainers: deny` adds an empty allow-list. */
-export function toNodeRules({
-  rulesByContainer,
-  defaultRules,
-  unlistedContainers,
-  allowPodMonitorUntil,
-}: EnforcedSpec): NodeRule[] {
-  const rules = [...rulesByContainer];
+export function toNodeRules(spec: EnforcedSpec): NodeRule[] {
+  const { defaultRules, unlistedContainers } = spec;
+  const allowPodMonitorUntil = monitorWindowOf(spec);
+  const rules = [...mergedRules(spec)];
   if (defaultRules !== undefined) rules.push([DEFAULT_RULES, defaultRules]);
   else if (unlistedContainers === 'deny') rules.push([UNLISTED, withExecutables(undefined, {})]);
   return rules.map(([container, { mode, executables }]) => ({
@@ -64,23 +58,6 @@ export function toNodeRules({
       ...(allowPodMonitorUntil !== undefined && { monitorUntilMs: Date.parse(allowPodMonitorUntil) }),
     },
   }));
-}
-
-function toListEntries(settings: Settings): Pick<NodeRule, 'paths' | 'patterns'> {
-  const entries = { paths: [...(settings.allowed ?? [])], patterns: [...(settings.allowedPatterns ?? [])] };
-  for (const name of LIST_NAMES) {
-    const { mark } = LISTS[name];
-    for (const entry of mark === '' ? [] : entriesOf(settings, name)) {
-      if (isPattern(entry)) entries.patterns.push(withMark(mark, entry));
-      else entries.paths.push(withMark(mark, entry));
-    }
-  }
-  return entries;
-}
-
-/** An entry as the kernel stores it. With a mark it matches no plain lookup. */
-export function withMark<T extends ListEntry>(mark: string, entry: T): T {
-  return `${mark}${entry}` as T;
 }
 
 /** A container with its settings and the digest of its allow-list. */

@@ -3,7 +3,7 @@ import { POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
 import { executablePath } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { formatFieldPath, type Parsed } from '../schema/field-error.ts';
-import { FILE_FACT_FIELDS, toFileFacts, type FileFacts } from '../resources/file-state.ts';
+import { FILE_FACT_FIELDS, type FileFacts } from '../resources/file-state.ts';
 import { API_VERSION } from '../resources/api-names.ts';
 import { dnsLabel } from '../schema/kubernetes-name.ts';
 import { type Decision, decidePath, isCovered } from './matcher.ts';
@@ -43,7 +43,11 @@ const expectedExec: Check<ExpectedExec> = mapped(
     { container: dnsLabel, path: executablePath, expect: oneOf(['allow', 'deny']) },
     { mountNamespace: oneOf(['own', 'other']), foreignRoot: flag, ...FILE_FACT_FIELDS },
   ),
-  (exec) => ({ ...exec, mountNamespace: exec.mountNamespace ?? 'own' }),
+  (exec) => ({
+    ...(exec.readOnlyVolume === true && { fileState: 'Volume' }),
+    ...exec,
+    mountNamespace: exec.mountNamespace ?? 'own',
+  }),
 );
 
 const policyTest: Check<PolicyTest> = mapped(
@@ -84,7 +88,9 @@ export function runPolicyTest(test: PolicyTest, policy: WorkloadPolicySpec): Pol
     const decision = decidePath(policy, container, path, exec);
     const owner = exec.foreignRoot === true ? ' of the host' : '';
     const place = `${owner}${mountNamespace === 'other' ? ' from another mount namespace' : ''}`;
-    const facts = Object.values(toFileFacts(exec)).join(', ');
+    const facts = [exec.fileState, exec.readOnlyVolume === true && 'read-only', exec.loadedAs]
+      .filter(Boolean)
+      .join(', ');
     const title = `${container}: ${path}${facts && ` (${facts})`}${place} is ${expect === 'allow' ? 'allowed' : 'denied'}`;
     const answer: ExpectedAnswer = decision.outcome === 'violation' ? 'deny' : 'allow';
     if (answer === expect) return { title };

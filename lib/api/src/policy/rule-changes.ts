@@ -7,6 +7,7 @@ import {
   switchValue,
   type SettingName,
 } from '../resources/rule-settings.ts';
+import { mergedRules } from './binding.ts';
 import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '../resources/limits.ts';
@@ -16,14 +17,18 @@ import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 /** Stands for `defaultRules` wherever a command takes or prints a container name. */
 export const OTHER_CONTAINERS = '*';
 
-/** The rules by container name, with `defaultRules` as {@link OTHER_CONTAINERS}. */
-export function allRules({
-  rulesByContainer,
-  defaultRules,
-}: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>): RulesByContainer {
+type RuleSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>;
+
+/** The rules by container name as they are written, with `defaultRules` as {@link OTHER_CONTAINERS}. */
+export function writtenRules({ rulesByContainer, defaultRules }: RuleSpec): RulesByContainer {
   return defaultRules === undefined
     ? rulesByContainer
     : new Map(rulesByContainer).set(OTHER_CONTAINERS, defaultRules);
+}
+
+/** Like {@link writtenRules}, with `extendsDefault` resolved. */
+export function allRules(spec: RuleSpec): RulesByContainer {
+  return writtenRules({ ...spec, rulesByContainer: mergedRules(spec) });
 }
 
 /** The changes of one container's allow-list, and the new value of each setting that changed. */

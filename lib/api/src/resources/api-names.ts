@@ -18,6 +18,8 @@ export const POLICY_NAME_ANNOTATION = `${GROUP}/policy-name`;
 export const PROMOTE_LABEL = `${GROUP}/promote`;
 /** Policy label: the `shortName` of the proposal that it was made from. */
 export const PROMOTED_FROM_LABEL = `${GROUP}/promoted-from`;
+/** Policy label: the ClusterWorkloadPolicy that manages it. */
+export const CLUSTER_POLICY_LABEL = `${GROUP}/cluster-policy`;
 /** Policy annotation: a JSON summary of the observations of the promoted proposal. */
 export const EVIDENCE_ANNOTATION = `${GROUP}/evidence`;
 /** Namespace label: `warn` or `deny` requires new pods to name a policy. Pod label: `exempt` opts out. */

@@ -1,7 +1,7 @@
 import { dnsLabel } from '../schema/kubernetes-name.ts';
-import { mapOf, mapped, object, oneOf, type Check } from '../schema/validators.ts';
+import { flag, mapOf, mapped, object, oneOf, type Check } from '../schema/validators.ts';
 import { MAX_CONTAINERS } from './limits.ts';
-import { SETTING_CHECKS, SWITCHES, type Settings } from './rule-settings.ts';
+import { entriesOf, LIST_NAMES, SETTING_CHECKS, SWITCHES, type Settings } from './rule-settings.ts';
 
 /** `monitor` reports what is not on the allow-list; `protect` also denies it with EPERM. */
 export type PolicyMode = (typeof POLICY_MODES)[number];
@@ -12,6 +12,8 @@ export const POLICY_MODES = ['monitor', 'protect'] as const;
 export interface ContainerRules {
   /** Overrides the mode of the policy. */
   readonly mode?: PolicyMode;
+  /** The entry only adds to `defaultRules`. `rulesOf` returns the result. */
+  readonly extendsDefault?: boolean;
   readonly executables: ExecutableRules;
 }
 
@@ -30,13 +32,44 @@ export function withExecutables(
   return { ...rules, executables: { ...empty, ...rules?.executables, ...changes } };
 }
 
+/**
+ * The rules of an entry that extends `defaults`: the entries of both lists, and the entry's mode and switches where it
+ * has them. The API server writes `otherMountNamespaces: deny` into every entry, so that value counts as absent.
+ */
+export function extendRules(
+  defaults: ContainerRules | undefined,
+  entry: { readonly mode?: PolicyMode; readonly executables: Settings },
+): ContainerRules {
+  const { otherMountNamespaces, ...own } = entry.executables;
+  const base = defaults?.executables;
+  const lists = LIST_NAMES.filter((name) => own[name] !== undefined).map(
+    (name) => [name, [...new Set([...entriesOf(base, name), ...entriesOf(own, name)])]] as const,
+  );
+  return withExecutables(
+    { ...defaults, ...(entry.mode !== undefined && { mode: entry.mode }) },
+    {
+      ...own,
+      ...Object.fromEntries(lists),
+      ...(otherMountNamespaces === 'unchecked' && { otherMountNamespaces }),
+    },
+  );
+}
+
 export const executables: Check<Settings> = object({}, SETTING_CHECKS);
 
-export const containerRules: Check<ContainerRules> = mapped(
-  object({}, { mode: oneOf(POLICY_MODES), executables }),
-  ({ executables: given = {}, ...rules }) => withExecutables(rules, given),
-);
+const RULE_FIELDS = { mode: oneOf(POLICY_MODES), executables };
 
-export const rulesByContainer: Check<RulesByContainer> = mapOf(dnsLabel, containerRules, {
-  max: MAX_CONTAINERS,
-});
+function withDefaults({
+  executables: given = {},
+  ...rules
+}: Omit<ContainerRules, 'executables'> & { readonly executables?: Settings }): ContainerRules {
+  return withExecutables(rules, given);
+}
+
+export const containerRules: Check<ContainerRules> = mapped(object({}, RULE_FIELDS), withDefaults);
+
+export const rulesByContainer: Check<RulesByContainer> = mapOf(
+  dnsLabel,
+  mapped(object({}, { ...RULE_FIELDS, extendsDefault: flag }), withDefaults),
+  { max: MAX_CONTAINERS },
+);

@@ -1,4 +1,4 @@
-import { oneOf } from '../schema/validators.ts';
+import { flag, oneOf } from '../schema/validators.ts';
 
 /**
  * How a file relates to the container's image.
@@ -18,9 +18,15 @@ export const FILE_USES = ['Program', 'Interpreter', 'Library', 'Script'] as cons
 export interface FileFacts {
   readonly fileState?: FileState;
   readonly loadedAs?: FileUse;
+  /** The file is on a volume that the container cannot write, which `readOnlyVolumes: Allow` would allow. */
+  readonly readOnlyVolume?: boolean;
 }
 
-export const FILE_FACT_FIELDS = { fileState: oneOf(FILE_STATES), loadedAs: oneOf(FILE_USES) };
+export const FILE_FACT_FIELDS = {
+  fileState: oneOf(FILE_STATES),
+  loadedAs: oneOf(FILE_USES),
+  readOnlyVolume: flag,
+};
 
 export function isChanged(state: FileState | undefined): boolean {
   return state !== undefined && state !== 'Image' && state !== 'Volume';
@@ -30,10 +36,15 @@ export function isChanged(state: FileState | undefined): boolean {
 export function toFileFacts(source: {
   readonly fileState?: unknown;
   readonly loadedAs?: unknown;
+  readonly readOnlyVolume?: unknown;
 }): FileFacts {
   const fileState = FILE_STATES.find((known) => known === source.fileState);
   const loadedAs = FILE_USES.find((known) => known === source.loadedAs);
-  return { ...(fileState && { fileState }), ...(loadedAs && { loadedAs }) };
+  return {
+    ...(fileState && { fileState }),
+    ...(loadedAs && { loadedAs }),
+    ...(source.readOnlyVolume === true && { readOnlyVolume: true }),
+  };
 }
 
 const ALLOW_DRIFT = 'set drift: Allow for the container and list the path';

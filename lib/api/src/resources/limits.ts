@@ -2,6 +2,8 @@
 
 export const MAX_CONTAINERS = 64;
 export const MAX_PATHS_PER_CONTAINER = 1000;
+/** The lists of all entries that extend `defaultRules`, each with its copy: what one object could hold written out. */
+export const MAX_MERGED_CHARACTERS = 1536 * 1024;
 /** Paths that learning collects in one proposal, all containers together. */
 export const MAX_LEARNED_PATHS = 100;
 /** Their total UTF-8 size. Each is stored up to four times: allow-list, observation, and `managedFields` of both. */

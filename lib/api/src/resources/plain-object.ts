@@ -54,12 +54,13 @@ function rulesObject(rules: RulesByContainer): PlainObject {
   );
 }
 
-function containerRulesObject({ mode, executables }: ContainerRules): PlainObject {
+function containerRulesObject({ mode, extendsDefault, executables }: ContainerRules): PlainObject {
   const { otherMountNamespaces, ...settings } = executables;
   const lists = LIST_NAMES.filter((name) => executables[name] !== undefined);
   const sorted = Object.fromEntries(lists.map((name) => [name, entriesOf(executables, name).toSorted()]));
   return {
     ...(mode !== undefined && { mode }),
+    ...(extendsDefault === true && { extendsDefault }),
     executables: {
       // The first spread puts the lists first, the last one sorts them.
       ...sorted,

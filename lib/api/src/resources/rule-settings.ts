@@ -34,6 +34,8 @@ interface ListSetting extends Setting {
 interface SwitchSetting extends Setting {
   readonly off: string;
   readonly on: string;
+  /** What its weaker value means, as a clause. */
+  readonly opens: string;
   /** An earlier switch whose state it has when absent. Otherwise absent means off. */
   readonly follows?: string;
   /** It needs a root on an overlay. */
@@ -60,6 +62,13 @@ export const LISTS = {
     effect: 'permits',
     question: 'Is it in allowedLibraries?',
   },
+  denied: {
+    check: withinShapeLimit(pathSet(pathText(parseMarkedEntry))),
+    mark: 'D',
+    flag: 'POLICY_HAS_DENIED',
+    effect: 'restricts',
+    question: 'Is PATH in the list denied?',
+  },
 } as const satisfies Record<string, ListSetting>;
 
 /** The switches of `executables`. The digest depends on their order, so new ones go last. */
@@ -69,12 +78,14 @@ export const SWITCHES = {
     flag: 'POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED',
     effect: 'permits',
     question: 'Are other mount namespaces left unchecked?',
+    opens: 'other mount namespaces are not checked',
   },
   foreignRoot: {
     ...values('Deny', 'Allow'),
     flag: 'POLICY_ALLOWS_HOST_FILES',
     effect: 'permits',
     question: 'May files of the host run?',
+    opens: 'every file of the host may run',
   },
   drift: {
     ...values('Allow', 'Deny'),
@@ -82,6 +93,7 @@ export const SWITCHES = {
     effect: 'restricts',
     comparesWithImage: true,
     question: 'Are files that were changed or created in the container forbidden?',
+    opens: 'allowed paths may run after they were overwritten',
   },
   imageFiles: {
     ...values('Listed', 'All'),
@@ -89,6 +101,7 @@ export const SWITCHES = {
     effect: 'permits',
     comparesWithImage: true,
     question: 'May every unchanged file of the image run?',
+    opens: 'every file of the image may run',
   },
   libraries: {
     ...values('Allow', 'Deny'),
@@ -97,6 +110,7 @@ export const SWITCHES = {
     effect: 'restricts',
     comparesWithImage: true,
     question: 'Are libraries that are not from the image forbidden?',
+    opens: 'libraries that are not from the image may be loaded',
   },
   memoryFiles: {
     ...values('Allow', 'Deny'),
@@ -105,6 +119,14 @@ export const SWITCHES = {
     effect: 'restricts',
     comparesWithImage: true,
     question: 'Is code in memory files forbidden?',
+    opens: 'code in memory files may be loaded',
+  },
+  readOnlyVolumes: {
+    ...values('Deny', 'Allow'),
+    flag: 'POLICY_ALLOWS_READ_ONLY_VOLUMES',
+    effect: 'permits',
+    question: 'Do files on read-only volumes count as files of the image?',
+    opens: 'files on read-only volumes count as files of the image',
   },
 } as const satisfies Record<string, SwitchSetting>;
 
@@ -148,6 +170,24 @@ export function switchValue(settings: Settings | undefined, name: SwitchName): s
 
 export function entriesOf(settings: Settings | undefined, name: ListName): readonly ListEntry[] {
   return settings?.[name] ?? [];
+}
+
+/** All lists as the kernel stores them. */
+export function toListEntries(settings: Settings): { paths: ExecutablePath[]; patterns: PathPattern[] } {
+  const entries = { paths: [...(settings.allowed ?? [])], patterns: [...(settings.allowedPatterns ?? [])] };
+  for (const name of LIST_NAMES) {
+    const { mark } = LISTS[name];
+    for (const entry of mark === '' ? [] : entriesOf(settings, name)) {
+      if (isPattern(entry)) entries.patterns.push(withMark(mark, entry));
+      else entries.paths.push(withMark(mark, entry));
+    }
+  }
+  return entries;
+}
+
+/** With a mark, an entry matches no plain lookup. */
+export function withMark<T extends ListEntry>(mark: string, entry: T): T {
+  return `${mark}${entry}` as T;
 }
 
 export function comparesWithImage(name: SettingName): boolean {

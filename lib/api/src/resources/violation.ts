@@ -70,7 +70,10 @@ export function isHostFile({
   foreignRoot,
   reason,
 }: Pick<ViolationRecord, 'foreignRoot' | 'reason'>): boolean {
-  return foreignRoot === true && (reason === 'ForeignMount' || reason === 'OtherMountNamespace');
+  return (
+    foreignRoot === true &&
+    (reason === 'ForeignMount' || reason === 'OtherMountNamespace' || reason === 'Denied')
+  );
 }
 
 /** Adds the occurrences and spans the times. Other fields come from the later record, the id from `known`. */
@@ -105,8 +108,6 @@ const facts = {
   /** The executable is a host file, which `foreignRoot: Allow` would allow. */
   foreignRoot: flag,
   ...FILE_FACT_FIELDS,
-  /** The file is on a volume that the container cannot write, which `readOnlyVolumes: Allow` would allow. */
-  readOnlyVolume: flag,
   origin: oneOf(EXEC_ORIGINS),
 };
 const FACTS = Object.entries<Check<unknown>>(facts);

@@ -8,6 +8,7 @@ import {
 } from './container-rules.ts';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from './api-names.ts';
 import { MAX_LABEL_CHARACTERS } from '../schema/kubernetes-name.ts';
+import { checkRuleLimits } from './rule-limits.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
 import type { Parsed } from '../schema/field-error.ts';
 import { flag, mapped, object, oneOf, parseWith, type Check, text } from '../schema/validators.ts';
@@ -36,7 +37,10 @@ export interface WorkloadPolicySpec {
     readonly workload?: WorkloadReference;
     /** The policy applies to the containers of its namespace that no other policy restricts. */
     readonly namespaceDefault?: boolean;
+    /** The policy applies to every pod of its namespace, in addition to the pod's own. */
+    readonly allPods?: boolean;
   };
+  /** As written. `rulesOf` and `mergedRules` resolve `extendsDefault`. */
   readonly rulesByContainer: RulesByContainer;
 }
 
@@ -53,7 +57,7 @@ const workloadKind = text({
   expected: `one of ${OWNER_KINDS.join(', ')}, or KIND.GROUP`,
 });
 
-const spec: Check<WorkloadPolicySpec> = mapped(
+const specFields: Check<WorkloadPolicySpec> = mapped(
   object(
     { mode: oneOf(POLICY_MODES) },
     {
@@ -65,6 +69,7 @@ const spec: Check<WorkloadPolicySpec> = mapped(
         {
           autoBind: flag,
           namespaceDefault: flag,
+          allPods: flag,
           workload: object({ kind: workloadKind, name: text({ max: 253 }) }, {}),
         },
       ),
@@ -78,6 +83,12 @@ const spec: Check<WorkloadPolicySpec> = mapped(
     rulesByContainer: given.rulesByContainer ?? new Map(),
   }),
 );
+
+const spec: Check<WorkloadPolicySpec> = (input, at, findings) => {
+  const value = specFields(input, at, findings);
+  if (value !== null) checkRuleLimits(value, at, findings);
+  return value;
+};
 
 const workloadPolicy: Check<WorkloadPolicy> = mapped(
   object(

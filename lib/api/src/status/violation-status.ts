@@ -1,7 +1,4 @@
-import { rulesOf } from '../policy/binding.ts';
-import { parseExecutablePath } from '../paths/executable-path.ts';
 import { MAX_VIOLATION_RECORD_BYTES, MAX_VIOLATION_RECORDS } from '../resources/limits.ts';
-import { isCovered } from '../policy/matcher.ts';
 import {
   advancePositions,
   positionsByKey,
@@ -15,6 +12,8 @@ import type { WorkloadPolicyStatus } from '../resources/workload-policy-status.t
 
 /** Counts saturate here, which leaves safe integers for further ids. */
 const MAX_COUNT = 2 ** 52;
+
+const RULE_REASONS: ReadonlySet<string> = new Set(['Unlisted', 'UnlistedContainer', 'Denied']);
 
 /** A cumulative entry of a violation log: its occurrences minus `previousCount` are new. */
 export interface ViolationLogEntry {
@@ -85,15 +84,12 @@ export function isAllowedNow(
   record: ViolationRecord,
   spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'unlistedContainers'>,
 ): boolean {
-  const { containerName, executablePath, reason = 'Unlisted' } = record;
-  if (record.fileState !== undefined)
-    return decideRecorded({ ...spec, mode: 'protect' }, record).outcome !== 'violation';
-  const rules = rulesOf(spec, containerName)?.executables;
-  if (isHostFile(record)) return rules?.foreignRoot === 'Allow';
-  if (reason !== 'Unlisted' && reason !== 'UnlistedContainer') return false;
-  if (rules === undefined) return spec.unlistedContainers === 'allow';
-  const path = parseExecutablePath(executablePath);
-  return path.ok && isCovered(rules, path.value);
+  const { reason = 'Unlisted', fileState = 'Volume' } = record;
+  const isDecidable = record.fileState !== undefined || isHostFile(record) || RULE_REASONS.has(reason);
+  return (
+    isDecidable &&
+    decideRecorded({ ...spec, mode: 'protect' }, { ...record, fileState }).outcome !== 'violation'
+  );
 }
 
 /**

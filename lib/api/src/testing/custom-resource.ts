@@ -27,7 +27,9 @@ const INCLUSION = / \{\{- include "(.+)" \. \| nindent (\d+) \}\}/g;
 /** A CRD of the chart as Helm renders it. */
 export function readCrd(plural: string): { readonly text: string; readonly crd: CustomResourceDefinition } {
   const read = (file: string): string => readFileSync(new URL(file, CRD_FOLDER), 'utf8');
-  const schemas = new Map(Array.from(read('_schemas.tpl').matchAll(DEFINITION), ([, name, body]) => [name, body]));
+  const schemas = new Map(
+    Array.from(read('_schemas.tpl').matchAll(DEFINITION), ([, name, body]) => [name, body]),
+  );
   const expand = (template: string): string =>
     template.replaceAll(INCLUSION, (_, name: string, indent: string) => {
       const schema = schemas.get(name);

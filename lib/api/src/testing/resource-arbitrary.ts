@@ -84,7 +84,7 @@ const time = fc.constantFrom('2026-01-31T12:00:00Z', '2026-01-31T12:00:00.123456
 const name = fc.constantFrom('web', 'node-1', '...', 'x'.repeat(253));
 const count = fc.nat();
 
-const containerRules = record({
+const ruleFields = {
   mode: fc.constantFrom('monitor', 'protect'),
   executables: record({
     allowed: fc.uniqueArray(pathText, { maxLength: 6 }),
@@ -92,8 +92,13 @@ const containerRules = record({
       Object.entries(SWITCHES).map(([setting, { off, on }]) => [setting, fc.constantFrom(off, on)]),
     ),
   }),
-});
-const rulesByContainer = fc.dictionary(containerName, containerRules, { maxKeys: 4 });
+};
+const containerRules = record(ruleFields);
+const rulesByContainer = fc.dictionary(
+  containerName,
+  record({ ...ruleFields, extendsDefault: fc.boolean() }),
+  { maxKeys: 4 },
+);
 
 const conditions = fc.uniqueArray(
   record(
@@ -189,6 +194,7 @@ export const policyObject = record(
         defaultRules: containerRules,
         binding: record({
           namespaceDefault: fc.boolean(),
+          allPods: fc.boolean(),
           autoBind: fc.boolean(),
           workload: record({ kind: fc.constantFrom('Job', 'Deployment'), name }, ['kind', 'name']),
         }),

@@ -1,0 +1,175 @@
+import { CLUSTER_POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '../resources/api-names.ts';
+import type { PolicyMode } from '../resources/container-rules.ts';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import {
+  containerMode,
+  findNamespaceDefault,
+  findOldest,
+  isRestricted,
+  readPolicyBinding,
+  type PolicyBinding,
+} from './binding.ts';
+import { decide, type Decision, type ExecAttempt } from './matcher.ts';
+
+/** What the selection reads of a policy. */
+export interface Selectable {
+  readonly metadata: { readonly name: string };
+  readonly spec: WorkloadPolicySpec;
+}
+
+/** The policies of a namespace that apply without being named. */
+export interface NamespacePolicies<P = WorkloadPolicy> {
+  readonly namespaceDefault?: P | undefined;
+  /** The oldest with `allPods` that no ClusterWorkloadPolicy manages. */
+  readonly namespaceWide?: P | undefined;
+  /** The oldest with `allPods` that one manages. */
+  readonly clusterWide?: P | undefined;
+}
+
+export interface SelectedContainer {
+  readonly container: string;
+  /** Of the pod. */
+  readonly labels: ReadonlyMap<string, string>;
+  readonly isProductPod?: boolean;
+  readonly isStatic?: boolean;
+  readonly hostNetwork?: boolean;
+  /** With it, an open monitor window counts for the mode. */
+  readonly nowMs?: number;
+}
+
+export type PolicyRole = 'named' | 'default' | 'namespace' | 'cluster';
+
+export interface AppliedPolicy<P = WorkloadPolicy> {
+  readonly role: PolicyRole;
+  readonly policy: P;
+  readonly mode: PolicyMode;
+  /** Whether the container must not start if this policy cannot be enforced. */
+  readonly isRefusable: boolean;
+}
+
+export interface PolicySelection<P = WorkloadPolicy> {
+  /** The product's own pods are never bound, because a policy could prevent them from starting. */
+  readonly isExempt: boolean;
+  /** The label names no existing policy. New containers are refused; running ones have no policy of their own. */
+  readonly unresolved?: Extract<PolicyBinding, { kind: 'policy' | 'invalid' }>;
+  /** Whether the container must not start if it cannot be bound at all. */
+  readonly isRefusable: boolean;
+  /** Those that restrict the container, each once: its own, its namespace's, the cluster's. */
+  readonly applied: readonly AppliedPolicy<P>[];
+}
+
+/** Whether {@link summarizePolicies} considers the policy. */
+export function isImplicit({ spec }: WorkloadPolicy): boolean {
+  return spec.binding.namespaceDefault === true || spec.binding.allPods === true;
+}
+
+/** The name of the ClusterWorkloadPolicy that manages a policy. */
+export function managerOf({ metadata }: WorkloadPolicy): string | undefined {
+  return metadata.labels.get(CLUSTER_POLICY_LABEL);
+}
+
+/** @param policies of one namespace */
+export function summarizePolicies(policies: Iterable<WorkloadPolicy>): NamespacePolicies {
+  const implicit = Array.from(policies).filter(isImplicit);
+  const forAll = implicit.filter(({ spec }) => spec.binding.allPods === true);
+  return {
+    namespaceDefault: findNamespaceDefault(implicit),
+    namespaceWide: findOldest(forAll.filter((policy) => managerOf(policy) === undefined)),
+    clusterWide: findOldest(forAll.filter((policy) => managerOf(policy) !== undefined)),
+  };
+}
+
+/** Tenants choose labels, so the product's label counts only in its namespaces, where only administrators create pods. */
+export function isProductPod(
+  { namespace, labels }: { readonly namespace: string; readonly labels: ReadonlyMap<string, string> },
+  productNamespaces: ReadonlySet<string> | undefined,
+): boolean {
+  return labels.get(PRODUCT_LABEL) === PRODUCT && productNamespaces?.has(namespace) === true;
+}
+
+/** On the node the kubelet overwrites this annotation, so a tenant cannot set it there. */
+export function isStaticPod(annotations: ReadonlyMap<string, string>): boolean {
+  return (annotations.get('kubernetes.io/config.source') ?? 'api') !== 'api';
+}
+
+/**
+ * Which policies apply to a container. Takes constant time.
+ * @param named the policy that the pod's label names, if it exists
+ */
+export function selectPolicies<P extends Selectable = WorkloadPolicy>(
+  subject: SelectedContainer,
+  named: P | undefined,
+  { namespaceDefault, namespaceWide, clusterWide }: NamespacePolicies<P>,
+): PolicySelection<P> {
+  if (subject.isProductPod === true) return { isExempt: true, isRefusable: false, applied: [] };
+  const { container, labels, nowMs } = subject;
+  const binding = readPolicyBinding(labels);
+  const isLabelled = binding.kind === 'policy' || binding.kind === 'invalid';
+  const labelled = binding.kind === 'policy' ? named : undefined;
+  const isUnresolved = isLabelled && labelled === undefined;
+  // A policy that applies anyway does not replace the default when a pod names it.
+  const canBeOwn = (policy: P | undefined): boolean =>
+    policy !== undefined &&
+    policy.metadata.name !== namespaceWide?.metadata.name &&
+    policy.metadata.name !== clusterWide?.metadata.name;
+  // A node needs these pods to come up, so only a policy that they name stops them.
+  const isEssential = subject.isStatic === true || subject.hostNetwork === true;
+  const apply = (role: PolicyRole, policy: P | undefined): AppliedPolicy<P> | undefined => {
+    if (policy === undefined || !isRestricted(policy.spec, container)) return undefined;
+    const mode = containerMode(policy.spec, container, nowMs === undefined ? undefined : { labels, nowMs });
+    const isRefusable =
+      role === 'named' || (!isEssential && containerMode(policy.spec, container) === 'protect');
+    return { role, policy, mode, isRefusable };
+  };
+  const own =
+    (canBeOwn(labelled) ? apply('named', labelled) : undefined) ??
+    (!isUnresolved && canBeOwn(namespaceDefault) ? apply('default', namespaceDefault) : undefined);
+  const applied = [own, apply('namespace', namespaceWide), apply('cluster', clusterWide)].filter(
+    (each) => each !== undefined,
+  );
+  return {
+    isExempt: false,
+    ...(isUnresolved && { unresolved: binding }),
+    isRefusable: (isLabelled && own?.role !== 'default') || applied.some((each) => each.isRefusable),
+    applied,
+  };
+}
+
+/** {@link selectPolicies} for a caller that has all policies of the pod's namespace. */
+export function selectAmong(
+  subject: SelectedContainer,
+  policies: readonly WorkloadPolicy[],
+): PolicySelection {
+  const binding = readPolicyBinding(subject.labels);
+  const named = policies.find(
+    ({ metadata }) => binding.kind === 'policy' && metadata.name === binding.policyName,
+  );
+  return selectPolicies(subject, named, summarizePolicies(policies));
+}
+
+export interface JointDecision {
+  /** The strictest of `decisions`; of equals the first. */
+  readonly decision: Decision;
+  /** In the order of the policies. Each violation among them is reported for its policy. */
+  readonly decisions: readonly Decision[];
+}
+
+/** An exec must pass every policy that applies, each in its own mode. */
+export function decideUnderAll(
+  applied: readonly Pick<AppliedPolicy, 'policy' | 'mode'>[],
+  attempt: ExecAttempt,
+  maxPathBytes?: number,
+): JointDecision {
+  const decisions = applied.map(({ policy, mode }): Decision => {
+    const decision = decide(policy.spec, attempt, maxPathBytes);
+    return decision.outcome === 'violation' && mode === 'monitor' ? { ...decision, action: mode } : decision;
+  });
+  const [decision = { outcome: 'unrestricted' }] = decisions.toSorted((a, b) => severity(b) - severity(a));
+  return { decision, decisions };
+}
+
+const SEVERITIES = ['unrestricted', 'unchecked', 'allowed', 'monitor', 'protect'];
+
+function severity(decision: Decision): number {
+  return SEVERITIES.indexOf(decision.outcome === 'violation' ? decision.action : decision.outcome);
+}

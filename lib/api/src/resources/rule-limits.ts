@@ -1,0 +1,52 @@
+import { findExcessShape } from '../paths/path-pattern.ts';
+import type { PathSegment } from '../schema/field-error.ts';
+import { report, type Findings } from '../schema/validators.ts';
+import { extendRules, type ContainerRules, type RulesByContainer } from './container-rules.ts';
+import { MAX_MERGED_CHARACTERS, MAX_PATHS_PER_CONTAINER } from './limits.ts';
+import { describeExcessShape, entriesOf, LIST_NAMES, toListEntries } from './rule-settings.ts';
+
+/** Reports the first limit that is exceeded only by several lists together, or after an entry extends `defaultRules`. */
+export function checkRuleLimits(
+  {
+    rulesByContainer,
+    defaultRules,
+  }: { readonly rulesByContainer: RulesByContainer; readonly defaultRules?: ContainerRules },
+  at: readonly PathSegment[],
+  findings: Findings,
+): void {
+  const problem = defaultRules && shapeProblem(defaultRules);
+  if (problem !== undefined) return void report(findings, [...at, 'defaultRules', 'executables'], problem);
+  let characters = 0;
+  for (const [container, entry] of rulesByContainer) {
+    const place = [...at, 'rulesByContainer', container, 'executables'];
+    const rules = entry.extendsDefault === true ? extendRules(defaultRules, entry) : entry;
+    for (const name of entry.extendsDefault === true ? LIST_NAMES : []) {
+      const entries = entriesOf(rules.executables, name);
+      characters += entries.reduce((sum, { length }) => sum + length, 0);
+      if (entries.length > MAX_PATHS_PER_CONTAINER) {
+        return void report(findings, [...place, name], {
+          message: `with those of defaultRules, the list has ${entries.length} entries`,
+          expected: `at most ${MAX_PATHS_PER_CONTAINER}`,
+        });
+      }
+    }
+    if (characters > MAX_MERGED_CHARACTERS) {
+      return void report(findings, place, {
+        message: 'the entries that extend defaultRules are too large with their copies of it',
+        expected: `at most ${MAX_MERGED_CHARACTERS} characters together`,
+        remedy: 'shorten defaultRules',
+      });
+    }
+    const excess =
+      rules !== entry || entry.executables.denied !== undefined ? shapeProblem(rules) : undefined;
+    if (excess !== undefined) return void report(findings, place, excess);
+  }
+}
+
+/** The kernel knows a directory by its length and last bytes, so the patterns of different lists can share one. */
+function shapeProblem({ executables }: ContainerRules) {
+  const lists = LIST_NAMES.map((name) => toListEntries({ [name]: executables[name] }).patterns);
+  const groups = executables.denied === undefined ? lists : [lists.flat()];
+  const excess = groups.map((patterns) => findExcessShape(patterns)).find((each) => each !== undefined);
+  return excess && describeExcessShape(excess.slice(excess.indexOf('/')));
+}
