@@ -1,5 +1,6 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { renderCrd } from '@runtime-enforcer/api/testing/crd-template';
 import { parse } from 'yaml';
 
 /** A node of a JSON schema, as far as the references show it. */
@@ -38,8 +39,9 @@ interface CustomResourceDefinition {
 /** Reads every CRD of a chart, the kinds with shorter names first. */
 export function readResourceDefinitions(chart: string): ResourceDefinition[] {
   const directory = join(chart, 'templates/crd');
-  const definitions = readdirSync(directory).map((file): ResourceDefinition => {
-    const text = readFileSync(join(directory, file), 'utf8');
+  const files = readdirSync(directory).filter((file) => file.endsWith('.yaml'));
+  const definitions = files.map((file): ResourceDefinition => {
+    const text = renderCrd(directory, file);
     const { spec } = parse(text, { merge: true }) as CustomResourceDefinition;
     const [version] = spec.versions;
     return {

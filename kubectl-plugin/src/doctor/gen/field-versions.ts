@@ -5,9 +5,12 @@ export const FIELD_VERSIONS = {
   fields: [
     { kind: 'WorkloadPolicy', path: 'spec.allowPodMonitorUntil', since: '0.1.0+2' },
     { kind: 'WorkloadPolicy', path: 'spec.binding.workload', since: '0.1.0+2' },
+    { kind: 'WorkloadPolicy', path: 'spec.binding.allPods', since: '0.2.0' },
     { kind: 'WorkloadPolicy', path: 'spec.binding.namespaceDefault', since: '0.1.0+2' },
     { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.mode', since: '0.1.0+2' },
     { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.executables.allowedPatterns', since: '0.1.0+2' },
+    { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.executables.denied', since: '0.2.0' },
+    { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.executables.readOnlyVolumes', since: '0.2.0' },
     { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.executables.drift', since: '0.1.0+2' },
     { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.executables.imageFiles', since: '0.1.0+2' },
     { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.executables.libraries', since: '0.1.0+2' },
@@ -18,12 +21,21 @@ export const FIELD_VERSIONS = {
     },
     { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.executables.memoryFiles', since: '0.1.0+2' },
     { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.executables.foreignRoot', since: '0.1.0+2' },
+    { kind: 'WorkloadPolicy', path: 'spec.rulesByContainer.*.extendsDefault', since: '0.2.0' },
     { kind: 'WorkloadPolicy', path: 'spec.defaultRules', since: '0.1.0+2' },
+    { kind: 'WorkloadPolicy', path: 'spec.defaultRules.executables.denied', since: '0.2.0' },
+    { kind: 'WorkloadPolicy', path: 'spec.defaultRules.executables.readOnlyVolumes', since: '0.2.0' },
     { kind: 'WorkloadPolicyProposal', path: 'spec.rulesByContainer.*.mode', since: '0.1.0+2' },
     {
       kind: 'WorkloadPolicyProposal',
       path: 'spec.rulesByContainer.*.executables.allowedPatterns',
       since: '0.1.0+2',
+    },
+    { kind: 'WorkloadPolicyProposal', path: 'spec.rulesByContainer.*.executables.denied', since: '0.2.0' },
+    {
+      kind: 'WorkloadPolicyProposal',
+      path: 'spec.rulesByContainer.*.executables.readOnlyVolumes',
+      since: '0.2.0',
     },
     { kind: 'WorkloadPolicyProposal', path: 'spec.rulesByContainer.*.executables.drift', since: '0.1.0+2' },
     {
@@ -51,5 +63,6 @@ export const FIELD_VERSIONS = {
       path: 'spec.rulesByContainer.*.executables.foreignRoot',
       since: '0.1.0+2',
     },
+    { kind: 'WorkloadPolicyProposal', path: 'spec.rulesByContainer.*.extendsDefault', since: '0.2.0' },
   ],
 };

@@ -1,8 +1,9 @@
-import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { Environment } from '@marcbachmann/cel-js';
 import { Ajv } from 'ajv';
 import { parse } from 'yaml';
 import { isObject } from '../schema/validators.ts';
+import { renderCrd } from './crd-template.ts';
 
 /** A node of a CRD's openAPIV3Schema. */
 export interface SchemaNode {
@@ -21,22 +22,8 @@ export interface ValidationRule {
 const CRD_FOLDER = new URL('../../../../charts/runtime-enforcer/templates/crd/', import.meta.url);
 const environment = new Environment({ unlistedVariablesAreDyn: true });
 
-const DEFINITION = /^\{\{- define "(.+)" -\}\}\n([^]*?)\n\{\{- end \}\}$/gm;
-const INCLUSION = / \{\{- include "(.+)" \. \| nindent (\d+) \}\}/g;
-
-/** A CRD of the chart as Helm renders it. */
 export function readCrd(plural: string): { readonly text: string; readonly crd: CustomResourceDefinition } {
-  const read = (file: string): string => readFileSync(new URL(file, CRD_FOLDER), 'utf8');
-  const schemas = new Map(
-    Array.from(read('_schemas.tpl').matchAll(DEFINITION), ([, name, body]) => [name, body]),
-  );
-  const expand = (template: string): string =>
-    template.replaceAll(INCLUSION, (_, name: string, indent: string) => {
-      const schema = schemas.get(name);
-      if (schema === undefined) throw new Error(`${plural}.yaml includes ${name}, which is not defined`);
-      return `\n${expand(schema)}`.replaceAll('\n', `\n${' '.repeat(Number(indent))}`);
-    });
-  const text = expand(read(`${plural}.yaml`)).replaceAll(/^\{\{- (if|end) .*\n/gm, '');
+  const text = renderCrd(fileURLToPath(CRD_FOLDER), `${plural}.yaml`);
   return { text, crd: parse(text) as CustomResourceDefinition };
 }
 
