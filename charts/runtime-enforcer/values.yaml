@@ -24,7 +24,7 @@ openshift:
 agent:
   image:
     registry: ''
-    repository: kubewarden/runtime-enforcer/agent
+    repository: ''
     tag: ''
     digest: ''
     pullPolicy: ''
@@ -87,7 +87,7 @@ agent:
 controller:
   image:
     registry: ''
-    repository: kubewarden/runtime-enforcer/controller
+    repository: ''
     tag: ''
     digest: ''
     pullPolicy: ''
@@ -143,7 +143,7 @@ debugger:
   enabled: false
   image:
     registry: ''
-    repository: kubewarden/runtime-enforcer/debugger
+    repository: ''
     tag: ''
     digest: ''
     pullPolicy: ''
@@ -262,7 +262,7 @@ monitoring:
     labels:
       grafana_dashboard: '1'
     annotations: {}
-  runbookUrl: https://github.com/kubewarden/runtime-enforcer/blob/main/docs/runbooks.md
+  runbookUrl: ''
 
 networkPolicy:
   enabled: true

@@ -1,17 +1,24 @@
-{{/* The image and pull policy of a container. Arguments: (list context image). */}}
+{{/* The name of an image, without tag and digest. Arguments: (list context image component). */}}
+{{- define "runtime-enforcer.imageName" -}}
+{{- $image := index . 1 -}}
+{{- $registry := (include "runtime-enforcer.global" (index . 0) | fromJson).imageRegistry | default $image.registry -}}
+{{- /* Mirrors hold the images at this path, and `--reuse-values` can supply it as the repository. */}}
+{{- $mirrored := printf "kubewarden/runtime-enforcer/%s" (index . 2) -}}
+{{- $name := $image.repository | default $mirrored -}}
+{{- /* As for container runtimes, the first component is a host if it has a dot or a port, or is localhost. */}}
+{{- if regexMatch "^([^/]*[.:][^/]*|localhost)/" $name }}{{ $name }}
+{{- else if $registry }}{{ trimSuffix "/" $registry }}/{{ $name }}
+{{- else if eq $name $mirrored }}localhost/runtime-enforcer/{{ index . 2 }}
+{{- else }}{{ $name }}
+{{- end }}
+{{- end }}
+
+{{/* The image and pull policy of a container. Arguments: (list context image component). */}}
 {{- define "runtime-enforcer.image" -}}
 {{- $context := index . 0 -}}
 {{- $image := index . 1 -}}
-{{- $name := $image.repository -}}
-{{- /* As for container runtimes, the first component is a host if it has a dot or a port, or is localhost. */}}
-{{- if not (regexMatch "^([^/]*[.:][^/]*|localhost)/" $name) }}
-{{- $home := hasPrefix "kubewarden/runtime-enforcer/" $name | ternary "ghcr.io" "" }}
-{{- with coalesce ($context.Values.global).imageRegistry $image.registry $home }}
-{{- $name = printf "%s/%s" (trimSuffix "/" .) $name }}
-{{- end }}
-{{- end -}}
-image: {{ $name }}:{{ $image.tag | default $context.Chart.AppVersion }}{{ with $image.digest }}@{{ . }}{{ end }}
-imagePullPolicy: {{ coalesce $image.pullPolicy ($context.Values.global).imagePullPolicy "IfNotPresent" }}
+image: {{ include "runtime-enforcer.imageName" . }}:{{ $image.tag | default $context.Chart.AppVersion }}{{ with $image.digest }}@{{ . }}{{ end }}
+imagePullPolicy: {{ coalesce $image.pullPolicy (include "runtime-enforcer.global" $context | fromJson).imagePullPolicy "IfNotPresent" }}
 {{- end }}
 
 {{/* Scheduling and image pull settings. Arguments: (list context componentValues). */}}

@@ -1,12 +1,12 @@
 {{/* The collector strategy. `global.otel.endpoint` replaces the bundled collector. */}}
 {{- define "runtime-enforcer.collectorStrategy" -}}
 {{- $strategy := .Values.telemetry.collectorStrategy -}}
-{{- if and (eq $strategy "default") ((.Values.global).otel).endpoint }}external{{ else }}{{ $strategy }}{{ end }}
+{{- if and (eq $strategy "default") ((include "runtime-enforcer.global" . | fromJson).otel).endpoint }}external{{ else }}{{ $strategy }}{{ end }}
 {{- end }}
 
 {{/* `telemetry.externalCollector`, with its empty fields taken from `global.otel`, as JSON. */}}
 {{- define "runtime-enforcer.externalCollector" -}}
-{{- $otel := (.Values.global).otel | default dict -}}
+{{- $otel := (include "runtime-enforcer.global" . | fromJson).otel | default dict -}}
 {{- $external := deepCopy .Values.telemetry.externalCollector -}}
 {{- range $name, $value := dict
   "endpoint" $otel.endpoint

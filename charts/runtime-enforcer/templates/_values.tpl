@@ -7,7 +7,7 @@ values that the first release does not have. */}}
 {{- $own := eq (index . 1) "otel-collector" | ternary $all.telemetry.defaultCollector (get $all (index . 1)) | default dict -}}
 {{- $top := dict "labels" $all.commonLabels "annotations" $all.commonAnnotations "imagePullSecrets" $all.imagePullSecrets -}}
 {{- $layered := dict "logLevel" "info" -}}
-{{- range $layer := compact (list $all.global $top $all.common $own) }}
+{{- range $layer := compact (list (include "runtime-enforcer.global" (index . 0) | fromJson) $top $all.common $own) }}
 {{- range $key, $value := $layer }}
 {{- if not $value }}
 {{- else if has $key (list "logLevel" "priorityClassName" "tolerations" "topologySpreadConstraints" "extraEnvFrom") }}

@@ -132,7 +132,17 @@ export const LAYER_CASES: readonly ValueCase[] = [
     'a repository on Docker Hub, which stays there',
     { ...DEBUGGER, agent: { image: { repository: 'team/agent' } } },
     (all) => imagesOf(all).map((image) => image.split('/')[0]),
-    ['team', 'ghcr.io', 'ghcr.io', 'otel'],
+    ['team', 'localhost', 'localhost', 'otel'],
+  ],
+  [
+    'the default path in a registry, and the previous default repository without one',
+    {
+      agent: { image: { registry: 'r.example', tag: '1' } },
+      controller: { image: { repository: 'kubewarden/runtime-enforcer/controller', tag: '1' } },
+      ...DEBUGGER,
+    },
+    (all) => imagesOf(all).slice(0, 2),
+    ['r.example/kubewarden/runtime-enforcer/agent:1', 'localhost/runtime-enforcer/controller:1'],
   ],
   [
     'commonLabels and commonAnnotations',

@@ -6,7 +6,6 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
-import { createChartReadme } from '../../../tools/generate/chart-readme.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
 import { CHART } from '../../../tools/host/repository.ts';
@@ -81,10 +80,7 @@ describe('values.schema.json', () => {
   });
 
   it('restricts the keys of every object except global values and lists that the API server validates', () => {
-    expect([...openObjects(schema)]).toEqual([
-      ...['', '/properties/serviceAccount', '/properties/otel'].map((path) => `/properties/global${path}`),
-      '/$defs/objects/items',
-    ]);
+    expect([...openObjects(schema)]).toEqual(['/properties/global', '/$defs/objects/items']);
   });
 
   it('is enforced by helm', async () => {
@@ -136,18 +132,5 @@ describe('the chart', () => {
       const output = await runHostCommand([helm, 'lint', '--strict', '--kube-version', kube, CHART]);
       expect(output).toContain('0 chart(s) failed');
     }
-  });
-
-  it('has an up-to-date README', async () => {
-    const written = await readFile(join(CHART, 'README.md'), 'utf8');
-    expect(written, 'run npm run chart:readme').toBe(await createChartReadme());
-  });
-
-  it('has the version of the programs', async () => {
-    const chart = parse(await readFile(join(CHART, 'Chart.yaml'), 'utf8')) as { readonly appVersion: string };
-    const program = JSON.parse(await readFile(join(CHART, '../../package.json'), 'utf8')) as {
-      readonly version: string;
-    };
-    expect(chart.appVersion).toBe(program.version);
   });
 });

@@ -1,4 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import schema from '../../../charts/runtime-enforcer/values.schema.json' with { type: 'json' };
+import { helmBinary } from '../../../tools/host/helm-binary.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { CHART } from '../../../tools/host/repository.ts';
 import { GENERATED, objectsOf } from '../../harness/chart/component-values.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
 import { VALUE_CASES } from './value-cases.ts';
@@ -46,6 +51,38 @@ describe('values', () => {
     ['a toleration that is a string', { agent: { tolerations: ['all'] } }, 'tolerations'],
   ])('refuses %s', async (_, values, message) => {
     await expect(renderChart({ values })).rejects.toThrow(message);
+  });
+
+  it("names no host but localhost and the collector's registry by default", async () => {
+    const values = { debugger: { enabled: true }, monitoring: { prometheusRule: { enabled: true } } };
+    const text = JSON.stringify(await renderChart({ values }));
+    expect(Array.from(text.matchAll(/"image":"([^"]+):/g), ([, name]) => name ?? '').toSorted()).toEqual([
+      ...['agent', 'controller', 'debugger'].map((name) => `localhost/runtime-enforcer/${name}`),
+      'otel/opentelemetry-collector-contrib',
+    ]);
+    expect(text).not.toContain('runbook_url');
+    expect(text.match(/https?:\/\/[^"/]+/g)?.filter((url) => !url.includes('.svc')) ?? []).toEqual([]);
+  });
+
+  it.each([
+    ['text', 'INFO', ['imageRegistry', 'priorityClassName']],
+    ['number', 7, []],
+    ['list of numbers', [1], []],
+    ['nested map', { annotations: ['x'], endpoint: { host: 'x' } }, []],
+  ])('ignores a %s in global where it expects another form', async (_, value, known: readonly string[]) => {
+    const keys = Object.keys(schema.properties.global.properties).filter((key) => !known.includes(key));
+    const global = Object.fromEntries(keys.map((key) => [key, value]));
+    expect(await renderChart({ values: { global, debugger: { enabled: true } } })).toEqual(await plain);
+  });
+
+  it("ignores the global affinity of Argo CD's chart, and reports that and the local images in its notes", async () => {
+    const affinity = 'global.affinity.podAntiAffinity=soft,global.affinity.nodeAffinity.type=hard';
+    const flags = ['--dry-run=client', `--set=controller.image.tag=0.1.0,${affinity}`];
+    const notes = await runHostCommand([await helmBinary(printProgress), 'install', 'x', CHART, ...flags]);
+    expect(notes).not.toContain('type: hard');
+    expect(notes).toContain('WARNING: global.affinity is ignored');
+    expect(notes).toContain('WARNING: controller.image.tag is 0.1.0');
+    expect(notes).toMatch(/must be on every node:\s+localhost\/runtime-enforcer\/agent:/);
   });
 
   it('keeps names within Kubernetes limits for the longest release name', async () => {

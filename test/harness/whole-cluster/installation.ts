@@ -7,8 +7,8 @@ import { printProgress } from '../../../tools/host/progress.ts';
 import { COLLECTOR_REPOSITORY, COLLECTOR_TAG } from './collector-image.ts';
 import type { WholeCluster } from './whole-cluster.ts';
 
-/** The repository prefix of the product's images on the node. */
-export const IMAGE_REPOSITORY = 'test.local/runtime-enforcer';
+/** The repository prefix of the product's images on the node, which is the chart's default. */
+export const IMAGE_REPOSITORY = 'localhost/runtime-enforcer';
 export const RELEASE = 'runtime-enforcer';
 export const NAMESPACE = 'runtime-enforcer';
 export const AGENTS = 'runtime-enforcer-agent';
@@ -26,18 +26,13 @@ const VALUES = {
       resources: resources('128Mi'),
     },
   },
-  agent: { image: imageOf('agent'), resources: resources('256Mi') },
+  agent: { resources: resources('256Mi') },
   controller: {
-    image: imageOf('controller'),
     resources: resources('256Mi'),
     // The default of 30 s would slow the tests down.
     wpStatusUpdateInterval: '2s',
   },
 };
-
-function imageOf(program: string): object {
-  return { repository: `${IMAGE_REPOSITORY}/${program}` };
-}
 
 /** Requests reserve CPU while many pods start. They fit on the node twice, as an upgrade requires. */
 function resources(memory: string): object {

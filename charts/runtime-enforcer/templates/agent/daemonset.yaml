@@ -60,7 +60,7 @@ spec:
         {{- toYaml $agent.podSecurityContext | nindent 8 }}
       containers:
         - name: agent
-          {{- include "runtime-enforcer.image" (list . $agent.image) | nindent 10 }}
+          {{- include "runtime-enforcer.image" (list . $agent.image "agent") | nindent 10 }}
           args:
             {{- include "runtime-enforcer.args" (list $args $agent.args) | nindent 12 }}
           {{- include "runtime-enforcer.environment" (list $agent (include "runtime-enforcer.podEnvironment" .) (toYaml $failOpen) (include "runtime-enforcer.telemetryEnvironment" (list . "agent"))) | nindent 10 }}

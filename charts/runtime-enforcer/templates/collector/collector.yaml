@@ -44,7 +44,7 @@ spec:
         {{- toYaml $podSecurity | nindent 8 }}
       containers:
         - name: otel-collector
-          {{- include "runtime-enforcer.image" (list . $collector.image) | nindent 10 }}
+          {{- include "runtime-enforcer.image" (list . $collector.image "otel-collector") | nindent 10 }}
           args:
             - --config=/etc/otel/config.yaml
           {{- include "runtime-enforcer.environment" (list $collector) | nindent 10 }}

@@ -90,7 +90,7 @@ spec:
         {{- toYaml $podSecurity | nindent 8 }}
       containers:
         - name: controller
-          {{- include "runtime-enforcer.image" (list . $controller.image) | nindent 10 }}
+          {{- include "runtime-enforcer.image" (list . $controller.image "controller") | nindent 10 }}
           args:
             {{- include "runtime-enforcer.args" (list $args $controller.args) | nindent 12 }}
           {{- include "runtime-enforcer.environment" (list $controller (include "runtime-enforcer.podEnvironment" .) (include "runtime-enforcer.telemetryEnvironment" (list . "controller"))) | nindent 10 }}

@@ -39,7 +39,7 @@ spec:
         {{- toYaml $podSecurity | nindent 8 }}
       containers:
         - name: debugger
-          {{- include "runtime-enforcer.image" (list . $debugger.image) | nindent 10 }}
+          {{- include "runtime-enforcer.image" (list . $debugger.image "debugger") | nindent 10 }}
           args:
             {{- include "runtime-enforcer.args" (list $args $debugger.args) | nindent 12 }}
           {{- include "runtime-enforcer.environment" (list $debugger (include "runtime-enforcer.podEnvironment" .)) | nindent 10 }}

@@ -15,6 +15,7 @@ spec:
         {{- range .rules }}
         {{- if or $isScraped (not (contains "absent(" .expr)) }}
         {{- $runbook := dict "runbook_url" (printf "%s#%s" $.Values.monitoring.runbookUrl (lower .alert)) }}
+        {{- if not $.Values.monitoring.runbookUrl }}{{ $runbook = dict }}{{ end }}
         - {{ toYaml (set . "annotations" (merge $runbook .annotations)) | nindent 10 | trim }}
         {{- end }}
         {{- end }}
