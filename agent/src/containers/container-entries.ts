@@ -1,9 +1,10 @@
 import { isCanary } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { PolicyUse } from '../policies/policy-table.ts';
-import type { BoundContainer, ContainerState } from '../base/bound-container.ts';
-import type { LocatedContainer, LocatorParts } from './container-locator.ts';
-import { REFUSED_POLICY_ID, type ContainerSlots, type Slot } from './container-slots.ts';
+import type { BoundContainer } from '../base/bound-container.ts';
+import type { PolicyTable } from '../policies/policy-table.ts';
+import { namedPolicy, type LocatedContainer, type LocatorParts } from './container-locator.ts';
+import { REFUSED_POLICY_ID, type ContainerSlots, type Slot, type SlotContent } from './container-slots.ts';
+import type { Binding } from './container-state.ts';
 
 /** Ended containers that are remembered for records still in the ring buffers. */
 const ENDED_MAX = 1_024;
@@ -12,103 +13,119 @@ const NO_OVERLAY =
   'its root file system is not an overlay snapshot, so its files cannot be compared with the image; ' +
   'use the overlayfs snapshotter, or remove drift, imageFiles and libraries from its rules';
 
-/** A container with its slot, and its reference to a rule. */
-export interface Entry {
+/** A container with its slot. It holds one reference to each of its rules. */
+export interface Entry extends Binding {
   readonly container: BoundContainer;
   readonly slot: Slot | undefined;
-  readonly use: PolicyUse | undefined;
 }
 
-/** The binder's containers. All changes are synchronous. */
-export function createContainerEntries({
-  slots,
-  learning,
-  log,
-  countFailure,
-}: Pick<LocatorParts, 'learning' | 'log' | 'countFailure'> & { readonly slots: ContainerSlots }) {
+export type ContainerEntries = ReturnType<typeof createContainerEntries>;
+
+/** Writes the bindings of containers to the kernel. All changes are synchronous. */
+export function createContainerEntries(
+  parts: Pick<LocatorParts, 'learning' | 'log' | 'countFailure'> & {
+    readonly slots: ContainerSlots;
+    readonly table: PolicyTable;
+  },
+) {
+  const { slots, table, learning, log, countFailure } = parts;
   const entries = new Map<string, Entry>();
   const bySlot = new Map<string, BoundContainer>();
   const ended: string[] = [];
 
-  /** Containers that only the default binds are still learned, so that a stricter policy can follow. */
-  const isAlsoLearned = ({ byDefault, labels }: LocatedContainer): boolean =>
-    learning && byDefault === true && !labels.has(POLICY_LABEL);
-
-  /** Records a container in an existing slot. With `use`, the state follows from the rule and the slot. */
-  const remember = (
-    found: LocatedContainer,
-    given: ContainerState,
-    slot: Slot | undefined,
-    use?: PolicyUse,
-  ): Entry => {
-    const { problem, alsoLearned: _alsoLearned, ...located } = found;
-    const lacksOverlay = use?.checksImage === true && slot?.rootDevice === 0;
-    const state = use === undefined ? given : lacksOverlay ? 'notEnforceable' : 'enforced';
-    const container: BoundContainer = {
-      ...located,
-      slot: slot?.slot ?? 0,
-      generation: slot?.generation ?? 0,
-      policyId: slot?.policyId ?? 0,
-      state,
-      listed: use?.listed ?? false,
-      ...(state === 'notEnforceable' && { problem: lacksOverlay ? NO_OVERLAY : (problem ?? '') }),
-      ...(use !== undefined && slot?.learn === true && { alsoLearned: true }),
+  /** Undefined if the kernel need not know the container. */
+  const contentOf = (found: LocatedContainer, { state, rules: [rule] }: Binding): SlotContent | undefined => {
+    const { cgroupId, mountNamespace, pid: initPid, labels } = found;
+    const place = { cgroupId, mountNamespace, initPid };
+    if (state === 'refused') return { ...place, policyId: REFUSED_POLICY_ID, learn: false };
+    if (rule === undefined) return state === 'learning' ? { ...place, policyId: 0, learn: true } : undefined;
+    return {
+      ...place,
+      policyId: rule.use.policyId,
+      // A pod without the label is still learned, so that a stricter policy can follow.
+      learn: learning && !labels.has(POLICY_LABEL),
+      canary: isCanary(labels),
+      byDefault: rule.role === 'default',
     };
-    const entry: Entry = { container, slot, use };
+  };
+
+  /** Records a container in an existing slot, and takes over the references to its rules. */
+  const remember = (found: LocatedContainer, binding: Binding, slot: Slot | undefined): Entry => {
+    const container = toBoundContainer(found, binding, slot);
+    const entry: Entry = { ...binding, state: container.state, container, slot };
     entries.set(container.containerId, entry);
-    if (slot !== undefined) bySlot.set(slotKey(slot.slot, slot.generation), container);
+    if (slot !== undefined) bySlot.set(slotKey(slot), container);
     return entry;
   };
 
-  /** Binds a container in a new slot, which takes effect before the old one is released. */
-  const replace = (found: LocatedContainer, state: ContainerState, use?: PolicyUse): Entry => {
+  /** A new slot takes effect before the old one is released. Throws if it cannot be written; nothing has changed then. */
+  const write = (found: LocatedContainer, binding: Binding, { isDamaged = false } = {}): Entry => {
     const before = entries.get(found.containerId);
-    const needsSlot = use !== undefined || state === 'learning' || state === 'refused';
-    let slot: Slot | undefined;
-    try {
-      slot = needsSlot
-        ? slots.bind({
-            cgroupId: found.cgroupId,
-            mountNamespace: found.mountNamespace,
-            policyId: state === 'refused' ? REFUSED_POLICY_ID : (use?.policyId ?? 0),
-            learn: state === 'learning' || isAlsoLearned(found),
-            canary: isCanary(found.labels),
-            byDefault: found.byDefault === true,
-            initPid: found.pid,
-          })
-        : undefined;
-    } catch (error) {
-      use?.release();
-      throw error;
-    }
-    const entry = remember(found, state, slot, use);
-    if (before !== undefined) void forget(before);
+    const content = contentOf(found, binding);
+    const kept = !isDamaged && content && before?.slot && isSameContent(before.slot, content);
+    const slot = kept === true ? before.slot : content && slots.bind(content);
+    const rules = binding.rules.map((rule) => ({ ...rule, use: table.again(rule.use) }));
+    const entry = remember(found, { ...binding, rules }, slot);
+    if (before !== undefined) void forget(kept === true ? { ...before, slot: undefined } : before);
     return entry;
   };
 
-  /** Releases the slot and rule of an entry that was removed from `entries`. Never rejects. */
-  const forget = ({ slot, use }: Pick<Entry, 'slot' | 'use'>): Promise<void> => {
-    if (slot === undefined) {
-      use?.release();
-      return Promise.resolve();
+  /** Releases the slot and rules of an entry that was removed from `entries`. Never rejects. */
+  const forget = async ({ slot, rules }: Pick<Entry, 'slot' | 'rules'>): Promise<void> => {
+    try {
+      if (slot !== undefined) {
+        ended.push(slotKey(slot));
+        while (ended.length > ENDED_MAX) bySlot.delete(ended.shift() ?? '');
+        await slots.release(slot);
+      }
+      for (const { use } of rules) use.release();
+    } catch (error) {
+      countFailure('container_unbind');
+      log.error({ err: error, slot: slot?.slot }, 'failed to remove a container from the BPF maps');
     }
-    ended.push(slotKey(slot.slot, slot.generation));
-    while (ended.length > ENDED_MAX) bySlot.delete(ended.shift() ?? '');
-    return slots.release(slot).then(
-      () => use?.release(),
-      (error: unknown) => {
-        countFailure('container_unbind');
-        log.error({ err: error, slot: slot.slot }, 'failed to remove a container from the BPF maps');
-      },
-    );
   };
 
   const lookup = (slot: number, generation: number): BoundContainer | undefined =>
-    bySlot.get(slotKey(slot, generation));
+    bySlot.get(slotKey({ slot, generation }));
 
-  return { entries, isAlsoLearned, remember, replace, forget, lookup };
+  return { entries, remember, write, forget, lookup };
 }
 
-function slotKey(slot: number, generation: number): string {
+/** Only the slot shows whether the root is an overlay, so the state of a container with rules is final only here. */
+function toBoundContainer(found: LocatedContainer, binding: Binding, slot: Slot | undefined): BoundContainer {
+  const { problem, alsoLearned: _alsoLearned, byDefault: _byDefault, policy: _policy, ...located } = found;
+  const { rules, unenforced } = binding;
+  const [own] = [...rules, ...unenforced];
+  const policy = own?.policy ?? namedPolicy(found);
+  const lacksOverlay = slot?.rootDevice === 0 && rules.some(({ use }) => use.checksImage);
+  const isEnforced = rules.length > 0 && binding.state !== 'waiting';
+  const state = isEnforced ? (lacksOverlay ? 'notEnforceable' : 'enforced') : binding.state;
+  return {
+    ...located,
+    slot: slot?.slot ?? 0,
+    generation: slot?.generation ?? 0,
+    policyId: slot?.policyId ?? 0,
+    state,
+    listed: rules[0]?.use.listed ?? false,
+    ...(policy !== undefined && { policy }),
+    ...(own?.role === 'default' && { byDefault: true }),
+    ...(state === 'notEnforceable' && { problem: lacksOverlay ? NO_OVERLAY : (problem ?? '') }),
+    ...(rules.length > 0 && slot?.learn === true && { alsoLearned: true }),
+  };
+}
+
+/** A container whose first process has ended keeps the mount namespace of its slot. */
+function isSameContent(slot: Slot, content: SlotContent): boolean {
+  return (
+    slot.cgroupId === content.cgroupId &&
+    (content.mountNamespace === 0 || slot.mountNamespace === content.mountNamespace) &&
+    slot.learn === content.learn &&
+    slot.policyId === content.policyId &&
+    (slot.canary === true) === (content.canary === true) &&
+    (slot.byDefault === true) === (content.byDefault === true)
+  );
+}
+
+function slotKey({ slot, generation }: Pick<Slot, 'slot' | 'generation'>): string {
   return `${slot}:${generation}`;
 }

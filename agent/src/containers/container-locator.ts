@@ -1,4 +1,5 @@
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { Native } from '../kernel/native.ts';
@@ -27,10 +28,16 @@ export interface LocatorParts {
   readonly countFailure: CountFailure;
 }
 
+/** The policy that the pod's label names. Its name is empty if the label is invalid. */
+export function namedPolicy(pod: Pick<NriPodSandbox, 'namespace' | 'labels'>): PolicyKey | undefined {
+  const binding = readPolicyBinding(pod.labels);
+  if (binding.kind === 'unlabelled' || binding.kind === 'empty') return undefined;
+  return toPolicyKey({ namespace: pod.namespace, name: binding.kind === 'policy' ? binding.policyName : '' });
+}
+
 /** Describes a container from the NRI messages alone. */
 export function describeContainer(pod: NriPodSandbox, container: NriContainer): LocatedContainer {
-  const binding = readPolicyBinding(pod.labels);
-  const policy = binding.kind === 'policy' ? binding.policyName : binding.kind === 'invalid' ? '' : undefined;
+  const policy = namedPolicy(pod);
   return {
     containerId: container.id,
     containerName: container.name,
@@ -46,7 +53,7 @@ export function describeContainer(pod: NriPodSandbox, container: NriContainer): 
     mountNamespace: 0,
     pid: container.pid,
     runtime: { cgroupsPath: container.cgroupsPath, handler: pod.runtimeHandler, sandboxPid: pod.pid },
-    ...(policy !== undefined && { policy: `${pod.namespace}/${policy}` }),
+    ...(policy !== undefined && { policy }),
   };
 }
 

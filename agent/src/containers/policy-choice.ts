@@ -1,8 +1,9 @@
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { findNamespaceDefault, readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { PolicyAnswer, PolicyTable } from '../policies/policy-table.ts';
+import type { PolicyTable } from '../policies/policy-table.ts';
 import type { LocatedContainer } from './container-locator.ts';
+import type { Choice, PolicyRole } from './container-state.ts';
 
 /** The default policy of each namespace. */
 export interface NamespaceDefaults {
@@ -33,41 +34,33 @@ export function createNamespaceDefaults(): NamespaceDefaults {
   };
 }
 
-export interface PolicyChoice {
-  /** The container with the policy that answered. */
-  readonly found: LocatedContainer;
-  /** The caller must release an enforced answer's `use`. */
-  readonly answer: PolicyAnswer | { readonly kind: 'invalid'; readonly message: string };
-}
-
-/** Chooses the policy that the pod names. If that does not restrict the container, chooses the namespace's default. */
-export async function choosePolicy(
+/**
+ * Chooses the policy that the pod names or, if that does not restrict the container, the namespace's default. The
+ * caller must release each `use`.
+ */
+export async function choosePolicies(
   table: PolicyTable,
   defaults: NamespaceDefaults,
-  container: LocatedContainer,
-): Promise<PolicyChoice> {
-  const { policy: _policy, byDefault: _byDefault, ...unbound } = container;
-  const { namespace, containerName, labels } = unbound;
-  const binding = readPolicyBinding(labels);
-  if (binding.kind === 'invalid') return { found: container, answer: binding };
-  let found: LocatedContainer = unbound;
-  if (binding.kind === 'policy') {
-    const policy = `${namespace}/${binding.policyName}`;
+  { namespace, containerName, labels }: LocatedContainer,
+): Promise<readonly Choice[]> {
+  const acquire = async (role: PolicyRole, name: string): Promise<readonly Choice[]> => {
+    const policy = toPolicyKey({ namespace, name });
     const answer = await table.acquire(policy, containerName);
-    found = { ...unbound, policy };
-    if (answer.kind !== 'unrestricted') return { found, answer };
-  }
+    if (answer.kind === 'unrestricted') return [];
+    if (answer.kind === 'enforced') return [{ role, policy, use: answer.use, mode: answer.mode }];
+    const message = answer.kind === 'unknown' ? 'the policy does not exist' : answer.message;
+    return [{ role, policy, problem: answer.kind, message }];
+  };
+  const binding = readPolicyBinding(labels);
+  if (binding.kind === 'invalid')
+    return [{ role: 'named', policy: `${namespace}/`, problem: 'invalid', message: binding.message }];
+  const named = binding.kind === 'policy' ? await acquire('named', binding.policyName) : [];
+  if (named.length > 0) return named;
   for (;;) {
     const fallback = defaults.of(namespace);
-    if (fallback === undefined) return { found, answer: { kind: 'unrestricted' } };
-    const policy = toPolicyKey(fallback.metadata);
-    const answer = await table.acquire(policy, containerName);
+    const choices = fallback === undefined ? [] : await acquire('default', fallback.metadata.name);
     // A change of the default does not reach a container that is not recorded yet.
-    if (defaults.of(namespace) === fallback)
-      return {
-        found: answer.kind === 'unrestricted' ? found : { ...found, policy, byDefault: true },
-        answer,
-      };
-    if (answer.kind === 'enforced') answer.use.release();
+    if (defaults.of(namespace) === fallback) return choices;
+    for (const choice of choices) if ('use' in choice) choice.use.release();
   }
 }

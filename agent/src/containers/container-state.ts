@@ -1,0 +1,73 @@
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import type { ContainerState } from '../base/bound-container.ts';
+import type { PolicyUse } from '../policies/policy-table.ts';
+
+/** Why a policy applies to a container. */
+export type PolicyRole = 'named' | 'default';
+
+export interface SelectedPolicy {
+  readonly role: PolicyRole;
+  readonly policy: PolicyKey;
+}
+
+/** A policy that the kernel enforces on a container. */
+export interface Rule extends SelectedPolicy {
+  readonly use: PolicyUse;
+}
+
+/** A policy that applies to a container, and whether it is loaded. */
+export type Choice =
+  | (Rule & { readonly mode: PolicyMode })
+  | (SelectedPolicy & { readonly problem: 'unknown' | 'invalid' | 'failed'; readonly message: string });
+
+export interface Binding {
+  readonly state: ContainerState;
+  readonly rules: readonly Rule[];
+  /** Policies that apply, and that the kernel does not enforce. */
+  readonly unenforced: readonly SelectedPolicy[];
+}
+
+export type ContainerEvent =
+  /** It needs no binding, or must not have one. */
+  | { readonly kind: 'ignored' }
+  | { readonly kind: 'refused' }
+  /** It runs on a separate kernel. */
+  | { readonly kind: 'sandboxed'; readonly choices: readonly Choice[] }
+  | {
+      readonly kind: 'chosen';
+      readonly choices: readonly Choice[];
+      /** Whether it is learned if no policy applies. */
+      readonly isLearnable: boolean;
+      /** Whether the previous agent had refused it. */
+      readonly wasRefused: boolean;
+    };
+
+export const UNBOUND: Binding = { state: 'unbound', rules: [], unenforced: [] };
+
+/** The next binding of a container. An allow-list or a refusal stays in force until its successor is loaded. */
+export function transition(held: Binding, event: ContainerEvent): Binding {
+  if (event.kind === 'ignored') return UNBOUND;
+  if (event.kind === 'refused') {
+    const isSandboxed = held.state === 'notEnforceable' && held.rules.length === 0;
+    if (held.state === 'enforced' || held.state === 'refused' || isSandboxed) return held;
+    return { state: 'refused', rules: [], unenforced: [...held.rules, ...held.unenforced] };
+  }
+  const { choices } = event;
+  if (choices.length === 0)
+    return event.kind === 'chosen' && event.isLearnable ? { ...UNBOUND, state: 'learning' } : UNBOUND;
+  if (event.kind === 'sandboxed') return { state: 'notEnforceable', rules: [], unenforced: choices };
+  const rules = choices.flatMap((choice) => ruleFor(choice, held) ?? []);
+  const unenforced = choices.filter((choice) => ruleFor(choice, held) === undefined);
+  if (unenforced.length === 0) return { state: 'enforced', rules, unenforced };
+  const isRefused = held.state === 'refused' || (event.wasRefused && held.rules.length === 0);
+  return isRefused
+    ? { state: 'refused', rules: [], unenforced: choices }
+    : { state: 'waiting', rules, unenforced };
+}
+
+function ruleFor(choice: Choice, { rules: [held] }: Binding): Rule | undefined {
+  if (!('use' in choice)) return held;
+  // An inherited rule has its own id, and keeping that keeps the slot and its counters.
+  return held?.policy === choice.policy && !held.use.stale ? { ...choice, use: held.use } : choice;
+}
