@@ -1,4 +1,4 @@
-import { describeError } from '@runtime-enforcer/api/base/errors';
+import { toError } from '@runtime-enforcer/api/base/errors';
 
 /** The google.rpc codes that NRI uses. */
 export const TtrpcCode = {
@@ -28,7 +28,8 @@ export class TtrpcStatusError extends Error {
 /** Converts an error to a status with a message of valid UTF-8 and limited length. */
 export function toStatus(error: unknown): { code: number; message: string } {
   const code = error instanceof TtrpcStatusError ? error.code : TtrpcCode.unknown;
-  const text = describeError(error);
+  // The runtime shows the message to users. Its causes can hold unescaped names.
+  const text = toError(error).message;
   return { code, message: truncateUtf8(text.toWellFormed(), STATUS_MESSAGE_MAX_BYTES) };
 }
 

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer } from 'node:https';
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError } from '@runtime-enforcer/api/base/errors';
+import { toError } from '@runtime-enforcer/api/base/errors';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { type Admit, parseReview, reviewAnswer, ReviewError } from './admission-review.ts';
@@ -107,7 +107,7 @@ export function createAdmissionServer(options: AdmissionServerOptions): Admissio
           const status = error instanceof HttpError ? error.status : error instanceof ReviewError ? 400 : 500;
           // The rest of the body is not read.
           if (!message.complete) response.setHeader('connection', 'close');
-          send(response, status, { message: describeError(error) });
+          send(response, status, { message: toError(error).message });
         },
       )
       .finally(() => underWay--)

@@ -1,5 +1,3 @@
-import { inspect } from 'node:util';
-
 /** Longest chain of causes in the text. */
 const MAX_CAUSES = 8;
 
@@ -20,12 +18,21 @@ export function describeError(error: unknown): string {
   const messages: string[] = [];
   let each = error;
   for (let depth = 0; each !== undefined && depth < MAX_CAUSES; depth++) {
-    const message = each instanceof Error ? each.message : inspect(each);
+    const message = each instanceof Error ? each.message : describeValue(each);
     // Many errors contain the message of their cause.
     if (!messages.some((known) => known.includes(message))) messages.push(message);
     each = each instanceof Error ? each.cause : undefined;
   }
   return messages.join(': ');
+}
+
+/** The browser page uses this module, and has no `util.inspect`. */
+function describeValue(value: unknown): string {
+  try {
+    return typeof value === 'string' ? `'${value}'` : JSON.stringify(value);
+  } catch {
+    return typeof value;
+  }
 }
 
 export function toError(thrown: unknown): Error {
