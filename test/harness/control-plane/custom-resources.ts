@@ -3,7 +3,11 @@ import { readCrd } from '@runtime-enforcer/api/testing/custom-resource';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { collectionPath, type Resource } from '@runtime-enforcer/kube/resource-path';
-import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import {
+  CLUSTER_WORKLOAD_POLICIES,
+  WORKLOAD_POLICIES,
+  WORKLOAD_POLICY_PROPOSALS,
+} from '@runtime-enforcer/api/resources/api-paths';
 
 const SERVED_BUDGET_MS = 120_000;
 const SERVED_POLL_MS = 50;
@@ -13,7 +17,7 @@ const SERVED_POLL_MS = 50;
  * @throws ApiError if one is rejected; Error after 30 s
  */
 export async function installCustomResources(client: ApiClient): Promise<void> {
-  for (const resource of [WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS]) {
+  for (const resource of [WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS, CLUSTER_WORKLOAD_POLICIES]) {
     await client.request({
       method: 'POST',
       path: '/apis/apiextensions.k8s.io/v1/customresourcedefinitions',

@@ -25,6 +25,7 @@ export const FIELD_VERSIONS = {
     { kind: 'WorkloadPolicy', path: 'spec.defaultRules', since: '0.1.0+2' },
     { kind: 'WorkloadPolicy', path: 'spec.defaultRules.executables.denied', since: '0.2.0' },
     { kind: 'WorkloadPolicy', path: 'spec.defaultRules.executables.readOnlyVolumes', since: '0.2.0' },
+    { kind: 'ClusterWorkloadPolicy', path: 'spec', since: '0.2.0' },
     { kind: 'WorkloadPolicyProposal', path: 'spec.rulesByContainer.*.mode', since: '0.1.0+2' },
     {
       kind: 'WorkloadPolicyProposal',

@@ -5,8 +5,10 @@ export const API_VERSION = `${GROUP}/${VERSION}` as const;
 
 export const WORKLOAD_POLICY_KIND = 'WorkloadPolicy';
 export const WORKLOAD_POLICY_PROPOSAL_KIND = 'WorkloadPolicyProposal';
+export const CLUSTER_WORKLOAD_POLICY_KIND = 'ClusterWorkloadPolicy';
 export const WORKLOAD_POLICY_PLURAL = 'workloadpolicies';
 export const WORKLOAD_POLICY_PROPOSAL_PLURAL = 'workloadpolicyproposals';
+export const CLUSTER_WORKLOAD_POLICY_PLURAL = 'clusterworkloadpolicies';
 
 /** Pod label: the policy, in the pod's namespace, that its containers are bound to. */
 export const POLICY_LABEL = `${GROUP}/policy`;
@@ -26,6 +28,8 @@ export const EVIDENCE_ANNOTATION = `${GROUP}/evidence`;
 export const REQUIRE_POLICY_LABEL = `${GROUP}/require-policy`;
 /** Pod annotation, set at admission where a policy is required: the default that covered the pod when it was created. */
 export const NAMESPACE_DEFAULT_ANNOTATION = `${GROUP}/namespace-default`;
+/** Pod annotation, set at admission: the managed policy that existed when the pod was created. Agents wait for it. */
+export const MANAGED_POLICY_ANNOTATION = `${GROUP}/managed-policy`;
 /** Policy annotation prefix, followed by a violation's id; the value is the reason. */
 export const ACKNOWLEDGE_ANNOTATION_PREFIX = `${GROUP}/acknowledge-`;
 

@@ -1,4 +1,10 @@
-import { GROUP, VERSION, WORKLOAD_POLICY_PLURAL, WORKLOAD_POLICY_PROPOSAL_PLURAL } from './api-names.ts';
+import {
+  CLUSTER_WORKLOAD_POLICY_PLURAL,
+  GROUP,
+  VERSION,
+  WORKLOAD_POLICY_PLURAL,
+  WORKLOAD_POLICY_PROPOSAL_PLURAL,
+} from './api-names.ts';
 
 /** The product's own kinds, as the API's paths name them. */
 export const WORKLOAD_POLICIES = { group: GROUP, version: VERSION, plural: WORKLOAD_POLICY_PLURAL } as const;
@@ -6,4 +12,9 @@ export const WORKLOAD_POLICY_PROPOSALS = {
   group: GROUP,
   version: VERSION,
   plural: WORKLOAD_POLICY_PROPOSAL_PLURAL,
+} as const;
+export const CLUSTER_WORKLOAD_POLICIES = {
+  group: GROUP,
+  version: VERSION,
+  plural: CLUSTER_WORKLOAD_POLICY_PLURAL,
 } as const;

@@ -1,0 +1,229 @@
+import { describe, expect, it } from 'vitest';
+import { API_VERSION, CLUSTER_POLICY_LABEL, CLUSTER_WORKLOAD_POLICY_PLURAL } from '../resources/api-names.ts';
+import { NO_CLUSTER_STATUS } from '../resources/cluster-policy-status.ts';
+import {
+  clusterWorkloadPolicyObject,
+  type ClusterWorkloadPolicy,
+} from '../resources/cluster-workload-policy.ts';
+import { workloadPolicyObject } from '../resources/plain-object.ts';
+import { executablePath } from '../resources/rule-settings.ts';
+import { formatFieldError, type Parsed } from '../schema/field-error.ts';
+import { parseWith } from '../schema/validators.ts';
+import { summarizeNamespaces, type NamespaceVerdict } from '../status/namespace-summary.ts';
+import { admissionOf, readCrd } from '../testing/custom-resource.ts';
+import { structuralProblems } from '../testing/structural-schema.ts';
+import {
+  allowInException,
+  readClusterPolicy,
+  selectClusterPolicies,
+  toManagedPolicy,
+} from './cluster-policy.ts';
+
+const NAME = 'kubernetes.io/metadata.name';
+const IMAGES = { imageFiles: 'All', drift: 'Deny', denied: ['/usr/bin/apt*'] };
+const schema = readCrd(CLUSTER_WORKLOAD_POLICY_PLURAL).crd.spec.versions[0].schema.openAPIV3Schema;
+const admit = admissionOf(schema);
+
+const objectOf = (spec: object, name = 'images') => ({
+  apiVersion: API_VERSION,
+  kind: 'ClusterWorkloadPolicy',
+  metadata: { name },
+  spec: { mode: 'protect', executables: IMAGES, ...spec },
+});
+
+function valueOf<T>(parsed: Parsed<T>): T {
+  if (!parsed.ok) throw new Error(parsed.errors.map(formatFieldError).join('\n'));
+  return parsed.value;
+}
+
+const policyOf = (spec: object, name?: string) => valueOf(readClusterPolicy(objectOf(spec, name)));
+const managedSpec = (policy: ClusterWorkloadPolicy, namespace: string) =>
+  workloadPolicyObject(toManagedPolicy(policy, namespace))['spec'];
+const selecting = (key: string, operator: string, values?: string[]) => ({
+  namespaceSelector: { matchExpressions: [{ key, operator, ...(values && { values }) }] },
+});
+const paths = (count: number, directory: string) =>
+  Array.from({ length: count }, (_, index) => `${directory}/${index}`);
+
+describe('the CRD and the validator', () => {
+  it('the schema is structural and bounded', () => expect(structuralProblems(schema)).toEqual([]));
+
+  it.each([
+    [true, {}],
+    [
+      true,
+      { priority: -1000, namespaceSelector: { matchLabels: { 'example.com/team': '', constructor: 'a' } } },
+    ],
+    [true, selecting('team', 'Exists')],
+    [
+      true,
+      { exceptions: [{ namespace: 'a', container: 'b', reason: 'c', mode: 'monitor', executables: IMAGES }] },
+    ],
+    [false, { executables: undefined }],
+    [false, { priority: 1001 }],
+    [false, { namespaceSelector: { matchLabels: { 'a b': 'c' } } }],
+    [false, { namespaceSelector: { matchLabels: { a: 'b,c' } } }],
+    [false, { namespaceSelector: { team: 'a' } }],
+    [false, selecting('team', 'In', [])],
+    [false, selecting('team', 'Exists', ['a'])],
+    [false, selecting('team', 'Gt', ['1'])],
+    [false, { exceptions: [{ container: 'api' }] }],
+    [false, { exceptions: [{ namespace: 'shop-*' }] }],
+    [false, { exceptions: [{ namespace: 'a', executables: { allowed: ['ls'] } }] }],
+  ])('agree on %s for %j', (isValid, spec) => {
+    const object = objectOf(spec);
+    expect([admit(object).length === 0, readClusterPolicy(object).ok]).toEqual([isValid, isValid]);
+    if (isValid)
+      expect(valueOf(readClusterPolicy(clusterWorkloadPolicyObject(policyOf(spec))))).toEqual(policyOf(spec));
+  });
+
+  it('rejects exceptions that make a managed policy too large', () => {
+    const exceptions = [{ namespace: 'shop', executables: { allowed: paths(600, '/b') } }];
+    expect(() => policyOf({ executables: { allowed: paths(600, '/a') }, exceptions })).toThrow(
+      /^spec.exceptions\[0\]: in the managed policy of namespace "shop", .*allowed: the list has 1200 entries/,
+    );
+  });
+});
+
+describe('selection', () => {
+  const select = (policies: ClusterWorkloadPolicy[], name: string) =>
+    selectClusterPolicies(policies, { name, labels: new Map([['team', 'a']]) }, ['cert-manager']).map(
+      ({ metadata }) => metadata.name,
+    );
+
+  it.each([
+    [{}, ['shop']],
+    [{ namespaceSelector: { matchLabels: { team: 'a' } } }, ['shop']],
+    [{ namespaceSelector: { matchLabels: { team: 'a', tier: '' } } }, []],
+    [{ namespaceSelector: { matchLabels: { [NAME]: 'kube-system' } } }, ['kube-system']],
+    [selecting(NAME, 'In', ['shop', 'cert-manager']), ['shop', 'cert-manager']],
+    [selecting(NAME, 'NotIn', ['shop']), []],
+    [selecting(NAME, 'Exists'), ['shop']],
+    [selecting('tier', 'NotIn', ['a']), ['shop']],
+    [selecting('team', 'DoesNotExist'), []],
+  ])('%j selects %j', (spec, selected) => {
+    const names = ['shop', 'kube-system', 'cert-manager'];
+    expect(names.filter((name) => select([policyOf(spec)], name).length > 0)).toEqual(selected);
+  });
+
+  it('orders by priority, then by name', () => {
+    const policies = [
+      policyOf({ priority: -1 }, 'a'),
+      policyOf({}, 'c'),
+      policyOf({}, 'b'),
+      policyOf({ priority: 1 }, 'd'),
+    ];
+    expect(select(policies, 'shop')).toEqual(['d', 'b', 'c', 'a']);
+  });
+});
+
+describe('the managed policy', () => {
+  const policy = policyOf({
+    exceptions: [
+      { namespace: 'billing', container: 'api', executables: { memoryFiles: 'Allow', allowed: ['/b'] } },
+      { namespace: 'billing', executables: { allowed: ['/a'], denied: ['/bin/nc'] } },
+      { namespace: 'lab', mode: 'monitor' },
+      { namespace: 'lab', container: 'db', mode: 'protect' },
+    ],
+  });
+
+  it('applies to all pods, and names its cluster policy', () => {
+    expect(toManagedPolicy(policy, 'shop').metadata.labels.get(CLUSTER_POLICY_LABEL)).toBe('images');
+    expect(managedSpec(policy, 'shop')).toEqual({
+      mode: 'protect',
+      binding: { autoBind: false, allPods: true },
+      defaultRules: { executables: { allowed: [], ...IMAGES } },
+      rulesByContainer: {},
+    });
+  });
+
+  it("adds a container's exception to that of its namespace", () => {
+    const shared = { ...IMAGES, denied: ['/bin/nc', '/usr/bin/apt*'] };
+    expect(managedSpec(policy, 'billing')).toEqual({
+      mode: 'protect',
+      binding: { autoBind: false, allPods: true },
+      defaultRules: { executables: { ...shared, allowed: ['/a'] } },
+      rulesByContainer: { api: { executables: { ...shared, allowed: ['/a', '/b'], memoryFiles: 'Allow' } } },
+    });
+    expect(managedSpec(policy, 'lab')).toMatchObject({
+      mode: 'monitor',
+      rulesByContainer: { db: { mode: 'protect' } },
+    });
+  });
+
+  it("is not changed by the API server's defaults in an exception", () => {
+    const exceptions = [{ namespace: 'shop', executables: { otherMountNamespaces: 'deny' } }];
+    const unchecked = policyOf({ executables: { otherMountNamespaces: 'unchecked' }, exceptions });
+    expect(managedSpec(unchecked, 'shop')).toEqual(managedSpec(unchecked, 'other'));
+  });
+});
+
+describe('allowInException', () => {
+  const api = { namespace: 'billing', container: 'api' };
+  const policy = policyOf({ exceptions: [{ ...api, reason: 'old', executables: { allowed: ['/a'] } }] });
+  const entries = (...texts: string[]) => ({
+    paths: texts.map((text) => valueOf(parseWith(executablePath, text))),
+  });
+
+  it('extends the exception of that container', () => {
+    expect(valueOf(allowInException(policy, api, entries('/a', '/b')))).toMatchObject({
+      exceptions: [{ ...api, reason: 'old', executables: { allowed: ['/a', '/b'] } }],
+      isChanged: true,
+    });
+    expect(valueOf(allowInException(policy, api, entries('/a'))).isChanged).toBe(false);
+  });
+
+  it.each([{ namespace: 'billing' }, { ...api, reason: 'new' }])('appends one for %j', (target) => {
+    expect(valueOf(allowInException(policy, target, entries('/b'))).exceptions).toEqual([
+      ...policy.spec.exceptions,
+      { ...target, executables: { allowed: ['/b'] } },
+    ]);
+  });
+
+  it('keeps the limits', () => {
+    expect(allowInException(policy, api, entries(...paths(1000, '/b'))).ok).toBe(false);
+  });
+});
+
+describe('the status', () => {
+  const verdict = (namespace: string, activeViolationCount: number) => ({
+    namespace,
+    activeViolationCount,
+    violationCount: 2 * activeViolationCount,
+  });
+  const input = { generation: 3, problem: undefined, before: NO_CLUSTER_STATUS, now: '2026-01-01T00:00:00Z' };
+  const verdicts: NamespaceVerdict[] = [
+    ...Array.from({ length: 30 }, (_, index) => ({ ...verdict(`n${index}`, index), code: 'Ready' as const })),
+    { ...verdict('a', 0), code: 'Overridden', message: 'other' },
+    { ...verdict('b', 0), code: 'Transitioning' },
+    { ...verdict('c', 0), code: 'Failed', message: 'quota\n'.repeat(500) },
+  ];
+
+  it('sums up, within the limits of the CRD, and is stable', () => {
+    const status = summarizeNamespaces({ ...input, verdicts });
+    expect(status).toMatchObject({
+      selectedNamespaces: 33,
+      readyNamespaces: 30,
+      namespacesWithIssues: [{ namespace: 'c' }, { namespace: 'a' }],
+      activeViolationCount: 435,
+      violationCount: 870,
+    });
+    expect(status.topNamespaces[0]).toEqual(verdict('n29', 29));
+    expect(admit({ ...objectOf({}), status })).toEqual([]);
+    expect(valueOf(readClusterPolicy({ ...objectOf({}), status })).status).toEqual(status);
+    const later = { ...input, before: status, now: '2026-01-02T00:00:00Z' };
+    expect(summarizeNamespaces({ ...later, verdicts: verdicts.toReversed() })).toEqual(status);
+  });
+
+  it.each([
+    [0, 'Ready', 'NoNamespaces'],
+    [31, 'Ready', 'AllNamespacesReady'],
+    [32, 'Transitioning', 'NamespacesTransitioning'],
+    [33, 'Failed', 'NamespacesFailed'],
+  ])('of the first %i namespaces is %s', (count, phase, reason) => {
+    expect(summarizeNamespaces({ ...input, verdicts: verdicts.slice(0, count) })).toMatchObject({
+      phase,
+      conditions: [{ reason }],
+    });
+  });
+});

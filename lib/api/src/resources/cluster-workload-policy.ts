@@ -1,0 +1,166 @@
+import { API_VERSION, CLUSTER_WORKLOAD_POLICY_KIND } from './api-names.ts';
+import { clusterPolicyStatus, type ClusterPolicyStatus } from './cluster-policy-status.ts';
+import { executables, POLICY_MODES, type PolicyMode } from './container-rules.ts';
+import { MAX_MESSAGE_CHARACTERS } from './limits.ts';
+import { objectMeta, type ObjectMeta } from './object-meta.ts';
+import type { PlainObject } from './plain-object.ts';
+import type { Settings } from './rule-settings.ts';
+import type { Parsed } from '../schema/field-error.ts';
+import { dnsLabel, MAX_LABEL_CHARACTERS } from '../schema/kubernetes-name.ts';
+import {
+  list,
+  mapOf,
+  mapped,
+  object,
+  oneOf,
+  parseWith,
+  report,
+  text,
+  wholeNumber,
+  type Check,
+} from '../schema/validators.ts';
+
+export const MAX_EXCEPTIONS = 1000;
+export const MAX_PRIORITY = 1000;
+export const MAX_SELECTOR_TERMS = 64;
+export const MAX_SELECTOR_VALUES = 1000;
+
+/** Rules for every container in the namespaces that it selects. Absent fields have their defaults. */
+export interface ClusterWorkloadPolicy {
+  readonly metadata: Omit<ObjectMeta, 'namespace'>;
+  readonly spec: ClusterWorkloadPolicySpec;
+  readonly status?: ClusterPolicyStatus;
+}
+
+export interface ClusterWorkloadPolicySpec {
+  readonly mode: PolicyMode;
+  readonly namespaceSelector: NamespaceSelector;
+  /** Of several policies that select a namespace, the highest applies, then the first by name. */
+  readonly priority: number;
+  readonly executables: Settings;
+  readonly exceptions: readonly PolicyException[];
+}
+
+/** A Kubernetes metav1.LabelSelector. An empty one selects everything. */
+export interface NamespaceSelector {
+  readonly matchLabels?: Readonly<Record<string, string>>;
+  readonly matchExpressions?: readonly SelectorExpression[];
+}
+
+export interface SelectorExpression {
+  readonly key: string;
+  readonly operator: 'In' | 'NotIn' | 'Exists' | 'DoesNotExist';
+  readonly values?: readonly string[];
+}
+
+/** Adds to the rules of one namespace, or of the containers with one name in it. */
+export interface PolicyException {
+  readonly namespace: string;
+  readonly container?: string;
+  readonly reason?: string;
+  readonly mode?: PolicyMode;
+  readonly executables?: Settings;
+}
+
+const labelKey = text({
+  max: 317,
+  pattern: /^([a-z0-9]([-a-z0-9.]*[a-z0-9])?\/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$/,
+  expected: 'the key of a label, such as example.com/team',
+});
+const labelValue = text({
+  max: MAX_LABEL_CHARACTERS,
+  pattern: /^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$/,
+  expected: 'the value of a label: at most 63 letters, digits, "-", "_" and "."',
+});
+
+const expressionFields = object(
+  { key: labelKey, operator: oneOf(['In', 'NotIn', 'Exists', 'DoesNotExist']) },
+  { values: list(labelValue, { max: MAX_SELECTOR_VALUES }) },
+);
+
+const expression: Check<SelectorExpression> = (input, at, findings) => {
+  const parsed = expressionFields(input, at, findings);
+  if (parsed === null) return null;
+  const { operator, values = [] } = parsed;
+  const needsValues = operator === 'In' || operator === 'NotIn';
+  if (needsValues === values.length > 0) return parsed;
+  return report(findings, [...at, 'values'], {
+    message: `the operator ${operator} has ${values.length} values`,
+    expected: needsValues ? 'at least one' : 'none',
+  });
+};
+
+const namespaceSelector: Check<NamespaceSelector> = object(
+  {},
+  {
+    matchLabels: mapped(mapOf(labelKey, labelValue, { max: MAX_SELECTOR_TERMS }), (labels) =>
+      Object.fromEntries(labels),
+    ),
+    matchExpressions: list(expression, { max: MAX_SELECTOR_TERMS }),
+  },
+);
+
+const exception: Check<PolicyException> = object(
+  { namespace: dnsLabel },
+  {
+    container: dnsLabel,
+    reason: text({ max: MAX_MESSAGE_CHARACTERS }),
+    mode: oneOf(POLICY_MODES),
+    executables,
+  },
+);
+
+const spec: Check<ClusterWorkloadPolicySpec> = mapped(
+  object(
+    { mode: oneOf(POLICY_MODES), executables },
+    {
+      namespaceSelector,
+      priority: wholeNumber({ min: -MAX_PRIORITY, max: MAX_PRIORITY }),
+      exceptions: list(exception, { max: MAX_EXCEPTIONS }),
+    },
+  ),
+  (given) => ({ namespaceSelector: {}, priority: 0, exceptions: [], ...given }),
+);
+
+const clusterWorkloadPolicy: Check<ClusterWorkloadPolicy> = mapped(
+  object(
+    {
+      apiVersion: oneOf([API_VERSION]),
+      kind: oneOf([CLUSTER_WORKLOAD_POLICY_KIND]),
+      // Managed policies carry the name in a label.
+      metadata: objectMeta(MAX_LABEL_CHARACTERS),
+      spec,
+    },
+    { status: clusterPolicyStatus },
+  ),
+  ({ metadata: { namespace: _namespace, ...metadata }, spec, status }) => ({
+    metadata,
+    spec,
+    ...(status && { status }),
+  }),
+);
+
+/** Reads a ClusterWorkloadPolicy from what JSON or YAML yields. Every unknown field of the spec is an error. */
+export function parseClusterWorkloadPolicy(input: unknown): Parsed<ClusterWorkloadPolicy> {
+  return parseWith(clusterWorkloadPolicy, input);
+}
+
+/** Serializes the name and the spec of a cluster policy. */
+export function clusterWorkloadPolicyObject(policy: {
+  readonly metadata: { readonly name: string };
+  readonly spec: ClusterWorkloadPolicySpec;
+}): PlainObject {
+  const { mode, namespaceSelector, priority, executables, exceptions } = policy.spec;
+  return {
+    apiVersion: API_VERSION,
+    kind: CLUSTER_WORKLOAD_POLICY_KIND,
+    metadata: { name: policy.metadata.name },
+    spec: {
+      mode,
+      namespaceSelector,
+      ...(priority !== 0 && { priority }),
+      executables,
+      ...(exceptions.length > 0 && { exceptions }),
+    },
+  };
+}
