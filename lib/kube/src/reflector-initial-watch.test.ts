@@ -151,13 +151,55 @@ describe('objects of a streaming list', () => {
 
   it('are requested with backoff if they never arrive', async () => {
     const startMs = performance.now();
-    const { fake, reflector: mine } = await reflect((request) =>
+    const { reflector: mine } = await reflect((request) =>
       request.reply(410, fakeStatus(410, 'Expired')),
     );
-    await waitFor(() => expect(fake.requests.length).toBeGreaterThan(8));
+    await waitFor(() => expect(mine.counters().watches).toBeGreaterThan(8));
     // Waits of 20, 40, 80, 100, 100, … ms.
     expect(performance.now() - startMs).toBeGreaterThan(600);
     expect(mine.counters()).toMatchObject({ lists: 0 });
+  });
+});
+
+describe('a failed streaming list', () => {
+  async function reflectWithLists(answer: (request: FakeRequest) => void) {
+    const fake = await startFakeApiServer((request) => {
+      if (isInitial(request)) answer(request);
+      else if (request.url.searchParams.has('watch')) request.watch();
+      else request.reply(200, { metadata: { resourceVersion: '9' }, items: [fakeObject('listed', 9)] });
+    });
+    server = fake;
+    const store = createObjectStore<KubeObject>({ transform: withoutManagedFields });
+    const timings = { backOff: { baseMs: 20, maxMs: 100, jitter: 0 }, listSilenceMs: 1_000 };
+    running = createReflector({ client: fake.client, resource: THINGS, store, onChange: () => undefined, timings });
+    running.start();
+    return { reflector: running, store };
+  }
+
+  it.each<[string, (request: FakeRequest) => void]>([
+    ['500', (request) => request.reply(500, fakeStatus(500, 'InternalError'))],
+    ['an error event', (request) => request.watch()('ERROR', fakeStatus(500, 'InternalError'))],
+    ['a reset', (request) => void request.response.destroy()],
+    ['its end', (request) => void request.response.end(`${JSON.stringify({ type: 'ADDED', object: fakeObject('half', 5) })}\n`)],
+    ['silence', (request) => request.watch()('ADDED', fakeObject('half', 5))],
+    [
+      'ordinary bookmarks only',
+      (request) => {
+        const send = request.watch();
+        const timer = setInterval(() => send('BOOKMARK', { metadata: { resourceVersion: '5' } }), 50);
+        request.response.on('close', () => clearInterval(timer));
+      },
+    ],
+  ])('is followed by a paged list after %s', async (_, answer) => {
+    const { reflector, store } = await reflectWithLists(answer);
+    await reflector.synced;
+    expect([...store.entries()].map(([key]) => key)).toEqual(['shop/listed']);
+  });
+
+  it('is repeated after 429', async () => {
+    const { reflector } = await reflectWithLists((request) => request.reply(429, fakeStatus(429, 'TooManyRequests')));
+    await waitFor(() => expect(reflector.counters().failures).toBeGreaterThan(2));
+    expect(reflector.counters().lists).toBe(0);
   });
 });
 

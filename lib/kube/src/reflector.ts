@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient, QueryValue } from './api-client.ts';
-import { ApiError, isGone } from './api-error.ts';
+import { ApiError, isGone, isRefusedConnection } from './api-error.ts';
 import { backOffMs, type BackOffSettings } from './back-off.ts';
 import { objectKey } from './kube-object.ts';
 import type { ObjectStore, PreparedObject, StoreChange } from './object-store.ts';
@@ -16,6 +16,8 @@ export interface ReflectorTimings {
   readonly watchSeconds: number;
   /** Servers send bookmarks about every minute. A watch without any event for this long is opened again. */
   readonly silenceMs: number;
+  /** A streamed list that sends neither an object nor its closing bookmark for this long has failed. */
+  readonly listSilenceMs: number;
   readonly backOff: BackOffSettings;
   /** After a watch of this length, the next failure counts as the first one. */
   readonly stableMs: number;
@@ -27,6 +29,7 @@ export interface ReflectorTimings {
 export const REFLECTOR_TIMINGS: ReflectorTimings = {
   watchSeconds: 300,
   silenceMs: 150_000,
+  listSilenceMs: 20_000,
   backOff: { baseMs: 800, maxMs: 30_000, jitter: 1 },
   stableMs: 10_000,
   resyncMs: 0,
@@ -47,6 +50,13 @@ export interface ReflectorOptions<Value, IndexName extends string> {
   readonly timings?: Partial<ReflectorTimings>;
   /** `list`: uses pages even if the server can stream the initial list. */
   readonly initial?: 'watch' | 'list';
+}
+
+interface StreamedList<Value> {
+  readonly objects: Map<string, PreparedObject<Value>>;
+  /** Aborts `signal`. Other bookmarks than the closing one do not restart it. */
+  readonly silence: NodeJS.Timeout;
+  readonly signal: AbortSignal;
 }
 
 /** Keeps a store in sync with the API server. */
@@ -107,19 +117,19 @@ export function createReflector<Value, IndexName extends string = never>(
     takeAll(listed.objects, listed.resourceVersion);
   }
 
-  /** @param initial collects the objects of the initial list; undefined if the store has them already */
-  async function follow(initial: Map<string, PreparedObject<Value>> | undefined): Promise<void> {
+  /** @param streamed collects the objects of the initial list; undefined if the store has them already */
+  async function follow(streamed?: StreamedList<Value>): Promise<void> {
     counters.watches++;
     const query = {
       ...selectors,
       allowWatchBookmarks: true,
       timeoutSeconds: Math.ceil(timings.watchSeconds * (1 + Math.random())),
-      ...(initial === undefined
+      ...(streamed === undefined
         ? { resourceVersion }
         : { sendInitialEvents: true, resourceVersionMatch: 'NotOlderThan' }),
     };
-    let collecting = initial;
-    const { signal } = stopping;
+    let collecting = streamed?.objects;
+    const signal = streamed === undefined ? stopping.signal : AbortSignal.any([stopping.signal, streamed.signal]);
     for await (const { type, object } of watch(client, {
       path,
       query,
@@ -131,12 +141,14 @@ export function createReflector<Value, IndexName extends string = never>(
       if (type === 'BOOKMARK') {
         counters.bookmarks++;
         if (collecting !== undefined && object.metadata.annotations?.[INITIAL_EVENTS_END] === 'true') {
+          clearTimeout(streamed?.silence);
           takeAll(collecting.values(), version ?? '');
           // The caller refers to the map until the watch ends.
           collecting.clear();
           collecting = undefined;
         }
       } else if (collecting !== undefined) {
+        streamed?.silence.refresh();
         if (type === 'DELETED') collecting.delete(objectKey(object));
         else collecting.set(objectKey(object), store.prepare(object));
       } else {
@@ -150,18 +162,27 @@ export function createReflector<Value, IndexName extends string = never>(
   async function cycle(): Promise<void> {
     if (timings.resyncMs > 0 && performance.now() - listedAtMs >= timings.resyncMs)
       resourceVersion = undefined;
-    if (resourceVersion === undefined && listsAsWatch) {
-      const initial = new Map<string, PreparedObject<Value>>();
-      try {
-        await follow(initial);
-        return;
-      } catch (error) {
-        if (!isNotServed(error)) throw error;
-        listsAsWatch = false;
-      }
-    }
+    if (resourceVersion === undefined && listsAsWatch && (await streamAndFollow())) return;
     if (resourceVersion === undefined) await list();
-    await follow(undefined);
+    await follow();
+  }
+
+  /**
+   * Returns false if the streamed list failed. API servers rely on clients to list then: they answer 500 if their etcd
+   * is too old for it, and some proxies never send the closing bookmark.
+   */
+  async function streamAndFollow(): Promise<boolean> {
+    const silent = new AbortController();
+    const silence = setTimeout(() => silent.abort(), timings.listSilenceMs);
+    try {
+      await follow({ objects: new Map(), silence, signal: silent.signal });
+    } catch (error) {
+      if (resourceVersion !== undefined || isOverloadedOrDown(error)) throw error;
+      if (isNotServed(error)) listsAsWatch = false;
+    } finally {
+      clearTimeout(silence);
+    }
+    return resourceVersion !== undefined || stopping.signal.aborted;
   }
 
   async function run(): Promise<void> {
@@ -210,4 +231,9 @@ export function createReflector<Value, IndexName extends string = never>(
 /** A server without this feature rejects its parameters as invalid. */
 function isNotServed(error: unknown): boolean {
   return error instanceof ApiError && (error.code === 400 || error.code === 422);
+}
+
+/** A list would fail too, and costs the server more. */
+function isOverloadedOrDown(error: unknown): boolean {
+  return (error instanceof ApiError && error.code === 429) || isRefusedConnection(error);
 }

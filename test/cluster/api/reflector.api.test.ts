@@ -2,7 +2,7 @@ import { type KubeObject, objectKey, withoutManagedFields } from '@runtime-enfor
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { type Reflector, type ReflectorOptions, createReflector } from '@runtime-enforcer/kube/reflector';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import {
@@ -203,6 +203,14 @@ describe('a reflector with injected faults', () => {
     await arrives(store, 'kept', '2');
   });
 
+  it('lists if the streamed list is answered with 500', async () => {
+    proxy.setFault((request) => (request.includes('sendInitialEvents') ? { status: 500 } : undefined));
+    const { store, failures } = reflect();
+    await arrives(store, 'listed', '1');
+    await arrives(store, 'listed', '2');
+    expect(failures).toEqual([]);
+  });
+
   it('honours Retry-After', async () => {
     const requestedAtMs: number[] = [];
     proxy.setFault(() => {
@@ -289,3 +297,14 @@ describe('a reflector during control plane outages', () => {
     expect(mine.counters().expired).toBeGreaterThanOrEqual(1);
   });
 });
+
+if (IS_WHOLE_SUITE && servesWatchList) {
+  it('a reflector syncs with an API server whose etcd is too old for streamed lists', async () => {
+    const old = await startControlPlane({ etcdSuite: 'bookworm' });
+    onTestFinished(async () => await old.stop());
+    const { reflector: mine, store } = reflect({ client: old.admin.client, namespace: 'kube-system' });
+    await expect.poll(() => store.size, { timeout: CHANGE_BUDGET_MS }).toBeGreaterThan(0);
+    // The first watch is the streamed list.
+    await expect.poll(() => mine.counters()).toMatchObject({ lists: 1, watches: 2, failures: 0 });
+  });
+}

@@ -66,6 +66,8 @@ export interface ControlPlane {
 export interface ControlPlaneOptions {
   /** The Kubernetes version; the default is the tested one. */
   readonly version?: string;
+  /** The Debian release whose etcd runs. */
+  readonly etcdSuite?: string;
   /** Further arguments of the API server. */
   readonly apiServerArguments?: readonly string[];
   /** Addresses besides 127.0.0.1. With them the API server listens on all addresses of its network namespace. */
@@ -80,7 +82,7 @@ export interface ControlPlaneOptions {
  * @throws Error with the end of the logs when it is not ready within a minute; nothing is left behind then
  */
 export async function startControlPlane(options: ControlPlaneOptions = {}): Promise<ControlPlane> {
-  const etcd = await etcdBinaries(printProgress);
+  const etcd = await etcdBinaries(printProgress, options.etcdSuite);
   const version = options.version ?? testedKubernetesVersion();
   const program = await kubernetesBinary('kube-apiserver', printProgress, version);
   for (let attempt = 1; ; attempt++) {

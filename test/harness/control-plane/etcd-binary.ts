@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { debianRoot } from '../../../tools/host/debian-root.ts';
 import type { Progress } from '../../../tools/host/progress.ts';
 
-const ETCD = { kind: 'etcd', title: 'etcd', suite: 'trixie', packages: ['etcd-server', 'etcd-client'] };
+const ETCD = { kind: 'etcd', title: 'etcd', packages: ['etcd-server', 'etcd-client'] };
 
 export interface Etcd {
   readonly server: string;
@@ -10,8 +10,12 @@ export interface Etcd {
   readonly client: string;
 }
 
-/** etcd as Debian packages it (statically linked, so any host runs it), unpacked into the cache. */
-export async function etcdBinaries(progress: Progress): Promise<Etcd> {
-  const programs = join(await debianRoot(ETCD, progress), 'usr/bin');
+/**
+ * etcd as Debian packages it (statically linked, so any host runs it), unpacked into the cache.
+ *
+ * @param suite `trixie` has etcd 3.5.16, `bookworm` 3.4.23
+ */
+export async function etcdBinaries(progress: Progress, suite = 'trixie'): Promise<Etcd> {
+  const programs = join(await debianRoot({ ...ETCD, suite }, progress), 'usr/bin');
   return { server: join(programs, 'etcd'), client: join(programs, 'etcdctl') };
 }
