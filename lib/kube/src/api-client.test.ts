@@ -1,7 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { CoreV1Api } from '@kubernetes/client-node';
+import { CoreV1Api, HttpMethod, KubeConfig, RequestContext } from '@kubernetes/client-node';
 import { createServer } from 'node:https';
 import { once } from 'node:events';
 import { createAuthority, issueCertificate } from '@runtime-enforcer/certs/authority';
@@ -168,6 +168,18 @@ describe('apiClient', () => {
 });
 
 describe('pooledConfig', () => {
+  it('replaces a private method that @kubernetes/client-node still has and calls', async () => {
+    expect(Reflect.get(KubeConfig.prototype, 'createDispatcher')).toHaveLength(2);
+    const cluster = { name: 'c', server: 'https://localhost', skipTLSVerify: true };
+    const pool = createPooledConfig((config) => config.loadFromClusterAndUser(cluster, { name: 'u' }));
+    onTestFinished(async () => await pool.close());
+    const contexts = [1, 2].map(() => new RequestContext(cluster.server, HttpMethod.GET));
+    for (const context of contexts) await pool.config.applySecurityAuthentication(context);
+    const [first, second] = contexts.map((context) => context.getDispatcher());
+    expect(first).toBeDefined();
+    expect(second).toBe(first);
+  });
+
   it('shares TLS connections, typed calls too, until the CA changes', async () => {
     const validity = { now: new Date(), validForMs: 60_000 };
     const authority = await createAuthority({ commonName: 'ca', ...validity });

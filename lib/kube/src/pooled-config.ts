@@ -53,7 +53,7 @@ export function createPooledConfig(load: (config: KubeConfig) => void): PooledCo
     void dispatcher.close().then(() => retired.delete(dispatcher));
   }
 
-  // Private in the client's types, and the only place where its connections can be shared.
+  // Private in the client's types, and the only place where its connections can be shared. A test pins the method.
   Object.defineProperty(config, 'createDispatcher', { value: dispatcherFor });
   return {
     config,

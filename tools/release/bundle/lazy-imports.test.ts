@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -35,6 +35,13 @@ async function runClient(cluster: object): Promise<unknown> {
 
 it("a bundled client works without loading Node's own undici", async () => {
   expect(await runClient({})).toEqual({ version: { major: '1' }, hasNodeUndici: false });
+});
+
+it("the bundle has none of the client library's generated API classes", async () => {
+  const bundle = await readFile(join(directory, 'client.mjs'), 'utf8');
+  expect(['createDispatcherOptions', 'listNamespacedPod'].filter((name) => bundle.includes(name))).toEqual([
+    'createDispatcherOptions',
+  ]);
 });
 
 it('a bundled client loads the SOCKS package when a kubeconfig needs it', async () => {
