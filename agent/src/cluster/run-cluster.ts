@@ -146,7 +146,7 @@ function openClusterClient({ stops }: RunContext, kubeconfig: string | undefined
   try {
     const pool = createPooledConfig((config) => {
       if (kubeconfig === undefined) config.loadFromCluster();
-      else config.loadFromFile(kubeconfig);
+      else config.loadFromFile(kubeconfig, { onInvalidEntry: 'filter' });
     });
     if (pool.config.getCurrentCluster() === null) throw new Error('the current context has no cluster');
     stops.add('API client', CLIENT_STOP_MS, () => pool.close());

@@ -1,7 +1,10 @@
 import { existsSync, readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeConfig } from '@kubernetes/client-node';
 import { type ApiClient, createApiClient, type ApiRequest } from '@runtime-enforcer/kube/api-client';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { createPooledConfig } from '@runtime-enforcer/kube/pooled-config';
 import { parseDuration } from '../base/duration.ts';
 import {
@@ -18,8 +21,14 @@ const FIELD_MANAGER = 'kubectl-runtime_enforcer';
 const REQUEST_TIMEOUT_MS = 30_000;
 /** An interactive login may involve a password or a second device. */
 const LOGIN_TIMEOUT_MS = 300_000;
+/** As in client-go. */
+const MAX_RETRIES = 10;
+const MAX_RETRY_AFTER_MS = 60_000;
 const REQUEST_LOG_LEVEL = 6;
 const ACCOUNT_DIRECTORY = '/var/run/secrets/kubernetes.io/serviceaccount';
+
+/** A command can open several connections. */
+const printedWarnings = new Set<string>();
 
 /** An API server, and the namespace that commands work in. */
 export interface Connection {
@@ -34,7 +43,7 @@ export interface ConnectionOptions {
   readonly flags: KubeFlags;
   /** The server validates writes without persisting them. */
   readonly dryRun?: boolean;
-  /** Logs each request at `-v 6`. */
+  /** Prints the API server's warnings, and each request at `-v 6`. */
   readonly note: (line: string) => void;
   /** Whether a credential program may prompt. */
   readonly interactive: boolean;
@@ -59,7 +68,11 @@ export function connect(options: ConnectionOptions): Connection {
     }
   });
   if (target?.impersonation !== undefined) impersonate(pool.config, target.impersonation);
-  const client = withRequestOptions(createApiClient(pool), options, credentials);
+  const warnOnce = (text: string): void => {
+    if (!printedWarnings.has(text)) options.note(`Warning: ${escapeUnprintable(text)}`);
+    printedWarnings.add(text);
+  };
+  const client = withRequestOptions(createApiClient(pool, warnOnce), options, credentials);
   return {
     client,
     namespace: target?.namespace ?? flags.namespace ?? ownNamespace(),
@@ -133,7 +146,6 @@ function withRequestOptions(
     return { timeoutMs, ...request, query };
   };
   const timed = async <T>(request: ApiRequest, work: (prepared: ApiRequest) => Promise<T>): Promise<T> => {
-    await credentials?.ready();
     const start = performance.now();
     try {
       return await work(prepared(request));
@@ -142,8 +154,29 @@ function withRequestOptions(
         note(`${request.method ?? 'GET'} ${request.path} (${Math.round(performance.now() - start)} ms)`);
     }
   };
+  const retried = async <T>(request: ApiRequest, work: (prepared: ApiRequest) => Promise<T>): Promise<T> => {
+    let waitLeftMs = timeoutOf(flags) ?? Infinity;
+    let mayLogInAgain = true;
+    for (let retries = 0; ; retries++) {
+      const credential = await credentials?.ready();
+      try {
+        return await timed(request, work);
+      } catch (error) {
+        if (!(error instanceof ApiError)) throw error;
+        if (error.code === 401 && credential !== undefined && mayLogInAgain) {
+          credential.expire();
+          mayLogInAgain = false;
+          continue;
+        }
+        const waitMs = error.code === 429 || error.code >= 500 ? (error.retryAfterMs ?? Infinity) : Infinity;
+        if (retries >= MAX_RETRIES || waitMs > Math.min(MAX_RETRY_AFTER_MS, waitLeftMs)) throw error;
+        waitLeftMs -= waitMs;
+        await sleep(waitMs, undefined, { signal: request.signal });
+      }
+    }
+  };
   return {
-    request: async (request) => await timed(request, async (each) => await client.request(each)),
-    stream: async (request) => await timed(request, async (each) => await client.stream(each)),
+    request: async (request) => await retried(request, async (each) => await client.request(each)),
+    stream: async (request) => await retried(request, async (each) => await client.stream(each)),
   };
 }

@@ -1,32 +1,48 @@
 import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import type { RequestOptions } from 'node:https';
-import type { Cluster, KubeConfig, User } from '@kubernetes/client-node';
+import type { KubeConfig, User } from '@kubernetes/client-node';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { fieldOf, listAt, textAt } from '../base/json-field.ts';
+import { unreadable } from '../base/input-file.ts';
+import { listOf, textOf, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
+import type { KubeconfigCluster } from './kubeconfig.ts';
 
 type Authenticator = Parameters<KubeConfig['addAuthenticator']>[0];
 
 const PROVIDER = 'credential-program';
 const API_VERSION = 'client.authentication.k8s.io/v1';
 
+type ExecConfig = Record<'apiVersion' | 'command' | 'installHint' | 'interactiveMode', string> & {
+  args: string[];
+  env: { name: string; value: string }[];
+  provideClusterInfo: boolean;
+};
+
+interface ExecCredential {
+  status: Record<'token' | 'clientCertificateData' | 'clientKeyData' | 'expirationTimestamp', string>;
+}
+
 interface Credential {
   readonly token: string;
   readonly certificate: string;
   readonly key: string;
-  readonly endsAtMs: number;
+  endsAtMs: number;
 }
 
 /** A client-go credential plugin: the `exec` entry of a kubeconfig user. */
 export interface CredentialProgram extends Authenticator {
-  /** Fetches a credential ahead of a request, so that login does not count towards the request timeout. */
-  ready(): Promise<void>;
+  /**
+   * Fetches a credential ahead of a request, so that login does not count towards the request timeout.
+   * After `expire`, the program runs again, once for all requests that used this credential.
+   */
+  ready(): Promise<{ expire(): void }>;
 }
 
 export interface CredentialProgramOptions {
   /** `exec` of the kubeconfig's user. */
   readonly exec: unknown;
-  readonly cluster: Cluster;
+  readonly cluster: KubeconfigCluster;
   /** Whether the program may prompt. */
   readonly interactive: boolean;
   readonly timeoutMs: number;
@@ -60,9 +76,10 @@ export function createCredentialProgram(options: CredentialProgramOptions): Cred
   }
   return {
     async ready() {
-      await credential();
+      const used = await credential();
+      return { expire: () => void (used.endsAtMs = 0) };
     },
-    isAuthProvider: (user) => textAt(user.authProvider, 'name') === PROVIDER,
+    isAuthProvider: (user) => unchecked<{ name: string }>(user.authProvider).name === PROVIDER,
     async applyAuthentication(_user: User, request: RequestOptions) {
       const { token, certificate, key } = await credential();
       if (certificate !== '') Object.assign(request, { cert: certificate, key });
@@ -74,9 +91,10 @@ export function createCredentialProgram(options: CredentialProgramOptions): Cred
 }
 
 async function runCredentialProgram(options: CredentialProgramOptions): Promise<Credential> {
-  const { exec, interactive, timeoutMs } = options;
-  const command = textAt(exec, 'command');
-  const mode = textAt(exec, 'interactiveMode');
+  const { interactive, timeoutMs } = options;
+  const exec = unchecked<ExecConfig>(options.exec);
+  const command = textOf(exec.command);
+  const mode = textOf(exec.interactiveMode);
   const { promise, resolve, reject } = Promise.withResolvers<Credential>();
   const fail = (what: string, remedy?: string, cause?: unknown): void =>
     reject(
@@ -87,7 +105,7 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
     return await promise;
   }
   const mayAsk = interactive && mode !== 'Never';
-  const child = spawn(command, listAt(exec, 'args').map(String), {
+  const child = spawn(command, listOf(exec.args).map(String), {
     env: { ...process.env, ...environmentOf(options, mayAsk) },
     stdio: [mayAsk ? 'inherit' : 'ignore', 'pipe', 'inherit'],
   });
@@ -98,7 +116,7 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
   let answer = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (answer += text));
   child.on('error', (cause: NodeJS.ErrnoException) => {
-    const hint = textAt(exec, 'installHint') || 'install it, or select another user with --user';
+    const hint = textOf(exec.installHint) || 'install it, or select another user with --user';
     // The search for a name ends with EACCES if PATH has a directory that the user may not enter.
     const isMissing = cause.code === 'ENOENT' || (cause.code === 'EACCES' && !command.includes('/'));
     fail(isMissing ? 'is not installed' : `cannot be run (${cause.code ?? ''})`, hint, cause);
@@ -120,43 +138,56 @@ async function runCredentialProgram(options: CredentialProgramOptions): Promise<
 }
 
 function parseCredential(answer: string): Credential | undefined {
-  let status: unknown;
+  let json: unknown;
   try {
-    status = fieldOf(JSON.parse(answer), 'status');
+    json = JSON.parse(answer);
   } catch {
     return undefined;
   }
-  const token = textAt(status, 'token');
-  const certificate = textAt(status, 'clientCertificateData');
-  const end = Date.parse(textAt(status, 'expirationTimestamp'));
+  const { status } = unchecked<ExecCredential>(json);
+  const token = textOf(status?.token);
+  const certificate = textOf(status?.clientCertificateData);
+  const end = Date.parse(textOf(status?.expirationTimestamp));
   if (token === '' && certificate === '') return undefined;
   const endsAtMs = Number.isNaN(end) ? Number.POSITIVE_INFINITY : end;
-  return { token, certificate, key: textAt(status, 'clientKeyData'), endsAtMs };
+  return { token, certificate, key: textOf(status?.clientKeyData), endsAtMs };
 }
 
 /** The kubeconfig's `env`, plus KUBERNETES_EXEC_INFO as client-go sets it. */
 function environmentOf(
-  { exec, cluster }: CredentialProgramOptions,
+  options: CredentialProgramOptions,
   interactive: boolean,
 ): Readonly<Record<string, string>> {
+  const { cluster } = options;
+  const exec = unchecked<ExecConfig>(options.exec);
   const info = {
     kind: 'ExecCredential',
-    apiVersion: textAt(exec, 'apiVersion') || API_VERSION,
+    apiVersion: textOf(exec.apiVersion) || API_VERSION,
     spec: {
       interactive,
-      ...(fieldOf(exec, 'provideClusterInfo') === true && {
+      ...(exec.provideClusterInfo === true && {
         cluster: {
           server: cluster.server,
           'tls-server-name': cluster.tlsServerName,
           'insecure-skip-tls-verify': cluster.skipTLSVerify,
-          'certificate-authority-data': cluster.caData,
+          'certificate-authority-data': authorityOf(cluster),
           'proxy-url': cluster.proxyUrl,
+          config: cluster.execConfig,
         },
       }),
     },
   };
   return {
-    ...Object.fromEntries(listAt(exec, 'env').map((each) => [textAt(each, 'name'), textAt(each, 'value')])),
+    ...Object.fromEntries(listOf(exec.env).map((each) => [textOf(each.name), textOf(each.value)])),
     KUBERNETES_EXEC_INFO: JSON.stringify(info),
   };
+}
+
+function authorityOf({ caFile, caData }: KubeconfigCluster): string | undefined {
+  if (caFile === undefined) return caData;
+  try {
+    return readFileSync(caFile, 'base64');
+  } catch (cause) {
+    throw unreadable(caFile, cause);
+  }
 }

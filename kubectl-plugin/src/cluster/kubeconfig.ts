@@ -5,9 +5,10 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type Cluster, type Context, KubeConfig, type User } from '@kubernetes/client-node';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
+import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
 import { loadAll } from 'js-yaml';
-import { fieldOf, listAt, recordAt, textAt } from '../base/json-field.ts';
+import { listOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
 export interface Impersonation {
@@ -19,7 +20,7 @@ export interface Impersonation {
 
 /** The merged kubeconfig files. */
 export interface Kubeconfig {
-  readonly clusters: readonly Cluster[];
+  readonly clusters: readonly KubeconfigCluster[];
   readonly contexts: readonly Context[];
   readonly users: readonly KubeconfigUser[];
   readonly currentContext: string | undefined;
@@ -27,16 +28,42 @@ export interface Kubeconfig {
   readonly files: readonly string[];
 }
 
+export interface KubeconfigCluster extends Cluster {
+  /** The extension that holds settings for credential programs. */
+  readonly execConfig?: unknown;
+}
+
 export interface KubeconfigUser {
   readonly user: User;
   readonly impersonation?: Impersonation | undefined;
 }
 
+interface KubeconfigFile {
+  'current-context': string;
+  clusters: { name: string; cluster: ClusterEntry }[];
+  contexts: { name: string; context: Record<'cluster' | 'user' | 'namespace', string> }[];
+  users: { name: string; user: UserEntry }[];
+}
+
+type ClusterEntry = Record<ClusterText, string> & {
+  'insecure-skip-tls-verify': boolean;
+  extensions: { name: string; extension: object }[];
+};
+type ClusterText = 'server' | 'certificate-authority' | 'certificate-authority-data' | 'tls-server-name' | 'proxy-url';
+
+type UserEntry = Record<'token' | 'tokenFile' | 'as' | 'as-uid', string> & {
+  'as-groups': string[];
+  'as-user-extra': object;
+  exec: { command: string };
+};
+
+const EXEC_EXTENSION = 'client.authentication.k8s.io/exec';
 const EMPTY: Kubeconfig = { clusters: [], contexts: [], users: [], currentContext: undefined, files: [] };
 
 /**
  * Reads the kubeconfig as kubectl does: the file of `--kubeconfig`, else those of KUBECONFIG, else `~/.kube/config`.
- * The first entry of a name wins. Missing files are skipped, except that of `--kubeconfig`.
+ * The first entry of a name wins. An entry may be incomplete; only one that is in use is checked.
+ * Missing files are skipped, except that of `--kubeconfig`.
  *
  * @throws PluginError with the file's name when one cannot be read
  */
@@ -72,55 +99,68 @@ function readText(text: string, file: string): Kubeconfig {
   // The client library's parser: loading a second one would slow every command.
   const [raw] = loadAll(text);
   if (raw === null || raw === undefined) return { ...EMPTY, files: [file] };
+  const { clusters, contexts, users, 'current-context': current } = unchecked<KubeconfigFile>(raw);
+  const directory = dirname(resolve(file));
   const config = new KubeConfig();
-  config.loadFromString(text);
-  config.makePathsAbsolute(dirname(resolve(file)));
-  const rawUsers = new Map(
-    listAt(raw, 'users').map((entry) => [textAt(entry, 'name'), fieldOf(entry, 'user')]),
-  );
-  const users = config.users.map((user): KubeconfigUser => {
-    const fields = rawUsers.get(user.name);
-    const impersonation = impersonationOf(fields);
-    return { user: completedUser(user, fields, dirname(resolve(file))), impersonation };
-  });
+  config.loadFromString(text, { onInvalidEntry: 'filter' });
+  config.makePathsAbsolute(directory);
+  const userEntries = new Map(listOf(users).map(({ name, user }) => [textOf(name), user]));
   return {
-    clusters: config.clusters,
-    contexts: config.contexts,
-    users,
-    currentContext: textAt(raw, 'current-context') || undefined,
+    clusters: listOf(clusters).map(({ name, cluster }) => toCluster(textOf(name), cluster ?? {}, directory)),
+    contexts: listOf(contexts).map(({ name, context }) => ({
+      name: textOf(name),
+      cluster: textOf(context?.cluster),
+      user: textOf(context?.user),
+      ...(textOf(context?.namespace) !== '' && { namespace: textOf(context?.namespace) }),
+    })),
+    users: config.users.map((user) => {
+      const entry = userEntries.get(user.name) ?? {};
+      return { user: completedUser(user, entry, directory), impersonation: impersonationOf(entry) };
+    }),
+    currentContext: textOf(current) || undefined,
     files: [file],
   };
 }
 
+/** The client library drops a cluster without a server, which `--server` can complete, and all extensions. */
+function toCluster(name: string, entry: Unchecked<ClusterEntry>, directory: string): KubeconfigCluster {
+  const [caFile, caData] = [textOf(entry['certificate-authority']), textOf(entry['certificate-authority-data'])];
+  const [tlsServerName, proxyUrl] = [textOf(entry['tls-server-name']), textOf(entry['proxy-url'])];
+  return {
+    name,
+    server: textOf(entry.server).replace(/\/$/, ''),
+    skipTLSVerify: entry['insecure-skip-tls-verify'] === true,
+    ...(caFile !== '' && { caFile: resolve(directory, caFile) }),
+    ...(caData !== '' && { caData }),
+    ...(tlsServerName !== '' && { tlsServerName }),
+    ...(proxyUrl !== '' && { proxyUrl }),
+    execConfig: listOf(entry.extensions).find((each) => each.name === EXEC_EXTENSION)?.extension,
+  };
+}
+
 /** Adds what the client library omits: `tokenFile`, all `exec` fields, and relative command paths. */
-function completedUser(user: User, fields: unknown, directory: string): User {
-  const tokenFile = textAt(fields, 'tokenFile');
-  if (tokenFile !== '' && textAt(fields, 'token') === '') {
-    const path = isAbsolute(tokenFile) ? tokenFile : join(directory, tokenFile);
-    return createTokenFileUser(user.name, path);
-  }
-  const command = textAt(fields, 'exec', 'command');
+function completedUser(user: User, { token, tokenFile, exec }: Unchecked<UserEntry>, directory: string): User {
+  if (textOf(tokenFile) !== '' && textOf(token) === '')
+    return createTokenFileUser(user.name, resolve(directory, textOf(tokenFile)));
+  const command = textOf(exec?.command);
   if (command === '') return user;
   const isRelative = command.includes('/') && !isAbsolute(command);
-  const exec = fieldOf(fields, 'exec') as Record<string, unknown>;
   return { ...user, exec: { ...exec, command: isRelative ? join(directory, command) : command } };
 }
 
-function impersonationOf(fields: unknown): Impersonation | undefined {
-  const user = textAt(fields, 'as');
+function impersonationOf(entry: Unchecked<UserEntry>): Impersonation | undefined {
+  const [user, uid, extra] = [textOf(entry.as), textOf(entry['as-uid']), entry['as-user-extra']];
   if (user === '') return undefined;
-  const uid = textAt(fields, 'as-uid');
-  const extra = recordAt(fields, 'as-user-extra');
   return {
     user,
-    groups: texts(listAt(fields, 'as-groups')),
-    extra: new Map(Object.keys(extra).map((key) => [key, texts(listAt(extra, key))])),
+    groups: texts(entry['as-groups']),
+    extra: new Map(Object.entries(isJsonObject(extra) ? extra : {}).map(([key, values]) => [key, texts(values)])),
     ...(uid !== '' && { uid }),
   };
 }
 
-function texts(values: readonly unknown[]): string[] {
-  return values.filter((value) => typeof value === 'string');
+function texts(values: unknown): string[] {
+  return Array.isArray(values) ? values.filter((value) => typeof value === 'string') : [];
 }
 
 function merge(first: Kubeconfig, second: Kubeconfig): Kubeconfig {

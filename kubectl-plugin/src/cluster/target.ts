@@ -1,15 +1,16 @@
 import { resolve } from 'node:path';
-import type { Cluster, Context, User } from '@kubernetes/client-node';
+import type { Context, User } from '@kubernetes/client-node';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { DEFAULT_NAMESPACE } from '@runtime-enforcer/api/resources/api-names';
 import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { shellWord } from '../output/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
-import type { Impersonation, Kubeconfig } from './kubeconfig.ts';
+import type { Impersonation, Kubeconfig, KubeconfigCluster } from './kubeconfig.ts';
 
 /** The server, identity and namespace of requests. */
 export interface Target {
-  readonly cluster: Cluster;
+  readonly cluster: KubeconfigCluster;
   readonly user: User;
   readonly impersonation?: Impersonation;
   readonly namespace: string;
@@ -37,12 +38,16 @@ function missingEntry(kind: 'context' | 'cluster' | 'user', name: string): Plugi
   return new PluginError(`${kind} ${quote(name)} does not exist in the kubeconfig`, remedy);
 }
 
-function clusterOf(config: Kubeconfig, flags: KubeFlags, context: Context | undefined): Cluster {
+function clusterOf(config: Kubeconfig, flags: KubeFlags, context: Context | undefined): KubeconfigCluster {
   const name = flags.cluster ?? context?.cluster;
   const known = config.clusters.find((each) => each.name === name);
   if (known === undefined && flags.cluster !== undefined) throw missingEntry('cluster', flags.cluster);
   const server = flags.server ?? known?.server;
-  if (server === undefined || server === '') throw noServer(config);
+  if (server === undefined || server === '') {
+    if (known === undefined) throw noServer(config, flags.context ?? config.currentContext);
+    const remedy = `set one with: kubectl config set-cluster ${shellWord(known.name)} --server URL`;
+    throw new PluginError(`cluster ${quote(known.name)} of the kubeconfig has no server`, remedy);
+  }
   const protocol = URL.canParse(server) ? new URL(server).protocol : '';
   if (protocol !== 'https:' && protocol !== 'http:') {
     throw new PluginError(`invalid server ${quote(server)}; expected a URL such as https://host:6443`);
@@ -100,7 +105,7 @@ function impersonationOf(flags: KubeFlags): Impersonation | undefined {
   return { user, groups: asGroup, extra, ...(asUid !== undefined && { uid: asUid }) };
 }
 
-function noServer({ files, currentContext }: Kubeconfig): PluginError {
+function noServer({ files }: Kubeconfig, currentContext: string | undefined): PluginError {
   if (files.length === 0) {
     return new PluginError(
       'no cluster is configured: no kubeconfig file was found',

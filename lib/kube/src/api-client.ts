@@ -48,8 +48,15 @@ export interface ApiClient {
   stream(request: ApiRequest): Promise<Readable>;
 }
 
-/** If the server rejects the token, it is read from its file again and the request is repeated once. */
-export function createApiClient({ config, tokens }: Pick<PooledConfig, 'config' | 'tokens'>): ApiClient {
+/**
+ * If the server rejects the token, it is read from its file again and the request is repeated once.
+ *
+ * @param onWarning called with each warning of a response, such as those of admission policies
+ */
+export function createApiClient(
+  { config, tokens }: Pick<PooledConfig, 'config' | 'tokens'>,
+  onWarning?: (text: string) => void,
+): ApiClient {
   async function attempt(request: ApiRequest, signal: AbortSignal): Promise<Dispatcher.ResponseData> {
     const cluster = config.getCurrentCluster();
     if (cluster === null) throw new Error('the kubeconfig names no cluster: set a current context');
@@ -63,7 +70,7 @@ export function createApiClient({ config, tokens }: Pick<PooledConfig, 'config' 
     if (pool === undefined) throw new TypeError('the configuration is not from createPooledConfig');
     const { beforeSend } = request;
     const dispatcher = beforeSend === undefined ? pool : pool.compose(asking(beforeSend));
-    return await dispatcher.request({
+    const response = await dispatcher.request({
       origin: url.origin,
       path: url.pathname + url.search,
       method: request.method ?? 'GET',
@@ -76,6 +83,8 @@ export function createApiClient({ config, tokens }: Pick<PooledConfig, 'config' 
       body: request.body === undefined ? null : JSON.stringify(request.body),
       signal,
     });
+    if (onWarning !== undefined) for (const text of parseWarnings(response.headers['warning'])) onWarning(text);
+    return response;
   }
 
   async function answer(request: ApiRequest, signal: AbortSignal): Promise<Dispatcher.ResponseData> {
@@ -146,6 +155,14 @@ const asking =
     };
     return dispatch(options, handler);
   };
+
+/** Kubernetes sends `299 - "text"`; caches send other codes. A proxy may join several headers with commas. */
+function parseWarnings(header: string | string[] = []): string[] {
+  const text = Buffer.from([header].flat().join(','), 'latin1').toString();
+  return [...text.matchAll(/(\d{3}) \S+ "((?:[^"\\]|\\.)*)"/g)]
+    .filter(([, code]) => code === '299')
+    .map(([, , quoted = '']) => quoted.replaceAll(/\\(.)/g, '$1'));
+}
 
 function contentType({ body, patchType }: ApiRequest): Record<string, string> {
   return body === undefined ? {} : { 'content-type': patchType ?? JSON_TYPE };

@@ -25,7 +25,7 @@ export async function createClusterAccess(given: {
   const { kubeconfig, podNamespace } = given;
   const config = createPooledConfig((empty) => {
     if (kubeconfig === undefined) empty.loadFromCluster();
-    else empty.loadFromFile(kubeconfig);
+    else empty.loadFromFile(kubeconfig, { onInvalidEntry: 'filter' });
   });
   return {
     client: createApiClient(config),

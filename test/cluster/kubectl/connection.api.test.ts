@@ -1,13 +1,15 @@
+import { randomUUID } from 'node:crypto';
 import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { createServer as createProxy } from 'node:http';
 import { createConnection, createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
+import { startFaultProxy } from '../../harness/control-plane/fault-proxy.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import {
   type ClusterContents,
@@ -146,6 +148,81 @@ describe('with the custom resources', () => {
       });
       expect(asked.stdout).toContain('Password: ');
       expect(asked.stdout).toContain('web');
+    });
+
+    const listerToken = async (): Promise<string> => {
+      const rules = [{ apiGroups: ['runtimeenforcer.kubewarden.io'], resources: ['*'], verbs: ['list'] }];
+      const account = await plane.serviceAccount(NAMESPACE, `lister-${randomUUID()}`, { rules });
+      return await readFile(account.tokenFile, 'utf8');
+    };
+
+    it('gives a credential plugin what kubectl gives it, and runs it again after 401', async () => {
+      const [seen, ca] = [join(shell.directory, 'seen'), join(shell.directory, 'authority.pem')];
+      await writeFile(ca, plane.credentials.authority.certificate);
+      const apiVersion = 'client.authentication.k8s.io/v1';
+      const script = `[ -s ${seen} ] && token=${await listerToken()}; echo "$KUBERNETES_EXEC_INFO" >> ${seen}
+        echo '{"apiVersion":"${apiVersion}","kind":"ExecCredential","status":{"token":"'\${token:-revoked}'"}}'`;
+      const exec = { apiVersion, command: '/bin/sh', args: ['-c', script], interactiveMode: 'Never', provideClusterInfo: true };
+      const extensions = [{ name: 'client.authentication.k8s.io/exec', extension: { audience: 'shop' } }];
+      const KUBECONFIG = await shell.writeKubeconfig('cluster-info', {
+        ...adminConfig(plane, NAMESPACE),
+        clusters: [{ name: 'test', cluster: { server: plane.url, 'certificate-authority': ca, extensions } }],
+        users: [{ name: 'admin', user: { exec } }],
+      });
+      expect(await shell.plugin('policy list', { env: { KUBECONFIG } })).toMatchObject({ code: 0, stderr: '' });
+      await shell.kubectl(['get', 'workloadpolicies'], { env: { KUBECONFIG } });
+      const [first, second, ofKubectl] = (await readFile(seen, 'utf8')).trimEnd().split('\n').map((line): unknown => JSON.parse(line));
+      expect(ofKubectl).toMatchObject({ spec: { cluster: { config: { audience: 'shop' } } } });
+      expect([first, second]).toMatchObject([ofKubectl, ofKubectl]);
+    });
+
+    it('ignores incomplete kubeconfig entries, unless they are in use', async () => {
+      const env = { KUBECONFIG: await shell.writeKubeconfig('incomplete', adminConfig(plane, NAMESPACE)) };
+      await shell.kubectl(['config', 'set-context', 'typo', `--namespace=${NAMESPACE}`], { env });
+      await shell.kubectl(['config', 'set-cluster', 'other', '--insecure-skip-tls-verify'], { env });
+      for (const flags of ['', ' --context typo --cluster test --user admin', ` --cluster other --server ${plane.url}`])
+        expect((await shell.plugin(`policy list${flags}`, { env })).stdout).toContain('web');
+      expect((await shell.plugin('policy list --context typo', { env })).stderr).toMatch(/"typo" of .* names no cluster/);
+      expect((await shell.plugin('policy list --cluster other', { env })).stderr).toContain('"other" of the kubeconfig has no server');
+    });
+
+    it('retries after Retry-After, at most ten times', async () => {
+      const proxy = await startFaultProxy(plane);
+      onTestFinished(async () => await proxy.stop());
+      const env = { KUBECONFIG: await withUser('busy', { token: await listerToken() }, proxy.url) };
+      const atMs: number[] = [];
+      const faults = [
+        { status: 429, headers: { 'retry-after': '1' } },
+        { status: 503, headers: { 'retry-after': '0' } },
+      ];
+      proxy.setFault(() => faults[atMs.push(performance.now()) - 1]);
+      expect(await shell.plugin('policy list', { env })).toMatchObject({ code: 0, stderr: '' });
+      expect((atMs[1] ?? 0) - (atMs[0] ?? 0)).toBeGreaterThan(900);
+      for (const [seconds, requests] of [['0', 11], ['3600', 1]] as const) {
+        const before = proxy.requests.length;
+        proxy.setFault(() => ({ status: 429, headers: { 'retry-after': seconds } }));
+        expect((await shell.plugin('policy list', { env })).stderr).toContain('the server is busy');
+        expect(proxy.requests.length - before).toBe(requests);
+      }
+    });
+
+    it("prints each of the API server's warnings once", async () => {
+      const group = '/apis/admissionregistration.k8s.io/v1';
+      const metadata = { name: 'warn' };
+      const resourceRules = [{ apiGroups: ['*'], apiVersions: ['*'], operations: ['CREATE'], resources: ['workloadpolicies'], resourceNames: ['warned-a', 'warned-b'] }];
+      const validations = [{ expression: 'false', message: 'ask "Jürgen", first' }];
+      for (const [plural, spec] of [
+        ['validatingadmissionpolicies', { matchConstraints: { resourceRules }, validations }],
+        ['validatingadmissionpolicybindings', { policyName: 'warn', validationActions: ['Warn'] }],
+      ] as const)
+        await plane.admin.client.request({ method: 'POST', path: `${group}/${plural}`, body: { metadata, spec } });
+      const file = join(shell.directory, 'warned.json');
+      const spec = { mode: 'monitor', rulesByContainer: { app: { executables: { allowed: ['/a'] } } } };
+      const policies = ['warned-a', 'warned-b'].map((name) => ({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name }, spec }));
+      await writeFile(file, policies.map((each) => JSON.stringify(each)).join('\n'));
+      await expect
+        .poll(async () => (await shell.plugin(`policy create -f ${file} --dry-run=server`)).stderr, { timeout: 60_000 })
+        .toMatch(/^Warning: Validation failed .*: ask "Jürgen", first\n$/);
     });
 
     it('prints the install hint of a missing credential plugin', async () => {
