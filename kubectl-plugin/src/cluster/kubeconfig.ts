@@ -49,7 +49,12 @@ type ClusterEntry = Record<ClusterText, string> & {
   'insecure-skip-tls-verify': boolean;
   extensions: { name: string; extension: object }[];
 };
-type ClusterText = 'server' | 'certificate-authority' | 'certificate-authority-data' | 'tls-server-name' | 'proxy-url';
+type ClusterText =
+  | 'server'
+  | 'certificate-authority'
+  | 'certificate-authority-data'
+  | 'tls-server-name'
+  | 'proxy-url';
 
 type UserEntry = Record<'token' | 'tokenFile' | 'as' | 'as-uid', string> & {
   'as-groups': string[];
@@ -124,7 +129,10 @@ function readText(text: string, file: string): Kubeconfig {
 
 /** The client library drops a cluster without a server, which `--server` can complete, and all extensions. */
 function toCluster(name: string, entry: Unchecked<ClusterEntry>, directory: string): KubeconfigCluster {
-  const [caFile, caData] = [textOf(entry['certificate-authority']), textOf(entry['certificate-authority-data'])];
+  const [caFile, caData] = [
+    textOf(entry['certificate-authority']),
+    textOf(entry['certificate-authority-data']),
+  ];
   const [tlsServerName, proxyUrl] = [textOf(entry['tls-server-name']), textOf(entry['proxy-url'])];
   return {
     name,
@@ -139,7 +147,11 @@ function toCluster(name: string, entry: Unchecked<ClusterEntry>, directory: stri
 }
 
 /** Adds what the client library omits: `tokenFile`, all `exec` fields, and relative command paths. */
-function completedUser(user: User, { token, tokenFile, exec }: Unchecked<UserEntry>, directory: string): User {
+function completedUser(
+  user: User,
+  { token, tokenFile, exec }: Unchecked<UserEntry>,
+  directory: string,
+): User {
   if (textOf(tokenFile) !== '' && textOf(token) === '')
     return createTokenFileUser(user.name, resolve(directory, textOf(tokenFile)));
   const command = textOf(exec?.command);
@@ -154,7 +166,9 @@ function impersonationOf(entry: Unchecked<UserEntry>): Impersonation | undefined
   return {
     user,
     groups: texts(entry['as-groups']),
-    extra: new Map(Object.entries(isJsonObject(extra) ? extra : {}).map(([key, values]) => [key, texts(values)])),
+    extra: new Map(
+      Object.entries(isJsonObject(extra) ? extra : {}).map(([key, values]) => [key, texts(values)]),
+    ),
     ...(uid !== '' && { uid }),
   };
 }

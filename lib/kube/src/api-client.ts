@@ -83,7 +83,8 @@ export function createApiClient(
       body: request.body === undefined ? null : JSON.stringify(request.body),
       signal,
     });
-    if (onWarning !== undefined) for (const text of parseWarnings(response.headers['warning'])) onWarning(text);
+    if (onWarning !== undefined)
+      for (const text of parseWarnings(response.headers['warning'])) onWarning(text);
     return response;
   }
 

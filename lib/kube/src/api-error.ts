@@ -60,7 +60,10 @@ export function isNotFound(error: unknown): boolean {
 }
 
 export function isRefusedConnection(error: unknown): boolean {
-  return error instanceof ConnectionError && (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNREFUSED';
+  return (
+    error instanceof ConnectionError &&
+    (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNREFUSED'
+  );
 }
 
 /** The seconds, or the date, of a `Retry-After` header in milliseconds from now; undefined for anything else. */

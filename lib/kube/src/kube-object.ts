@@ -23,12 +23,6 @@ export function objectKey(object: KubeObject): string {
   return namespace === undefined ? name : `${namespace}/${name}`;
 }
 
-/** The two parts of an {@link objectKey}. */
-export function splitKey(key: string): { readonly namespace?: string; readonly name: string } {
-  const slash = key.indexOf('/');
-  return slash < 0 ? { name: key } : { namespace: key.slice(0, slash), name: key.slice(slash + 1) };
-}
-
 /** Whether parsed JSON is an object with a name. Other fields are not checked. */
 export function isKubeObject(json: unknown): json is KubeObject {
   return isJsonObject(json) && isJsonObject(json['metadata']) && typeof json['metadata']['name'] === 'string';

@@ -80,30 +80,6 @@ export function parseLabelSelector(text: string): LabelSelector {
   return selector;
 }
 
-/** The text form of a selector, such as a query takes. `parseLabelSelector` reads it back. */
-export function formatLabelSelector(selector: LabelSelector): string {
-  return selector
-    .map((each) => {
-      switch (each.operator) {
-        case 'In':
-          return each.values.length === 1
-            ? `${each.key}=${each.values.join('')}`
-            : `${each.key} in (${each.values.join(',')})`;
-        case 'NotIn':
-          return `${each.key} notin (${each.values.join(',')})`;
-        case 'Exists':
-          return each.key;
-        case 'DoesNotExist':
-          return `!${each.key}`;
-        case 'Gt':
-          return `${each.key}>${each.value}`;
-        case 'Lt':
-          return `${each.key}<${each.value}`;
-      }
-    })
-    .join(',');
-}
-
 function tokensOf(text: string): string[] {
   if (text.length > MAX_CHARACTERS)
     throw new LabelSelectorError(`it has more than ${MAX_CHARACTERS} characters`);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { toLabelSelector, LabelSelectorError, matchesLabels } from './label-selector.ts';
-import { formatLabelSelector, parseLabelSelector } from './label-selector-text.ts';
+import { parseLabelSelector } from './label-selector-text.ts';
 
 const labels = { app: 'web', tier: 'front', cpus: '8', empty: '' };
 
@@ -66,8 +66,7 @@ describe('parseLabelSelector and matchesLabels', () => {
     fc.assert(
       fc.property(fc.oneof(fc.string(), fc.stringMatching(/^[ab=!,()<>1 in]{0,12}$/)), (text) => {
         try {
-          const selector = parseLabelSelector(text);
-          expect(parseLabelSelector(formatLabelSelector(selector))).toEqual(selector);
+          matchesLabels(parseLabelSelector(text), labels);
         } catch (error) {
           expect(error).toBeInstanceOf(LabelSelectorError);
         }
@@ -94,7 +93,9 @@ describe('labelSelectorOf', () => {
         { key: 'legacy', operator: 'DoesNotExist', values: [] },
       ],
     });
-    expect(formatLabelSelector(selector)).toBe('app=web,tier in (front,back),env notin (test),tier,!legacy');
+    expect(selector).toEqual(
+      parseLabelSelector('app=web,tier in (front,back),env notin (test),tier,!legacy'),
+    );
     expect(matchesLabels(selector, labels)).toBe(true);
   });
 

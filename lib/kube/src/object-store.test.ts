@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type KubeObject, objectKey, splitKey, withoutManagedFields } from './kube-object.ts';
+import { type KubeObject, objectKey, withoutManagedFields } from './kube-object.ts';
 import { createObjectStore } from './object-store.ts';
 import { collectionPath, objectPath } from './resource-path.ts';
 
@@ -93,11 +93,6 @@ describe('objectStore', () => {
 });
 
 describe('keys and paths', () => {
-  it('splitKey undoes objectKey', () => {
-    expect(splitKey('shop/web')).toEqual({ namespace: 'shop', name: 'web' });
-    expect(splitKey('node-1')).toEqual({ name: 'node-1' });
-  });
-
   it('a name cannot lead to another path', () => {
     const resource = { group: 'g.io', version: 'v1', plural: 'things' };
     expect(collectionPath(resource)).toBe('/apis/g.io/v1/things');

@@ -151,9 +151,7 @@ describe('objects of a streaming list', () => {
 
   it('are requested with backoff if they never arrive', async () => {
     const startMs = performance.now();
-    const { reflector: mine } = await reflect((request) =>
-      request.reply(410, fakeStatus(410, 'Expired')),
-    );
+    const { reflector: mine } = await reflect((request) => request.reply(410, fakeStatus(410, 'Expired')));
     await waitFor(() => expect(mine.counters().watches).toBeGreaterThan(8));
     // Waits of 20, 40, 80, 100, 100, … ms.
     expect(performance.now() - startMs).toBeGreaterThan(600);
@@ -171,7 +169,13 @@ describe('a failed streaming list', () => {
     server = fake;
     const store = createObjectStore<KubeObject>({ transform: withoutManagedFields });
     const timings = { backOff: { baseMs: 20, maxMs: 100, jitter: 0 }, listSilenceMs: 1_000 };
-    running = createReflector({ client: fake.client, resource: THINGS, store, onChange: () => undefined, timings });
+    running = createReflector({
+      client: fake.client,
+      resource: THINGS,
+      store,
+      onChange: () => undefined,
+      timings,
+    });
     running.start();
     return { reflector: running, store };
   }
@@ -180,7 +184,11 @@ describe('a failed streaming list', () => {
     ['500', (request) => request.reply(500, fakeStatus(500, 'InternalError'))],
     ['an error event', (request) => request.watch()('ERROR', fakeStatus(500, 'InternalError'))],
     ['a reset', (request) => void request.response.destroy()],
-    ['its end', (request) => void request.response.end(`${JSON.stringify({ type: 'ADDED', object: fakeObject('half', 5) })}\n`)],
+    [
+      'its end',
+      (request) =>
+        void request.response.end(`${JSON.stringify({ type: 'ADDED', object: fakeObject('half', 5) })}\n`),
+    ],
     ['silence', (request) => request.watch()('ADDED', fakeObject('half', 5))],
     [
       'ordinary bookmarks only',
@@ -197,7 +205,9 @@ describe('a failed streaming list', () => {
   });
 
   it('is repeated after 429', async () => {
-    const { reflector } = await reflectWithLists((request) => request.reply(429, fakeStatus(429, 'TooManyRequests')));
+    const { reflector } = await reflectWithLists((request) =>
+      request.reply(429, fakeStatus(429, 'TooManyRequests')),
+    );
     await waitFor(() => expect(reflector.counters().failures).toBeGreaterThan(2));
     expect(reflector.counters().lists).toBe(0);
   });

@@ -129,7 +129,8 @@ export function createReflector<Value, IndexName extends string = never>(
         : { sendInitialEvents: true, resourceVersionMatch: 'NotOlderThan' }),
     };
     let collecting = streamed?.objects;
-    const signal = streamed === undefined ? stopping.signal : AbortSignal.any([stopping.signal, streamed.signal]);
+    const signal =
+      streamed === undefined ? stopping.signal : AbortSignal.any([stopping.signal, streamed.signal]);
     for await (const { type, object } of watch(client, {
       path,
       query,

@@ -74,7 +74,7 @@ export function createBoundedLogProcessor(options: {
         onLost(batch.slice(0, outcome.rejected), 'partial_success');
         onExported(batch.slice(outcome.rejected));
         break;
-      case 'not taken':
+      case 'retryable':
         backOff(outcome.retryAfterMs);
         break;
       case 'unconfirmed':

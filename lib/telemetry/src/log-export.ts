@@ -13,7 +13,7 @@ const RECORD_ID = 'log.record.uid';
 
 const WARNINGS = {
   accepted: 'the collector reported a partial success',
-  'not taken': 'sending records to the collector failed; will retry',
+  retryable: 'sending records to the collector failed; will retry',
   unconfirmed: 'the collector did not confirm a batch of records',
   'too large': 'a batch of records is too large for the collector; lower OTEL_BLRP_MAX_EXPORT_BATCH_SIZE',
   refused: 'the collector rejected a batch of records; they are lost',

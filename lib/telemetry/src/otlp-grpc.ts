@@ -54,7 +54,7 @@ export function createGrpcTransport(address: string, options: TransportOptions):
       const deadline = Date.now() + timeoutMs;
       const connection = await connect(client, deadline);
       if (connection === 'timed out') {
-        return { kind: 'not taken', error: new Error(`no connection within ${timeoutMs} ms`) };
+        return { kind: 'retryable', error: new Error(`no connection within ${timeoutMs} ms`) };
       }
       const { promise, resolve } = Promise.withResolvers<TransportResult>();
       // On a failed channel the call ends at once, and only its error names the cause.
@@ -67,7 +67,7 @@ export function createGrpcTransport(address: string, options: TransportOptions):
         { deadline },
         (error, body) => {
           if (error === null) resolve({ kind: 'answered', body: body ?? Buffer.alloc(0) });
-          else resolve(connection === 'failed' ? { kind: 'not taken', error } : toFailure(error));
+          else resolve(connection === 'failed' ? { kind: 'retryable', error } : toFailure(error));
         },
       );
       return await promise;
@@ -94,11 +94,11 @@ function toFailure(error: ServiceError): ExportFailure {
   const retryAfterMs = readRetryDelayMs(metadata);
   if (code === status.RESOURCE_EXHAUSTED) {
     if (TOO_LARGE.test(details)) return { kind: 'too large', error };
-    return { kind: retryAfterMs === undefined ? 'refused' : 'not taken', error, retryAfterMs };
+    return { kind: retryAfterMs === undefined ? 'refused' : 'retryable', error, retryAfterMs };
   }
   // A status that the client library made up has no trailers.
   const isFromServer = Object.keys(metadata.getMap()).length > 0;
-  if (code === status.UNAVAILABLE && isFromServer) return { kind: 'not taken', error, retryAfterMs };
+  if (code === status.UNAVAILABLE && isFromServer) return { kind: 'retryable', error, retryAfterMs };
   const isTemporary = RETRYABLE.has(code) || (!isFromServer && details.includes('RST_STREAM'));
   return { kind: isTemporary ? 'unconfirmed' : 'refused', error, retryAfterMs };
 }

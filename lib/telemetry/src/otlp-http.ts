@@ -9,9 +9,9 @@ const MAX_RESPONSE_BYTES = 4 * 1024 * 1024;
 /** Every other status is permanent. A gateway can answer 502 or 504 after it has forwarded the request. */
 const FAILURES: Readonly<Record<number, ExportFailure['kind']>> = {
   413: 'too large',
-  429: 'not taken',
+  429: 'retryable',
   502: 'unconfirmed',
-  503: 'not taken',
+  503: 'retryable',
   504: 'unconfirmed',
 };
 
@@ -38,7 +38,7 @@ export function createHttpTransport(url: URL, options: TransportOptions): OtlpTr
         else socket.once(tls === undefined ? 'connect' : 'secureConnect', () => (hasConnected = true));
       });
       request.on('response', (response) => resolve(readResponse(response)));
-      request.on('error', (error) => resolve({ kind: hasConnected ? 'unconfirmed' : 'not taken', error }));
+      request.on('error', (error) => resolve({ kind: hasConnected ? 'unconfirmed' : 'retryable', error }));
       request.end(body);
       return await promise;
     },

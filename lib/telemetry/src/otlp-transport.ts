@@ -2,13 +2,13 @@ import type { SecureContextOptions } from 'node:tls';
 
 /**
  * Why a request failed:
- * - `not taken`: a temporary failure, and the collector has certainly stored nothing.
+ * - `retryable`: a temporary failure, and the collector has certainly stored nothing.
  * - `unconfirmed`: a temporary failure, and the collector may have stored the records.
  * - `too large`: a smaller request can succeed.
  * - `refused`: a permanent failure.
  */
 export interface ExportFailure {
-  readonly kind: 'not taken' | 'unconfirmed' | 'too large' | 'refused';
+  readonly kind: 'retryable' | 'unconfirmed' | 'too large' | 'refused';
   readonly error: unknown;
   /** The delay that the collector asks for. */
   readonly retryAfterMs?: number | undefined;

@@ -162,16 +162,28 @@ describe('with the custom resources', () => {
       const apiVersion = 'client.authentication.k8s.io/v1';
       const script = `[ -s ${seen} ] && token=${await listerToken()}; echo "$KUBERNETES_EXEC_INFO" >> ${seen}
         echo '{"apiVersion":"${apiVersion}","kind":"ExecCredential","status":{"token":"'\${token:-revoked}'"}}'`;
-      const exec = { apiVersion, command: '/bin/sh', args: ['-c', script], interactiveMode: 'Never', provideClusterInfo: true };
+      const exec = {
+        apiVersion,
+        command: '/bin/sh',
+        args: ['-c', script],
+        interactiveMode: 'Never',
+        provideClusterInfo: true,
+      };
       const extensions = [{ name: 'client.authentication.k8s.io/exec', extension: { audience: 'shop' } }];
       const KUBECONFIG = await shell.writeKubeconfig('cluster-info', {
         ...adminConfig(plane, NAMESPACE),
         clusters: [{ name: 'test', cluster: { server: plane.url, 'certificate-authority': ca, extensions } }],
         users: [{ name: 'admin', user: { exec } }],
       });
-      expect(await shell.plugin('policy list', { env: { KUBECONFIG } })).toMatchObject({ code: 0, stderr: '' });
+      expect(await shell.plugin('policy list', { env: { KUBECONFIG } })).toMatchObject({
+        code: 0,
+        stderr: '',
+      });
       await shell.kubectl(['get', 'workloadpolicies'], { env: { KUBECONFIG } });
-      const [first, second, ofKubectl] = (await readFile(seen, 'utf8')).trimEnd().split('\n').map((line): unknown => JSON.parse(line));
+      const [first, second, ofKubectl] = (await readFile(seen, 'utf8'))
+        .trimEnd()
+        .split('\n')
+        .map((line): unknown => JSON.parse(line));
       expect(ofKubectl).toMatchObject({ spec: { cluster: { config: { audience: 'shop' } } } });
       expect([first, second]).toMatchObject([ofKubectl, ofKubectl]);
     });
@@ -180,10 +192,18 @@ describe('with the custom resources', () => {
       const env = { KUBECONFIG: await shell.writeKubeconfig('incomplete', adminConfig(plane, NAMESPACE)) };
       await shell.kubectl(['config', 'set-context', 'typo', `--namespace=${NAMESPACE}`], { env });
       await shell.kubectl(['config', 'set-cluster', 'other', '--insecure-skip-tls-verify'], { env });
-      for (const flags of ['', ' --context typo --cluster test --user admin', ` --cluster other --server ${plane.url}`])
+      for (const flags of [
+        '',
+        ' --context typo --cluster test --user admin',
+        ` --cluster other --server ${plane.url}`,
+      ])
         expect((await shell.plugin(`policy list${flags}`, { env })).stdout).toContain('web');
-      expect((await shell.plugin('policy list --context typo', { env })).stderr).toMatch(/"typo" of .* names no cluster/);
-      expect((await shell.plugin('policy list --cluster other', { env })).stderr).toContain('"other" of the kubeconfig has no server');
+      expect((await shell.plugin('policy list --context typo', { env })).stderr).toMatch(
+        /"typo" of .* names no cluster/,
+      );
+      expect((await shell.plugin('policy list --cluster other', { env })).stderr).toContain(
+        '"other" of the kubeconfig has no server',
+      );
     });
 
     it('retries after Retry-After, at most ten times', async () => {
@@ -198,7 +218,10 @@ describe('with the custom resources', () => {
       proxy.setFault(() => faults[atMs.push(performance.now()) - 1]);
       expect(await shell.plugin('policy list', { env })).toMatchObject({ code: 0, stderr: '' });
       expect((atMs[1] ?? 0) - (atMs[0] ?? 0)).toBeGreaterThan(900);
-      for (const [seconds, requests] of [['0', 11], ['3600', 1]] as const) {
+      for (const [seconds, requests] of [
+        ['0', 11],
+        ['3600', 1],
+      ] as const) {
         const before = proxy.requests.length;
         proxy.setFault(() => ({ status: 429, headers: { 'retry-after': seconds } }));
         expect((await shell.plugin('policy list', { env })).stderr).toContain('the server is busy');
@@ -209,19 +232,38 @@ describe('with the custom resources', () => {
     it("prints each of the API server's warnings once", async () => {
       const group = '/apis/admissionregistration.k8s.io/v1';
       const metadata = { name: 'warn' };
-      const resourceRules = [{ apiGroups: ['*'], apiVersions: ['*'], operations: ['CREATE'], resources: ['workloadpolicies'], resourceNames: ['warned-a', 'warned-b'] }];
+      const resourceRules = [
+        {
+          apiGroups: ['*'],
+          apiVersions: ['*'],
+          operations: ['CREATE'],
+          resources: ['workloadpolicies'],
+          resourceNames: ['warned-a', 'warned-b'],
+        },
+      ];
       const validations = [{ expression: 'false', message: 'ask "Jürgen", first' }];
       for (const [plural, spec] of [
         ['validatingadmissionpolicies', { matchConstraints: { resourceRules }, validations }],
         ['validatingadmissionpolicybindings', { policyName: 'warn', validationActions: ['Warn'] }],
       ] as const)
-        await plane.admin.client.request({ method: 'POST', path: `${group}/${plural}`, body: { metadata, spec } });
+        await plane.admin.client.request({
+          method: 'POST',
+          path: `${group}/${plural}`,
+          body: { metadata, spec },
+        });
       const file = join(shell.directory, 'warned.json');
       const spec = { mode: 'monitor', rulesByContainer: { app: { executables: { allowed: ['/a'] } } } };
-      const policies = ['warned-a', 'warned-b'].map((name) => ({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name }, spec }));
+      const policies = ['warned-a', 'warned-b'].map((name) => ({
+        apiVersion: API_VERSION,
+        kind: 'WorkloadPolicy',
+        metadata: { name },
+        spec,
+      }));
       await writeFile(file, policies.map((each) => JSON.stringify(each)).join('\n'));
       await expect
-        .poll(async () => (await shell.plugin(`policy create -f ${file} --dry-run=server`)).stderr, { timeout: 60_000 })
+        .poll(async () => (await shell.plugin(`policy create -f ${file} --dry-run=server`)).stderr, {
+          timeout: 60_000,
+        })
         .toMatch(/^Warning: Validation failed .*: ask "Jürgen", first\n$/);
     });
 
