@@ -6,9 +6,9 @@ import {
   parseNodeRuntime,
   VALIDATOR_SINCE,
 } from '@runtime-enforcer/api/platform/container-runtime';
-import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
-import { listAt, textAt } from '../base/json-field.ts';
+import type { Node, Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Known, type Problem } from './facts.ts';
 import { checkExpiry, installCommand, logsOf } from './installation-checks.ts';
@@ -52,7 +52,7 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
 
 type Cause = Pick<Finding, 'message' | 'repair'>;
 
-function whyNotReady(agent: KubeObject, samples: readonly Sample[], advice: string): Cause | undefined {
+function whyNotReady(agent: Pod, samples: readonly Sample[], advice: string): Cause | undefined {
   const role = samples.find(({ name, value }) => name === 'role' && value === 1)?.labels.get('role');
   if (role === 'released') {
     const message = 'enforcement was removed from the node (agent release)';
@@ -62,7 +62,7 @@ function whyNotReady(agent: KubeObject, samples: readonly Sample[], advice: stri
 }
 
 /** Failures between the agent and the kernel or runtime. They appear before the readiness probe fails. */
-function enforcementFailures(agent: KubeObject, samples: readonly Sample[], advice: string): Cause[] {
+function enforcementFailures(agent: Pod, samples: readonly Sample[], advice: string): Cause[] {
   const { name, namespace = '' } = agent.metadata;
   const causes: Cause[] = [];
   if (valueOf(samples, 'attached') === 0) {
@@ -105,12 +105,12 @@ function oversizedPods(samples: readonly Sample[]): Cause | undefined {
   };
 }
 
-function runtimeOf(node: KubeObject | undefined): ContainerRuntime | undefined {
-  return parseNodeRuntime(textAt(node, 'status', 'nodeInfo', 'containerRuntimeVersion'));
+function runtimeOf(node: Node | undefined): ContainerRuntime | undefined {
+  return parseNodeRuntime(node?.status?.nodeInfo?.containerRuntimeVersion ?? '');
 }
 
 /** A message suffix on how to enable NRI, if the runtime on the agent's node disables it by default. */
-function nriAdvice(nodes: ClusterFacts['nodes'], agent: KubeObject): string {
+function nriAdvice(nodes: ClusterFacts['nodes'], agent: Pod): string {
   const runtime = runtimeOf(itemsOf(nodes).find(({ metadata }) => metadata.name === nodeOf(agent)));
   const setting = runtime && nriSetting(runtime);
   if (runtime === undefined || setting === undefined || hasNriByDefault(runtime) !== false) return '';
@@ -121,7 +121,7 @@ function valueOf(samples: readonly Sample[], name: string): number | undefined {
   return samples.find((sample) => sample.name === name)?.value;
 }
 
-function execIn({ metadata }: KubeObject): string {
+function execIn({ metadata }: Pod): string {
   return `kubectl exec -n ${metadata.namespace ?? ''} ${metadata.name} -- agent`;
 }
 
@@ -154,7 +154,7 @@ export function checkAgentMetrics(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
-function enforcementWarnings(agent: KubeObject, samples: readonly Sample[]): readonly Cause[] {
+function enforcementWarnings(agent: Pod, samples: readonly Sample[]): readonly Cause[] {
   const causes: Cause[] = [];
   const warn = (message: string, repair = `${execIn(agent)} check`) => causes.push({ message, repair });
   if (valueOf(samples, 'degraded') === 1) {
@@ -224,14 +224,11 @@ export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): rea
   );
 }
 
-function reasonOf(pod: KubeObject): string {
-  const waiting = listAt(pod, 'status', 'containerStatuses')
-    .map(
-      (status) =>
-        textAt(status, 'state', 'waiting', 'reason') || textAt(status, 'state', 'terminated', 'reason'),
-    )
-    .find((reason) => reason !== '');
-  return waiting ?? (textAt(pod, 'status', 'phase') || 'unknown');
+function reasonOf({ status }: Pod): string {
+  const reasons = status?.containerStatuses?.map(
+    ({ state }) => state?.waiting?.reason ?? state?.terminated?.reason,
+  );
+  return reasons?.find(Boolean) ?? status?.phase ?? 'unknown';
 }
 
 /** A Prometheus sample. Its name omits the prefix `runtime_enforcer_`. */

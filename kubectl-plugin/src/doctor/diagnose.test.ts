@@ -14,16 +14,16 @@ const DAY_MS = 86_400_000;
 const known = <T>(value: T): Known<T> => ({ ok: true, value });
 const READY = { conditions: [{ type: 'Ready', status: 'True' }] };
 
-const pod = (name: string, node: string, status: object = READY) => ({
+const pod = (name: string, node: string, status: object = READY): KubeObject => ({
   metadata: { name, namespace: 'runtime-enforcer' },
   spec: { nodeName: node },
   status,
 });
-const node = (name: string, runtime = 'containerd://2.2.1') => ({
+const node = (name: string, runtime = 'containerd://2.2.1'): KubeObject => ({
   metadata: { name },
   status: { nodeInfo: { containerRuntimeVersion: runtime } },
 });
-const crd = (plural: string) => ({
+const crd = (plural: string): KubeObject => ({
   metadata: { name: `${plural}.runtimeenforcer.kubewarden.io` },
   spec: { names: { plural }, versions: [{ name: 'v1alpha1', served: true }] },
   status: { conditions: [{ type: 'Established', status: 'True' }] },
@@ -33,7 +33,7 @@ async function caBundle(daysLeft: number): Promise<string> {
   const { certificate } = await createAuthority({ commonName: 'ca', ...life });
   return Buffer.from(certificate).toString('base64');
 }
-const webhook = (ca: string, more: object = {}) => ({
+const webhook = (ca: string, more: object = {}): KubeObject => ({
   metadata: { name: 'hooks' },
   webhooks: [{ name: 'a.b.c', clientConfig: { caBundle: ca }, ...more }],
 });
@@ -131,7 +131,11 @@ describe('diagnose', () => {
         agents: known([
           {
             ...pod('agent-1', 'n1', { phase: 'Pending' }),
-            spec: { nodeName: 'n1', volumes: [{ csi: { driver: 'csi.cert-manager.io' } }] },
+            spec: {
+              nodeName: 'n1',
+              containers: [],
+              volumes: [{ name: 'tls', csi: { driver: 'csi.cert-manager.io' } }],
+            },
           },
         ]),
         nodes: known([{ ...node('n1'), spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } }]),

@@ -1,40 +1,51 @@
+import type {
+  V1CustomResourceDefinition,
+  V1MutatingWebhookConfiguration,
+  V1Secret,
+} from '@kubernetes/client-node';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
 import type { PodProtection } from '../cluster/pod-protection.ts';
+
+export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;
+/** A validating configuration has the same fields, except `reinvocationPolicy`. */
+export type WebhookConfiguration = Stored<V1MutatingWebhookConfiguration>;
+export type Secret = Stored<V1Secret>;
 
 /** The snapshot of the cluster that the checks examine. */
 export interface ClusterFacts {
   readonly nowMs: number;
-  readonly customResources: Known<readonly KubeObject[]>;
-  readonly webhooks: Known<readonly KubeObject[]>;
+  readonly customResources: Known<readonly CustomResource[]>;
+  readonly webhooks: Known<readonly WebhookConfiguration[]>;
   readonly admissionPolicies: Known<readonly KubeObject[]>;
-  readonly agents: Known<readonly KubeObject[]>;
-  readonly controllers: Known<readonly KubeObject[]>;
-  readonly nodes: Known<readonly KubeObject[]>;
+  readonly agents: Known<readonly Pod[]>;
+  readonly controllers: Known<readonly Pod[]>;
+  readonly nodes: Known<readonly Node[]>;
   readonly csiNodes: Known<readonly KubeObject[]>;
   /** The Events of DaemonSets that could not create a pod. */
-  readonly creationFailures: Known<readonly KubeObject[]>;
+  readonly creationFailures: Known<readonly Event[]>;
   /** The namespaces with the Pod Security level `privileged`. */
   readonly privilegedNamespaces: Known<readonly KubeObject[]>;
   /** The API server's error, if it failed to call the webhook of a ready controller. */
   readonly webhookFailure: Known<string | undefined>;
   /** Prometheus text by `namespace/name` of the agent pod. */
   readonly agentMetrics: ReadonlyMap<string, Known<string>>;
-  readonly secrets: Known<readonly KubeObject[]>;
+  readonly secrets: Known<readonly Secret[]>;
   readonly policies: Known<readonly WorkloadPolicy[]>;
   /** Parse errors by `namespace/name`. */
   readonly unreadablePolicies: ReadonlyMap<string, string>;
   readonly proposals: Known<readonly KubeObject[]>;
   readonly pods: Known<readonly PodProtection[]>;
   /** The pods with a policy label. */
-  readonly podObjects: Known<readonly KubeObject[]>;
+  readonly podObjects: Known<readonly Pod[]>;
   readonly workloads: Known<readonly KnownWorkload[]>;
 }
 
 export interface KnownWorkload {
   readonly resource: WorkloadResource;
-  readonly object: KubeObject;
+  readonly object: Workload;
 }
 
 /** `error`: enforcement is missing or broken. `warning`: it is at risk. `note`: informational. */

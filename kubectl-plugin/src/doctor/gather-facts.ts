@@ -9,21 +9,33 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
-import { collectionPath, EVENTS, NAMESPACES, type Resource } from '@runtime-enforcer/kube/resource-path';
+import { collectionPath, EVENTS, NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { findComponents, isReady, nodeOf, PRODUCT_SELECTOR } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { isMissingKind, listObjects, NODES, PODS, POLICIES, PROPOSALS } from '../cluster/objects.ts';
+import {
+  isMissingKind,
+  listObjects,
+  NODES,
+  PODS,
+  POLICIES,
+  PROPOSALS,
+  type TypedResource,
+} from '../cluster/objects.ts';
 import { findContainerEvents, parsePolicies, boundPodSelector } from '../cluster/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
-import { listAt, numberAt, textAt } from '../base/json-field.ts';
+import type { Event, Pod, Stored } from '../base/kube-types.ts';
 import { podProtections } from '../cluster/pod-protection.ts';
-import { type ClusterFacts, itemsOf, type Known } from './facts.ts';
-import { PRIVILEGED_LABEL } from './platform-checks.ts';
+import { type ClusterFacts, type CustomResource, itemsOf, type Known, type Secret } from './facts.ts';
+import { portOf, PRIVILEGED_LABEL } from './platform-checks.ts';
 
-const CRDS: Resource = { group: 'apiextensions.k8s.io', version: 'v1', plural: 'customresourcedefinitions' };
+const CRDS: TypedResource<CustomResource> = {
+  group: 'apiextensions.k8s.io',
+  version: 'v1',
+  plural: 'customresourcedefinitions',
+};
 const ADMISSION = { group: 'admissionregistration.k8s.io', version: 'v1' };
-const SECRETS: Resource = { group: '', version: 'v1', plural: 'secrets' };
+const SECRETS: TypedResource<Secret> = { group: '', version: 'v1', plural: 'secrets' };
 const METRICS_PORT = 'metrics';
 const METRICS_TIMEOUT_MS = 5_000;
 /** About 100 times the usual size. */
@@ -34,8 +46,10 @@ const WEBHOOK_TIMEOUT_MS = 40_000;
 
 /** Fetches all facts and records API errors in them. Throws on connection and authentication errors. */
 export async function gatherFacts({ client }: Connection, now: Date): Promise<ClusterFacts> {
-  const list = async (resource: Resource, selector?: string): Promise<Known<readonly KubeObject[]>> =>
-    await known(listObjects(client, resource, undefined, selector));
+  const list = async <T extends KubeObject = Stored>(
+    resource: TypedResource<T>,
+    selector?: string,
+  ): Promise<Known<readonly T[]>> => await known(listObjects(client, resource, undefined, selector));
   const [components, crds, mutating, validating, admissionPolicies, nodes, secrets] = await Promise.all([
     known(findComponents(client)),
     list(CRDS),
@@ -66,7 +80,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
   const agentNodes = agents.ok ? new Set(agents.value.filter(isReady).map(nodeOf)) : undefined;
   return {
     nowMs: now.getTime(),
-    customResources: mapKnown(crds, (all) => all.filter((crd) => textAt(crd, 'spec', 'group') === GROUP)),
+    customResources: mapKnown(crds, (all) => all.filter((crd) => crd.spec?.group === GROUP)),
     webhooks: mapKnown(mutating, (one) => [...one, ...itemsOf(validating)]),
     admissionPolicies,
     agents,
@@ -76,7 +90,10 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
     creationFailures,
     privilegedNamespaces,
     webhookFailure,
-    agentMetrics: await metricsOf(client, itemsOf(agents).filter(isRunning)),
+    agentMetrics: await metricsOf(
+      client,
+      itemsOf(agents).filter(({ status }) => status?.phase === 'Running'),
+    ),
     secrets,
     policies: mapKnown(policyObjects, () => [...policies.values()]),
     unreadablePolicies: new Map([...errors].map(([key, { message }]) => [key, message])),
@@ -100,9 +117,9 @@ async function listWorkloads(client: ApiClient) {
   return lists.flat();
 }
 
-async function listCreationFailures(client: ApiClient): Promise<readonly KubeObject[]> {
+async function listCreationFailures(client: ApiClient): Promise<readonly Event[]> {
   const query = { fieldSelector: 'involvedObject.kind=DaemonSet,reason=FailedCreate' };
-  return (await listAllPages(client, { path: collectionPath(EVENTS), query })).objects;
+  return (await listAllPages(client, { path: collectionPath(EVENTS), query })).objects as readonly Event[];
 }
 
 /** Creates a proposal in a dry run, which calls the webhook that learning depends on. Returns the error of that call. */
@@ -136,7 +153,7 @@ async function tryWebhook(
 /** Scrapes the agents through the API server's pod proxy. */
 async function metricsOf(
   client: ApiClient,
-  agents: readonly KubeObject[],
+  agents: readonly Pod[],
 ): Promise<ReadonlyMap<string, Known<string>>> {
   const metrics = new Map<string, Known<string>>();
   const waiting = [...agents];
@@ -163,14 +180,12 @@ async function readText(client: ApiClient, path: string, signal: AbortSignal): P
 }
 
 /** Never throws, so that one failing agent does not hide the others. */
-async function scrape(client: ApiClient, agent: KubeObject): Promise<Known<string>> {
-  const port = listAt(agent, 'spec', 'containers')
-    .flatMap((container) => listAt(container, 'ports'))
-    .find((each) => textAt(each, 'name') === METRICS_PORT);
+async function scrape(client: ApiClient, agent: Pod): Promise<Known<string>> {
+  const port = portOf(agent, METRICS_PORT);
   if (port === undefined) return { ok: false, why: `the pod has no port named ${METRICS_PORT}` };
   const { namespace = '', name } = agent.metadata;
   const pods = `/api/v1/namespaces/${encodeURIComponent(namespace)}/pods`;
-  const target = `${name}:${numberAt(port, 'containerPort') ?? 0}`;
+  const target = `${name}:${port}`;
   const signal = AbortSignal.timeout(METRICS_TIMEOUT_MS);
   const read = async (scheme: string): Promise<string> =>
     await readText(client, `${pods}/${encodeURIComponent(scheme + target)}/proxy/metrics`, signal);
@@ -187,10 +202,6 @@ async function scrape(client: ApiClient, agent: KubeObject): Promise<Known<strin
     const [line = ''] = reportError(error).text.split('\n');
     return { ok: false, why: line.replace(/^error: /, '') };
   }
-}
-
-function isRunning(pod: KubeObject): boolean {
-  return textAt(pod, 'status', 'phase') === 'Running';
 }
 
 /** `checkCustomResources` reports a missing CRD. */

@@ -6,23 +6,27 @@ import {
 } from '@runtime-enforcer/api/resources/api-names';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { componentSelector, isReady } from '../cluster/components.ts';
-import { activeCondition, fieldOf, listAt, textAt, textsAt } from '../base/json-field.ts';
+import { activeCondition, type Stored, textsOf } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
+import {
+  type ClusterFacts,
+  type Finding,
+  itemsOf,
+  type Problem,
+  type WebhookConfiguration,
+} from './facts.ts';
 
 /** Checks that both CRDs are established and serve this API version. */
 export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
   const { customResources } = facts;
   if (!customResources.ok) return [];
   return [WORKLOAD_POLICY_PLURAL, WORKLOAD_POLICY_PROPOSAL_PLURAL].flatMap((plural): readonly Finding[] => {
-    const crd = customResources.value.find((each) => textAt(each, 'spec', 'names', 'plural') === plural);
+    const crd = customResources.value.find((each) => each.spec?.names.plural === plural);
     const repair = installCommand(facts);
     const base = { check: 'custom-resources', severity: 'error', subject: plural, repair } as const;
     if (crd === undefined) return [{ ...base, message: 'the custom resource is not installed' }];
-    const isServed = listAt(crd, 'spec', 'versions').some(
-      (each) => textAt(each, 'name') === VERSION && fieldOf(each, 'served') === true,
-    );
+    const isServed = crd.spec?.versions.some(({ name, served }) => name === VERSION && served);
     if (!isServed) return [{ ...base, message: `version ${VERSION} is not served` }];
     if (activeCondition(crd, 'Established') !== undefined) return [];
     const message = 'the CustomResourceDefinition is not established';
@@ -54,9 +58,9 @@ export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
       }
       for (const configuration of configurations) {
         const name = `${kind} ${configuration.metadata.name}`;
-        for (const webhook of listAt(configuration, 'webhooks')) {
-          if (textAt(webhook, 'clientConfig', 'caBundle') !== '') continue;
-          const message = `${textAt(webhook, 'name')} has no CA: the API server cannot call it`;
+        for (const webhook of configuration.webhooks ?? []) {
+          if (webhook.clientConfig.caBundle) continue;
+          const message = `${webhook.name} has no CA: the API server cannot call it`;
           findings.push({ ...base, severity: 'error', check: 'webhooks', subject: name, message });
         }
       }
@@ -74,14 +78,14 @@ export function checkCertificates(facts: ClusterFacts): readonly Finding[] {
   const { webhooks, secrets, nowMs } = facts;
   const certificates: { readonly subject: string; readonly pem: string; readonly repair: string }[] = [];
   for (const configuration of itemsOf(webhooks)) {
-    for (const webhook of listAt(configuration, 'webhooks')) {
+    for (const webhook of configuration.webhooks ?? []) {
       const subject = `CA of ${kindOf(configuration)} ${configuration.metadata.name}`;
-      const pem = decoded(textAt(webhook, 'clientConfig', 'caBundle'));
+      const pem = decoded(webhook.clientConfig.caBundle);
       certificates.push({ subject, pem, repair: installCommand(facts) });
     }
   }
   for (const secret of itemsOf(secrets)) {
-    const pem = decoded(textAt(secret, 'data', 'tls.crt'));
+    const pem = decoded(secret.data?.['tls.crt']);
     // The controller reconciles these Secrets every 30 seconds. If it does not, it needs a restart.
     const repair = `kubectl rollout restart deployment -n ${secret.metadata.namespace ?? ''} -l ${componentSelector('controller')}`;
     certificates.push({ subject: `Secret ${objectKey(secret)}`, pem, repair });
@@ -107,13 +111,12 @@ export function logsOf({ metadata }: KubeObject): string {
 }
 
 /** List items have no `kind`. Only mutating webhooks have a `reinvocationPolicy`. */
-function kindOf(configuration: KubeObject): string {
-  const [webhook] = listAt(configuration, 'webhooks');
-  const isMutating = fieldOf(webhook, 'reinvocationPolicy') !== undefined;
+function kindOf({ webhooks }: WebhookConfiguration): string {
+  const isMutating = webhooks?.[0]?.reinvocationPolicy !== undefined;
   return isMutating ? 'MutatingWebhookConfiguration' : 'ValidatingWebhookConfiguration';
 }
 
-function decoded(base64: string): string {
+function decoded(base64 = ''): string {
   return Buffer.from(base64, 'base64').toString();
 }
 
@@ -138,8 +141,8 @@ const DEFAULT_RELEASE = 'runtime-enforcer';
 /** The helm command that restores missing objects, using the existing release if there is one. */
 export function installCommand({ customResources, webhooks, admissionPolicies }: ClusterFacts): string {
   const annotations = [customResources, webhooks, admissionPolicies]
-    .flatMap((fact) => itemsOf(fact))
-    .map((object) => textsAt(object, 'metadata', 'annotations'))
+    .flatMap((fact) => itemsOf<Stored>(fact))
+    .map(({ metadata }) => textsOf(metadata.annotations))
     .find((each) => each.has(RELEASE_NAME));
   const release = shellWord(annotations?.get(RELEASE_NAME) ?? DEFAULT_RELEASE);
   const namespace = shellWord(annotations?.get(RELEASE_NAMESPACE) ?? DEFAULT_RELEASE);

@@ -1,7 +1,7 @@
 import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
-import { labelsOf, listAt, numberAt, textAt } from '../base/json-field.ts';
+import { labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
 import { compareText } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { installCommand, logsOf } from './installation-checks.ts';
@@ -22,15 +22,12 @@ export function checkWebhookCall(facts: ClusterFacts): readonly Finding[] {
   const message = `the API server cannot call it, so nothing is learned (${failure.value})`;
   if (!NETWORK_FAILURE.test(failure.value))
     return [{ ...base, severity: 'error', message, repair: logsOf(controller) }];
-  const port = listAt(controller, 'spec', 'containers')
-    .flatMap((container) => listAt(container, 'ports'))
-    .find((each) => textAt(each, 'name') === 'webhook');
   return [
     {
       ...base,
       severity: 'error',
       message:
-        `${message}; the likely cause is a firewall: allow TCP port ${textAt(port, 'containerPort')} from the ` +
+        `${message}; the likely cause is a firewall: allow TCP port ${portOf(controller, 'webhook') ?? ''} from the ` +
         "control plane to the controller's pods, or use the host network if it has no route to pods",
       repair: `${installCommand(facts)} --reset-then-reuse-values --set controller.hostNetwork=true,controller.webhook.port=9443`,
     },
@@ -43,18 +40,20 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
   return daemonSets(facts, 'app.kubernetes.io/part-of', 'runtime-enforcer').flatMap(
     (daemonSet): Finding[] => {
       const { name, namespace = '', uid } = daemonSet.metadata;
-      const count = (field: string): number => numberAt(daemonSet, 'status', field) ?? 0;
+      const { status } = daemonSet;
       const event = itemsOf(facts.creationFailures)
-        .filter((each) => textAt(each, 'involvedObject', 'uid') === uid)
-        .toSorted((one, other) => compareText(textAt(one, 'lastTimestamp'), textAt(other, 'lastTimestamp')))
+        .filter((each) => each.involvedObject.uid === uid)
+        .toSorted((one, other) => compareText(one.lastTimestamp ?? '', other.lastTimestamp ?? ''))
         .at(-1);
       // An Event outlives its cause by an hour.
-      const isComplete = hasAgents && count('updatedNumberScheduled') >= count('desiredNumberScheduled');
+      const isComplete =
+        hasAgents &&
+        (numberOf(status?.updatedNumberScheduled) ?? 0) >= (numberOf(status?.desiredNumberScheduled) ?? 0);
       if (event === undefined || isComplete) return [];
       const base = { severity: 'error', subject: `DaemonSet ${objectKey(daemonSet)}` } as const;
-      const level = /violates PodSecurity "(\w+)/.exec(textAt(event, 'message'))?.[1];
+      const level = /violates PodSecurity "(\w+)/.exec(event.message ?? '')?.[1];
       if (level === undefined) {
-        const message = `its pods are refused: ${textAt(event, 'message')}`;
+        const message = `its pods are refused: ${event.message ?? ''}`;
         const repair = `kubectl describe daemonset ${name} -n ${namespace}`;
         return hasAgents ? [] : [{ ...base, check: 'agents', message, repair }];
       }
@@ -70,7 +69,7 @@ export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
 /** Explains an agent that waits for cert-manager's CSI driver. */
 export function missingDriverCause(
   facts: ClusterFacts,
-  pod: KubeObject,
+  pod: Pod,
 ): Pick<Finding, 'message' | 'repair'> | undefined {
   const isOfNode = ({ metadata }: KubeObject): boolean => metadata.name === nodeOf(pod);
   const node = itemsOf(facts.nodes).find(isOfNode);
@@ -88,8 +87,13 @@ export function missingDriverCause(
   };
 }
 
-function daemonSets({ workloads }: ClusterFacts, label: string, value: string): readonly KubeObject[] {
+function daemonSets({ workloads }: ClusterFacts, label: string, value: string): readonly Workload[] {
   return itemsOf(workloads)
     .filter(({ resource, object }) => resource.kind === 'DaemonSet' && labelsOf(object).get(label) === value)
     .map(({ object }) => object);
+}
+
+export function portOf({ spec }: Pod, name: string): number | undefined {
+  return spec?.containers.flatMap(({ ports }) => ports ?? []).find((port) => port.name === name)
+    ?.containerPort;
 }

@@ -9,8 +9,8 @@ import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { componentSelector, isReady, nodeOf } from '../cluster/components.ts';
-import { templatePolicy } from '../cluster/workloads.ts';
-import { activeCondition, labelsOf, listAt, textAt, textsAt, fieldOf } from '../base/json-field.ts';
+import { templateOf, templatePolicy } from '../cluster/workloads.ts';
+import { activeCondition, isFinished, labelsOf, ownerOf, type Pod, textsOf } from '../base/kube-types.ts';
 import type { PodProtection } from '../cluster/pod-protection.ts';
 import { describeCoverage, describeGaps } from '../cluster/proposal-findings.ts';
 import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload, type Problem } from './facts.ts';
@@ -95,8 +95,8 @@ export function checkReadable({ unreadablePolicies }: ClusterFacts): readonly Fi
 /** Finds policy labels on a workload or Job template. Only the pod template's label has an effect. */
 export function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
   return itemsOf(workloads).flatMap(({ resource, object }): readonly Finding[] => {
-    const [label] = [[], resource.template.slice(0, -2)].flatMap(
-      (place) => textsAt(object, ...place, 'metadata', 'labels').get(POLICY_LABEL) ?? [],
+    const [label] = [object, object.spec?.jobTemplate ?? {}].flatMap(
+      (each) => labelsOf(each).get(POLICY_LABEL) ?? [],
     );
     if (label === undefined || templatePolicy(object, resource) !== undefined) return [];
     const isJob = resource.kind === 'Job';
@@ -119,8 +119,8 @@ export function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Findi
 }
 
 function isActiveAndUnowned(job: KubeObject): boolean {
-  const isFinished = ['Complete', 'Failed'].some((type) => activeCondition(job, type) !== undefined);
-  return !isFinished && listAt(job, 'metadata', 'ownerReferences').length === 0;
+  const hasEnded = ['Complete', 'Failed'].some((type) => activeCondition(job, type) !== undefined);
+  return !hasEnded && ownerOf(job) === '';
 }
 
 /** Finds failed and unused policies. */
@@ -181,7 +181,7 @@ export function checkProposals({ proposals }: ClusterFacts): readonly Finding[] 
     if (failed === undefined) return [];
     const { namespace = '', name } = proposal.metadata;
     const subject = `WorkloadPolicyProposal ${objectKey(proposal)}`;
-    const message = `promotion failed: ${textAt(failed, 'message')}`;
+    const message = `promotion failed: ${failed.message}`;
     const repair = `kubectl describe workloadpolicyproposal ${name} -n ${namespace}`;
     return [{ check: 'promotions', severity: 'error', subject, message, repair }];
   });
@@ -192,7 +192,7 @@ export function checkLearning({ proposals, workloads }: ClusterFacts): readonly 
   const podSpecs = new Map(
     itemsOf(workloads).map(({ resource, object }) => [
       object.metadata.uid,
-      fieldOf(object, ...resource.template, 'spec'),
+      templateOf(object, resource).spec,
     ]),
   );
   return itemsOf(proposals).flatMap((object) => {
@@ -236,14 +236,14 @@ export function checkRequiredPlugins({ podObjects }: ClusterFacts): readonly Fin
   });
 }
 
-function problemsOf(pod: KubeObject): readonly Problem[] {
-  if (['Succeeded', 'Failed'].includes(textAt(pod, 'status', 'phase'))) return [];
-  const annotations = textsAt(pod, 'metadata', 'annotations');
-  const containers = [...listAt(pod, 'spec', 'initContainers'), ...listAt(pod, 'spec', 'containers')];
-  const requirements = containers.map((each) => {
-    const container = textAt(each, 'name');
-    return { container, requirement: pluginRequirement(annotations, container) };
-  });
+function problemsOf(pod: Pod): readonly Problem[] {
+  if (isFinished(pod)) return [];
+  const annotations = textsOf(pod.metadata.annotations);
+  const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
+  const requirements = containers.map(({ name: container }) => ({
+    container,
+    requirement: pluginRequirement(annotations, container),
+  }));
   const asksForAgent = [...annotations].some(
     ([name, value]) => name.startsWith(REQUIRED_PLUGINS_ANNOTATION) && value.includes(AGENT_PLUGIN),
   );
