@@ -59,6 +59,25 @@ int BPF_PROG(read_serial, __u32 fd, __u32 inode_number)
 	return serial;
 }
 
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, __u32);
+} lsm_called SEC(".maps");
+
+/* An LSM program attaches even if the BPF LSM is not active. Then the kernel never calls it. */
+SEC("?lsm/file_open")
+int BPF_PROG(probe_lsm_call, struct file *file, int earlier)
+{
+	__u32 zero = 0;
+	__u32 *called = bpf_map_lookup_elem(&lsm_called, &zero);
+
+	if (called)
+		*called = 1;
+	return earlier;
+}
+
 /* These two show whether the node can load and attach programs at the exec hook. */
 SEC("?lsm/bprm_creds_for_exec")
 int BPF_PROG(probe_lsm, struct linux_binprm *bprm, int earlier)

@@ -13,6 +13,7 @@ export const EXAMPLE_FACTS: NodeFacts = {
   lsmList: 'lockdown,capability,landlock,yama,apparmor,bpf',
   ringBuffer: { works: true },
   largeKeys: { works: true },
+  lsmCalled: false,
   lsmProgram: { works: true },
   fmodRetProgram: { works: true },
   lsmReentry: true,

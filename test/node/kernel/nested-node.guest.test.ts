@@ -1,17 +1,19 @@
-import { ok, strictEqual } from 'node:assert/strict';
+import { deepStrictEqual, ok, strictEqual } from 'node:assert/strict';
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile, stat } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import type { ExecEvent } from '@runtime-enforcer/agent/kernel/enforcer';
+import { isBpfLsmActive } from '@runtime-enforcer/agent/kernel/load/attachment';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { enforce, LISTED, createPlace, policyOf, type Place } from './bound-place.ts';
 import { PROGRAMS } from '../../harness/kernel/guest-files.ts';
-import { openKernel, type Kernel } from './kernel.ts';
+import { openKernel, probe, type Kernel } from './kernel.ts';
 
 const run = promisify(execFile);
 const FORBIDDEN = '/usr/bin/forbidden';
+const SECURITYFS = '/sys/kernel/security';
 const NODE_INIT = 1;
 
 /** The numbers of a process, from the guest's pid namespace down to its own. */
@@ -80,5 +82,19 @@ describe('a node that is a container', () => {
     });
     strictEqual(event.origin, 'exec');
     ok(event.pid > firstPid && event.pid < place.pid, `${event.pid}, outside ${place.pid}`);
+  });
+});
+
+describe('a node without securityfs', () => {
+  it('finds out whether the BPF LSM is active', async () => {
+    const isActive = (await readFile(`${SECURITYFS}/lsm`, 'utf8')).includes('bpf');
+    strictEqual(isActive, !(await readFile('/proc/cmdline', 'utf8')).includes(' lsm='));
+    await run('umount', [SECURITYFS]);
+    try {
+      const { facts, usable } = probe();
+      deepStrictEqual([facts.lsmList, isBpfLsmActive(facts), usable], [undefined, isActive, true]);
+    } finally {
+      await run('mount', ['-t', 'securityfs', 'securityfs', SECURITYFS]);
+    }
   });
 });

@@ -90,6 +90,11 @@ const BOOTS: readonly Boot[] = [
     suites: ['preemption'],
   })),
   {
+    title: `no BPF LSM, on Linux ${STABLE}`,
+    guest: { kernel: STABLE, append: 'lsm=landlock,lockdown,yama' },
+    suites: ['nested-node'],
+  },
+  {
     title: 'preemption as it is, on Linux 7',
     guest: { kernel: '7', cpus: 1 },
     suites: ['preemption'],

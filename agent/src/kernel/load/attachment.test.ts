@@ -90,7 +90,17 @@ describe('the LSM hook', () => {
     expect(problem({ ...EXAMPLE_FACTS, lsmList }, 'lsm')).toContain(`boot with ${option}.`);
   });
 
-  test('advises mounting securityfs if the module list is unreadable', () => {
+  test('is chosen without securityfs if the kernel called the probe', () => {
+    const attachment = chosen({
+      ...EXAMPLE_FACTS,
+      lsmList: undefined,
+      lsmCalled: true,
+      schedPreempt: '(full)',
+    });
+    expect(attachment).toEqual({ kind: 'lsm', programs: ['check_lsm'], reason: 'the BPF LSM is active.' });
+  });
+
+  test('advises mounting securityfs if the module list is unreadable, and the probe was not called', () => {
     expect(problem({ ...EXAMPLE_FACTS, lsmList: undefined }, 'lsm')).toContain('mount -t securityfs');
   });
 });
@@ -147,7 +157,7 @@ describe('fmod_ret', () => {
   test('advises to mount securityfs where it is not, and does not guess at lsm=', () => {
     const facts = { ...EXAMPLE_FACTS, lsmList: undefined, schedPreempt: '(full)' };
     expect(chosen(facts).degraded).toContain(
-      'Mount securityfs (mount -t securityfs securityfs /sys/kernel/security) and restart the agent',
+      'once securityfs is mounted (mount -t securityfs securityfs /sys/kernel/security)',
     );
     expect(chosen(facts).degraded).not.toContain('lsm=');
   });

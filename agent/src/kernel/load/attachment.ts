@@ -34,7 +34,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 const LSM_IS_SKIPPED = 'this kernel can skip an LSM program too, and rarely skips all of three programs.';
 const OTHER_REMEDY = "use a distribution's stock kernel of 5.10 or later";
 
-export const MOUNT_SECURITYFS = 'mount -t securityfs securityfs /sys/kernel/security';
+const MOUNT_SECURITYFS = 'mount -t securityfs securityfs /sys/kernel/security';
 
 type AttachmentFacts = Pick<
   NodeFacts,
@@ -45,14 +45,15 @@ type AttachmentFacts = Pick<
   | 'commandLine'
   | 'kernelConfig'
   | 'lsmList'
+  | 'lsmCalled'
   | 'lsmProgram'
   | 'fmodRetProgram'
   | 'lsmReentry'
 >;
 
-/** Whether the BPF LSM is in the kernel's list; programs load without it too, but are never called. */
-export function isBpfLsmActive(facts: Pick<NodeFacts, 'lsmList'>): boolean {
-  return facts.lsmList?.split(',').includes('bpf') ?? false;
+/** Whether the BPF LSM is in the kernel's list, or called the probe. Programs load without it too, but are never called. */
+export function isBpfLsmActive(facts: Pick<NodeFacts, 'lsmList' | 'lsmCalled'>): boolean {
+  return facts.lsmList?.split(',').includes('bpf') ?? facts.lsmCalled;
 }
 
 /** Whether the kernel does not run an LSM program while another task is preempted inside it on the same CPU. */
@@ -113,13 +114,13 @@ function whyNotLsm(facts: AttachmentFacts): string | undefined {
   const version = parseKernelVersion(facts.release);
   if (version === undefined || !isAtLeast(version, 5, 12))
     return `kernel ${facts.release} is older than 5.12, which the LSM program needs for its atomics.`;
-  if (facts.lsmList === undefined)
+  if (facts.lsmList === undefined && !facts.lsmCalled)
     return (
-      'whether the BPF LSM is active cannot be read from /sys/kernel/security/lsm; mount securityfs there ' +
-      `(${MOUNT_SECURITYFS}).`
+      whyNotLoaded(facts, facts.lsmProgram) ??
+      `the BPF LSM is not active (the kernel does not call its programs); boot with ${bootOption(undefined)}.`
     );
   if (!isBpfLsmActive(facts))
-    return `the BPF LSM is not active (lsm is '${facts.lsmList}'); boot with ${bootOption(facts.lsmList)}.`;
+    return `the BPF LSM is not active (lsm is '${facts.lsmList ?? ''}'); boot with ${bootOption(facts.lsmList)}.`;
   return whyNotLoaded(facts, facts.lsmProgram);
 }
 
@@ -151,12 +152,9 @@ function withLsm(facts: AttachmentFacts): string | undefined {
   const { lsmProgram, lsmList } = facts;
   if (!lsmProgram.works) return undefined;
   if (skipsLsmPrograms(facts)) {
-    const option =
-      lsmList === undefined || isBpfLsmActive(facts) ? '' : ` and boot it with ${bootOption(lsmList)}`;
+    const option = isBpfLsmActive(facts) ? '' : ` and boot it with ${bootOption(lsmList)}`;
     return `update to Linux 6.2 or later${option}`;
   }
-  if (lsmList === undefined)
-    return `mount securityfs (${MOUNT_SECURITYFS}) and restart the agent, which then finds out whether the BPF LSM is active`;
   return `boot with ${bootOption(lsmList)}`;
 }
 
@@ -172,7 +170,9 @@ function withoutPreemption(facts: AttachmentFacts): string | undefined {
  * Every module that is active, and the BPF LSM. A list without `integrity` makes kernels 5.12 to 6.3 panic at boot
  * if an IMA policy is loaded; they never show it in their list, and kernels without it ignore the name.
  */
-function bootOption(lsmList: string): string {
+function bootOption(lsmList: string | undefined): string {
+  if (lsmList === undefined)
+    return `the boot option that agent check prints once securityfs is mounted (${MOUNT_SECURITYFS})`;
   const others = lsmList.split(',').filter((name) => !['', 'integrity', 'bpf'].includes(name));
   return `lsm=${[...others, 'integrity', 'bpf'].join(',')}`;
 }

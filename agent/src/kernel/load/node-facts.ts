@@ -39,6 +39,8 @@ export interface NodeFacts {
   readonly lockdown: string | undefined;
   /** /sys/kernel/security/lsm: 'lockdown,capability,landlock,bpf'. */
   readonly lsmList: string | undefined;
+  /** Whether the kernel calls an LSM program. Probed only if `lsmList` is missing. */
+  readonly lsmCalled: boolean;
   readonly ringBuffer: Attempt;
   readonly largeKeys: Attempt;
   /** Load and attach of the smallest program; it is detached again. */
@@ -74,6 +76,7 @@ export const isCgroup2 = (magic: number | undefined): boolean => magic === CGROU
 /** Runs all probes and leaves nothing loaded. */
 export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts {
   const { objectPath, bpfFs = '/sys/fs/bpf', cgroupFs = '/sys/fs/cgroup' } = sources;
+  const lsmList = readText('/sys/kernel/security/lsm');
   return {
     architecture: arch(),
     release: release(),
@@ -83,7 +86,8 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
     seccompFiltered: /^Seccomp:\s*2$/m.test(readText('/proc/self/status') ?? ''),
     seesProcesses: isReadable('/proc/1/ns/mnt'),
     lockdown: readText('/sys/kernel/security/lockdown'),
-    lsmList: readText('/sys/kernel/security/lsm'),
+    lsmList,
+    lsmCalled: lsmList === undefined && isLsmCalled(native, objectPath),
     ringBuffer: attempt(() => tryMap(native, MAP_TYPE_RINGBUF, 0, 0, 65536, 0)),
     largeKeys: attempt(() => tryMap(native, MAP_TYPE_HASH, LARGE_KEY_BYTES, 4, 1, NO_PREALLOC)),
     lsmProgram: attempt(() => tryProgram(native, objectPath, 'probe_lsm')),
@@ -132,6 +136,23 @@ function tryProgram(native: Native, objectPath: string, name: string): void {
   } finally {
     object.close();
   }
+}
+
+function isLsmCalled(native: Native, objectPath: string): boolean {
+  let isCalled = false;
+  attempt(() => {
+    const object = native.load(objectPath, { programs: ['probe_lsm_call'] });
+    try {
+      const link = object.programs.get('probe_lsm_call')?.attach();
+      // Any open of a file calls the hook.
+      readText('/proc/cmdline');
+      link?.close();
+      isCalled = object.maps.get('lsm_called')?.lookup(new Uint8Array(4))?.some(Boolean) ?? false;
+    } finally {
+      object.close();
+    }
+  });
+  return isCalled;
 }
 
 function magicOf(native: Native, path: string): number | undefined {

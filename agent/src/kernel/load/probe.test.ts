@@ -56,11 +56,7 @@ describe('limits leave the node usable', () => {
   test.each<[Finding['name'], Partial<NodeFacts>, string]>([
     ['key-size', { largeKeys: refused('E2BIG') }, 'paths of more than 508 bytes'],
     ['hook', { ftraceSwitch: '0' }, 'No exec is checked, because the kernel does not call'],
-    [
-      'lockdown',
-      { lockdown: undefined, lsmList: undefined },
-      'mount it: mount -t securityfs securityfs /sys/kernel/security.',
-    ],
+    ['lockdown', { lockdown: undefined, lsmList: undefined }, 'because securityfs is not mounted'],
     [
       'hook',
       { lsmList: 'capability', schedPreempt: 'none voluntary (full)' },

@@ -1,7 +1,6 @@
 import {
   capitalized,
   chooseAttachment,
-  MOUNT_SECURITYFS,
   type Attachment,
   type AttachmentKind,
   type NoAttachment,
@@ -139,7 +138,8 @@ function judgeLockdown({ lockdown, lsmList }: NodeFacts): Finding {
     return {
       name: 'lockdown',
       state: 'limited',
-      sentence: `Kernel lockdown is not known, because securityfs is not mounted; mount it: ${MOUNT_SECURITYFS}.`,
+      sentence:
+        "Kernel lockdown is not known, because securityfs is not mounted. Only the level 'confidentiality' prevents enforcement.",
     };
   const level = /\[(\w+)\]/.exec(lockdown ?? '')?.[1];
   return level === 'confidentiality'
