@@ -1,16 +1,8 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import type { NewField } from '@runtime-enforcer/kubectl-plugin/doctor/rollback-check';
 import { toCodeList } from './markdown.ts';
 import type { Release } from './public-interface.ts';
 import { elementOf, fieldsOf, type ResourceDefinition } from './resource-definitions.ts';
-
-/** A field of a spec, or one value of it, that the first release does not have. The path `spec` stands for a new kind. */
-interface NewField {
-  readonly kind: string;
-  readonly path: string;
-  readonly value?: string;
-  readonly default?: unknown;
-  readonly since: string;
-}
 
 export interface FieldVersions {
   /** Oldest first, ending with this version. */
@@ -24,7 +16,7 @@ export function findFieldVersions(
   releases: readonly Release[],
 ): FieldVersions {
   const versions = [...new Set([...releases.map(({ version }) => version), PRODUCT_VERSION])];
-  const fields = definitions.flatMap(({ kind, schema }) => {
+  const fields = definitions.flatMap(({ kind, plural, schema }) => {
     const sinceOf = (name: string): string =>
       releases.find(({ entries }) => entries.includes(`field ${kind} ${name}`))?.version ?? PRODUCT_VERSION;
     return Array.from(fieldsOf(schema))
@@ -32,12 +24,18 @@ export function findFieldVersions(
       .flatMap(([path, field]): NewField[] => {
         const since = sinceOf(path);
         const values = (elementOf(field).element.enum ?? [])
-          .map((value) => ({ kind, path, value: String(value), since: sinceOf(`${path}=${String(value)}`) }))
+          .map((value) => ({
+            kind,
+            plural,
+            path,
+            value: String(value),
+            since: sinceOf(`${path}=${String(value)}`),
+          }))
           .filter((each) => each.since !== since);
         const parent = path.replace(/(\.\*|\[\])?(^|\.)\w+$/, '');
         return since === (parent === '' ? versions[0] : sinceOf(parent))
           ? values
-          : [{ kind, path, since, default: field.default }, ...values];
+          : [{ kind, plural, path, since, default: field.default }, ...values];
       });
   });
   return { versions, fields };

@@ -171,8 +171,27 @@ export const ROOT: CommandSpec = {
       name: 'doctor',
       summary: 'Diagnose problems and suggest repair commands',
       details: 'Exits with 3 if it finds an error or a warning.',
-      options: [outputOption(...DATA_FORMATS)],
-      examples: [['doctor', 'Check the installation and all bound workloads']],
+      options: [
+        {
+          flags: '--nodes',
+          help: 'only check whether the nodes can run the agent, with a short-lived pod on each',
+        },
+        {
+          flags: '--image <image>',
+          help: "with --nodes: the agent's image (default: the installed one, or the chart's)",
+        },
+        { flags: '-l, --selector <selector>', help: 'with --nodes: check only the nodes with these labels' },
+        {
+          flags: '--rollback-to <version>',
+          help: 'only name the objects with fields that this release does not have',
+        },
+        outputOption(...DATA_FORMATS),
+      ],
+      examples: [
+        ['doctor', 'Check the installation and all bound workloads'],
+        ['doctor --nodes', 'Check the nodes before the installation'],
+        ['doctor --rollback-to 0.1.0', 'Check the policies before a rollback'],
+      ],
       load: async () => (await import('../commands/doctor.ts')).doctor,
     },
     {

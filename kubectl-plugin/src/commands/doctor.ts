@@ -1,18 +1,38 @@
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { RunCommand } from '../cluster/command-context.ts';
-import { runtimeLines } from '../doctor/agent-checks.ts';
-import { diagnose } from '../doctor/diagnose.ts';
-import { gatherFacts } from '../doctor/gather-facts.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
+import { findComponents } from '../cluster/components.ts';
+import { ignoreForbidden, listObjects, NODES } from '../cluster/objects.ts';
+import { runtimeLines } from '../doctor/agent-checks.ts';
+import { bySeverity, diagnose } from '../doctor/diagnose.ts';
+import type { Finding } from '../doctor/facts.ts';
+import { gatherFacts } from '../doctor/gather-facts.ts';
+import { checkNodes, mergeNodeFindings } from '../doctor/node-check.ts';
+import { checkRollback, fieldsAfter } from '../doctor/rollback-check.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 
+const DEFAULT_IMAGE = `localhost/runtime-enforcer/agent:${PRODUCT_VERSION}`;
+const LINUX_NODES = 'kubernetes.io/os=linux';
+/** Two releases have this version. */
+const FIRST_VERSION = '0.1.0';
+
+interface Report {
+  readonly findings: readonly Finding[];
+  /** Printed below the findings of a table. */
+  readonly lines: readonly string[];
+}
+
 /** `doctor`: prints findings and repair commands. Errors and warnings cause exit code 3. */
-export const doctor: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
+export const doctor: RunCommand = async (context, _operands, options) => {
+  const { terminal } = context;
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
+  const examine = chooseExamination(options);
   if (terminal.interactive) terminal.note('Checking the cluster...');
-  const facts = await gatherFacts(await connect(), now());
-  const findings = diagnose(facts);
+  const report = await examine(context, options);
+  const findings = report.findings.toSorted(bySeverity);
   const wrong = findings.filter(({ severity }) => severity !== 'note').length;
   const exitCode = wrong > 0 ? EXIT_FINDING : EXIT_OK;
   if (isDataFormat(format)) {
@@ -25,7 +45,54 @@ export const doctor: RunCommand = async ({ terminal, connect, now }, _operands, 
     terminal.write(`${paint[severity](severity.padEnd(7))} ${escapeUnprintable(`${subject}: ${message}`)}\n`);
     if (repair !== undefined) terminal.write(`        ${escapeUnprintable(repair)}\n`);
   }
-  for (const line of runtimeLines(facts)) terminal.write(`${escapeUnprintable(line)}\n`);
+  for (const line of report.lines) terminal.write(`${escapeUnprintable(line)}\n`);
   terminal.write(wrong === 0 ? `${green('No problems found.')}\n` : `${counted(wrong, 'problem')} found.\n`);
   return exitCode;
+};
+
+type Examine = (context: CommandContext, options: CommandOptions) => Promise<Report>;
+
+function chooseExamination(options: CommandOptions): Examine {
+  const isRollback = options.text('rollback-to') !== undefined;
+  if (options.flag('nodes')) {
+    if (isRollback) throw new UsageError('--nodes and --rollback-to cannot be combined');
+    return examineNodes;
+  }
+  for (const name of ['image', 'selector'])
+    if (options.text(name) !== undefined) throw new UsageError(`--${name} needs --nodes`);
+  return isRollback ? examineRollback : examineInstallation;
+}
+
+const examineInstallation: Examine = async ({ connect, now }) => {
+  const facts = await gatherFacts(await connect(), now());
+  return { findings: diagnose(facts), lines: runtimeLines(facts) };
+};
+
+const examineRollback: Examine = async ({ connect }, options) => {
+  const version = options.text('rollback-to') ?? '';
+  const fields = fieldsAfter(version);
+  const findings = await checkRollback((await connect()).client, fields);
+  const hint = `Two releases have the version ${FIRST_VERSION}, and this is the check for the first. If the CRD of yours has allowedPatterns, use --rollback-to ${FIRST_VERSION}+2.`;
+  return { findings, lines: version.endsWith(FIRST_VERSION) && findings.length > 0 ? [hint] : [] };
+};
+
+const examineNodes: Examine = async ({ connect, flags, interruption }, options) => {
+  const { client } = await connect();
+  const selector = [LINUX_NODES, options.text('selector')].filter(Boolean).join(',');
+  const nodes = await listObjects(client, NODES, undefined, selector);
+  if (nodes.length === 0)
+    throw new PluginError(`no node matches ${selector}`, 'kubectl get nodes --show-labels');
+  const [agent] = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
+  const image = options.text('image') ?? agent?.spec?.containers[0]?.image ?? DEFAULT_IMAGE;
+  const signal = interruption();
+  const results = await checkNodes(nodes, { client, image, namespace: flags.namespace, signal }).catch(
+    (error: unknown) => {
+      throw signal.aborted
+        ? new PluginError('interrupted', 'run the command again', { cause: error })
+        : error;
+    },
+  );
+  const usable = results.filter(({ findings }) => findings.every(({ severity }) => severity !== 'error'));
+  const line = `${usable.length} of ${counted(nodes.length, 'node')} can run the agent.`;
+  return { findings: mergeNodeFindings(results), lines: [line] };
 };

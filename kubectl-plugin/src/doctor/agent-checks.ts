@@ -11,6 +11,7 @@ import { isReady, nodeOf } from '../cluster/components.ts';
 import type { Node, Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Known, type Problem } from './facts.ts';
+import { findPullFailures } from './image-checks.ts';
 import { checkExpiry, installCommand, logsOf } from './installation-checks.ts';
 import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
 
@@ -24,7 +25,10 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
   if (agents.value.length === 0 && refusals.length === 0)
     return [{ ...base, subject: 'agent', message: 'no agent pods found', repair: install }];
   const findings: Finding[] = [...refusals];
-  for (const agent of agents.value.filter((each) => !isReady(each))) {
+  // `checkImages` reports pending pods without an image.
+  const lacksImage = (pod: Pod): boolean =>
+    pod.status?.phase === 'Pending' && findPullFailures(pod).length > 0;
+  for (const agent of agents.value.filter((each) => !isReady(each) && !lacksImage(each))) {
     const advice = nriAdvice(nodes, agent);
     const samples = itemsOf(parseMetrics(agentMetrics.get(objectKey(agent))));
     const cause = missingDriverCause(facts, agent) ??
@@ -169,6 +173,13 @@ function enforcementWarnings(agent: Pod, samples: readonly Sample[]): readonly C
   if (unchecked > 0) {
     const message = `the container runtime started ${counted(unchecked, 'container')} that the agent had refused and could not bind: they run unchecked`;
     warn(message, 'kubectl get events -A --field-selector reason=ContainerUnchecked');
+  }
+  if (valueOf(samples, 'export_misconfigured') === 1) {
+    const { namespace = '', name } = agent.metadata;
+    warn(
+      'a setting of the OTLP export is invalid, so violations reach no collector; correct the one that the log names',
+      `kubectl logs -n ${namespace} ${name} | grep 'export is disabled'`,
+    );
   }
   const override = samples.find(({ name }) => name === 'override_info')?.labels.get('override') ?? '';
   if (override !== '' && override !== 'none')

@@ -63,6 +63,7 @@ async function healthy(): Promise<ClusterFacts> {
     controllers: known([pod('controller-1', 'n1')]),
     nodes: known([node('n1')]),
     agentMetrics: new Map([['runtime-enforcer/agent-1', known(METRICS)]]),
+    pendingPods: known([]),
     csiNodes: known([]),
     creationFailures: known([]),
     privilegedNamespaces: known([]),
@@ -85,6 +86,28 @@ const metrics = (from: string, to: string): Partial<ClusterFacts> => ({
 describe('diagnose', () => {
   it('finds nothing in a healthy cluster', async () => {
     expect(await findings({})).toEqual([]);
+  });
+
+  it.each([
+    ['localhost/runtime-enforcer/agent:1', /^npm run images -- --push \S+ && helm upgrade .* -f \S+$/],
+    ['localhost:5000/agent:1', /^kubectl describe pod a -n runtime-enforcer$/],
+  ])('reports the image %s that cannot be pulled once', async (image, repair) => {
+    const containerStatuses = [{ image, state: { waiting: { reason: 'ImagePullBackOff' } } }];
+    const pods = known(['a', 'b'].map((name) => pod(name, 'n1', { phase: 'Pending', containerStatuses })));
+    expect(await findings({ agents: pods, pendingPods: pods })).toMatchObject([
+      {
+        check: 'images',
+        severity: 'error',
+        subject: '2 pods in runtime-enforcer',
+        repair: expect.stringMatching(repair) as string,
+      },
+    ]);
+  });
+
+  it('warns about an invalid setting of the export', async () => {
+    expect(await findings(metrics('_degraded 0', '_export_misconfigured 1'))).toMatchObject([
+      { severity: 'warning', message: expect.stringContaining('OTLP export is invalid') as string },
+    ]);
   });
 
   it('notes each container whose start was not learned', async () => {
@@ -418,6 +441,18 @@ describe('diagnose', () => {
     expect((await findings({ policies, workloads: unseen })).map(({ check }) => check)).toEqual([
       'permissions',
     ]);
+  });
+
+  it.each([
+    ['deploy-web', 'Deployment', {}, 'kubectl runtime-enforcer bind deployment/web deploy-web -n shop'],
+    ['web', 'StatefulSet', {}, 'kubectl runtime-enforcer bind statefulset/web web -n shop'],
+    ['deploy-web', 'StatefulSet', {}, 'kubectl delete workloadpolicy deploy-web -n shop'],
+    ['deploy-web', 'Deployment', naming('other'), undefined],
+    ['job-web', 'Job', {}, undefined],
+  ])('advises on the unused policy %s beside a %s %j', async (name, kind, template, repair) => {
+    const workloads = known([workload(kind, { spec: { template } })]);
+    const found = await findings({ policies: known([unused(name)]), workloads });
+    expect(found.map((finding) => finding.repair)).toEqual([repair]);
   });
 
   it('reports misplaced labels, except on owned or finished Jobs', async () => {

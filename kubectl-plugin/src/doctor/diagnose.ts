@@ -1,5 +1,6 @@
 import { checkAgentMetrics, checkAgents, checkRuntimes } from './agent-checks.ts';
 import type { ClusterFacts, Finding, Severity } from './facts.ts';
+import { checkImages } from './image-checks.ts';
 import {
   checkAdmission,
   checkCertificates,
@@ -19,6 +20,7 @@ import {
 
 const CHECKS: readonly ((facts: ClusterFacts) => readonly Finding[])[] = [
   checkCustomResources,
+  checkImages,
   checkControllers,
   checkAdmission,
   checkWebhookCall,
@@ -61,7 +63,9 @@ export function diagnose(facts: ClusterFacts): readonly Finding[] {
     const repair = 'kubectl auth can-i --list';
     return [{ check: 'permissions', severity: 'warning', subject: name, message, repair }];
   });
-  return [...CHECKS.flatMap((check) => check(facts)), ...blind].toSorted(
-    (one, other) => RANK[one.severity] - RANK[other.severity],
-  );
+  return [...CHECKS.flatMap((check) => check(facts)), ...blind].toSorted(bySeverity);
+}
+
+export function bySeverity(one: Finding, other: Finding): number {
+  return RANK[one.severity] - RANK[other.severity];
 }

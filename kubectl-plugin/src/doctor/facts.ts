@@ -22,6 +22,8 @@ export interface ClusterFacts {
   readonly admissionPolicies: Known<readonly KubeObject[]>;
   readonly agents: Known<readonly Pod[]>;
   readonly controllers: Known<readonly Pod[]>;
+  /** The pods of all components that have not started. */
+  readonly pendingPods: Known<readonly Pod[]>;
   readonly nodes: Known<readonly Node[]>;
   readonly csiNodes: Known<readonly KubeObject[]>;
   /** The Events of DaemonSets that could not create a pod. */

@@ -40,7 +40,7 @@ const METRICS_PORT = 'metrics';
 const METRICS_TIMEOUT_MS = 5_000;
 /** About 100 times the usual size. */
 const MAX_METRICS_BYTES = 4 * 1024 * 1024;
-const PARALLEL_AGENTS = 16;
+const PARALLEL_NODES = 16;
 /** Longer than the API server waits for any webhook. */
 const WEBHOOK_TIMEOUT_MS = 40_000;
 
@@ -68,7 +68,8 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
     findContainerEvents(client, undefined),
   ]);
   const controllers = mapKnown(components, ({ controller }) => controller);
-  const [csiNodes, creationFailures, privilegedNamespaces, webhookFailure] = await Promise.all([
+  const [pendingPods, csiNodes, creationFailures, privilegedNamespaces, webhookFailure] = await Promise.all([
+    known(listPendingPods(client)),
     list(CSI_NODES),
     known(listCreationFailures(client)),
     list(NAMESPACES, PRIVILEGED_LABEL),
@@ -85,6 +86,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
     admissionPolicies,
     agents,
     controllers,
+    pendingPods,
     nodes,
     csiNodes,
     creationFailures,
@@ -115,6 +117,11 @@ async function listWorkloads(client: ApiClient) {
     ),
   );
   return lists.flat();
+}
+
+async function listPendingPods(client: ApiClient): Promise<readonly Pod[]> {
+  const query = { labelSelector: PRODUCT_SELECTOR, fieldSelector: 'status.phase=Pending' };
+  return (await listAllPages(client, { path: collectionPath(PODS), query })).objects;
 }
 
 async function listCreationFailures(client: ApiClient): Promise<readonly Event[]> {
@@ -155,19 +162,31 @@ async function metricsOf(
   client: ApiClient,
   agents: readonly Pod[],
 ): Promise<ReadonlyMap<string, Known<string>>> {
-  const metrics = new Map<string, Known<string>>();
-  const waiting = [...agents];
+  return new Map(
+    await mapInParallel(agents, async (agent) => [objectKey(agent), await scrape(client, agent)] as const),
+  );
+}
+
+/** Maps a few items at a time, in order. After a failure it starts no further item, and throws when the others have ended. */
+export async function mapInParallel<T, U>(items: readonly T[], map: (item: T) => Promise<U>): Promise<U[]> {
+  const results: U[] = [];
+  const errors: unknown[] = [];
+  const waiting = items.entries();
   const worker = async (): Promise<void> => {
-    for (let agent = waiting.pop(); agent !== undefined; agent = waiting.pop()) {
-      metrics.set(objectKey(agent), await scrape(client, agent));
-    }
+    for (const [index, item] of waiting) if (errors.length === 0) results[index] = await map(item);
   };
-  await Promise.all(Array.from({ length: PARALLEL_AGENTS }, worker));
-  return metrics;
+  await Promise.all(
+    Array.from(
+      { length: PARALLEL_NODES },
+      async () => await worker().catch((error: unknown) => errors.push(error)),
+    ),
+  );
+  if (errors.length > 0) throw errors[0];
+  return results;
 }
 
 /** The response is untrusted, so its duration and size are limited. */
-async function readText(client: ApiClient, path: string, signal: AbortSignal): Promise<string> {
+export async function readText(client: ApiClient, path: string, signal: AbortSignal): Promise<string> {
   const body = await client.stream({ path, signal });
   const chunks: Buffer[] = [];
   let bytes = 0;
@@ -205,7 +224,7 @@ async function scrape(client: ApiClient, agent: Pod): Promise<Known<string>> {
 }
 
 /** `checkCustomResources` reports a missing CRD. */
-function ignoreMissingKind(error: unknown): readonly KubeObject[] {
+export function ignoreMissingKind(error: unknown): readonly KubeObject[] {
   if (isMissingKind(error)) return [];
   throw error;
 }

@@ -42,8 +42,13 @@ export function checkControllers(facts: ClusterFacts): readonly Finding[] {
   if (pods.length === 0)
     return [{ ...base, message: 'no controller pods found', repair: installCommand(facts) }];
   if (pods.some(isReady)) return [];
-  const [pod] = pods;
-  return [{ ...base, message: 'no controller is ready', ...(pod && { repair: logsOf(pod) }) }];
+  return pods.slice(0, 1).map((pod) => {
+    const { namespace = '', name } = pod.metadata;
+    // A pod that has not started has no log.
+    const repair =
+      pod.status?.phase === 'Pending' ? `kubectl describe pod ${name} -n ${namespace}` : logsOf(pod);
+    return { ...base, message: 'no controller is ready', repair };
+  });
 }
 
 export function checkAdmission(facts: ClusterFacts): readonly Finding[] {

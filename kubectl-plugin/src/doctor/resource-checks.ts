@@ -5,7 +5,8 @@ import {
   pluginRequirement,
   REQUIRED_PLUGINS_ANNOTATION,
 } from '@runtime-enforcer/api/platform/required-plugins';
-import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
+import { workloadFromPod, workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { componentSelector, isReady, nodeOf } from '../cluster/components.ts';
@@ -126,7 +127,8 @@ function isActiveAndUnowned(job: KubeObject): boolean {
 /** Finds failed and unused policies. */
 export function checkPolicies({ policies, pods, workloads }: ClusterFacts): readonly Finding[] {
   const used = pods.ok && workloads.ok ? namedPolicies(pods.value, workloads.value) : undefined;
-  return itemsOf(policies).flatMap(({ metadata, spec, status }): readonly Finding[] => {
+  return itemsOf(policies).flatMap((policy): readonly Finding[] => {
+    const { metadata, spec, status } = policy;
     const { namespace, name } = metadata;
     const subject = `WorkloadPolicy ${namespace}/${name}`;
     const show = `kubectl runtime-enforcer policy show ${name} -n ${namespace}`;
@@ -152,12 +154,44 @@ export function checkPolicies({ policies, pods, workloads }: ClusterFacts): read
       });
     const bindsItself = spec.binding.autoBind || spec.binding.namespaceDefault === true;
     if (used?.has(`${namespace}/${name}`) === false && !bindsItself) {
-      const message = 'no pod or workload uses the policy';
-      const repair = `kubectl delete workloadpolicy ${name} -n ${namespace}`;
-      findings.push({ check: 'unused-policies', severity: 'note', subject, message, repair });
+      findings.push({
+        check: 'unused-policies',
+        severity: 'note',
+        subject,
+        ...adviseOnUnused(policy, itemsOf(workloads)),
+      });
     }
     return findings;
   });
+}
+
+/** Binds the policy's workload if that exists and names no other policy. Only a policy without a workload is deleted. */
+function adviseOnUnused(
+  { metadata: { namespace, name }, spec }: WorkloadPolicy,
+  workloads: readonly KnownWorkload[],
+): Pick<Finding, 'message' | 'repair'> {
+  const message = 'no pod or workload uses the policy';
+  const target = spec.binding.workload ?? workloadOfProposal(name);
+  // Custom workloads and ReplicaSets are not among the facts.
+  if (target !== undefined && (target.kind.includes('.') || target.kind === 'ReplicaSet'))
+    return { message: `${message}; it is for ${target.kind} ${target.name}` };
+  const found = workloads.find(
+    ({ resource, object: { metadata } }) =>
+      metadata.namespace === namespace &&
+      metadata.name === (target?.name ?? name) &&
+      resource.kind === (target?.kind ?? resource.kind),
+  );
+  if (found === undefined)
+    return { message, repair: `kubectl delete workloadpolicy ${name} -n ${namespace}` };
+  const { resource, object } = found;
+  const workload = `${resource.kind} ${object.metadata.name}`;
+  const other = templatePolicy(object, resource);
+  if (other) return { message: `${message}; ${workload} uses ${other}` };
+  if (resource.kind === 'Job') return { message: `${message}; recreate ${workload} with the policy label` };
+  return {
+    message: `${message}; ${workload} is not bound to it yet`,
+    repair: `kubectl runtime-enforcer bind ${resource.singular}/${object.metadata.name} ${name} -n ${namespace}`,
+  };
 }
 
 /** Includes templates, because a CronJob or a workload scaled to zero may have no pods. */

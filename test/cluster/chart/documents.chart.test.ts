@@ -1,11 +1,10 @@
 import { readFileSync } from 'node:fs';
-import { symlink, writeFile } from 'node:fs/promises';
+import { symlink } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { readCommand } from '@runtime-enforcer/agent/commands/command';
+import { createCheckPod } from '@runtime-enforcer/kubectl-plugin/doctor/node-check-pod';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parse } from 'yaml';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
-import { createObject } from '../../harness/control-plane/create-object.ts';
 import { type PluginRunner, createPluginRunner } from '../../harness/plugin/plugin-runner.ts';
 import { type DocumentBlock, documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
@@ -15,7 +14,6 @@ import { installForeignResources } from '../../harness/chart/foreign-resources.t
 import { renderChart } from '../../harness/chart/render-chart.ts';
 import { type PodSpec, workloadOf } from '../../harness/chart/rendered-pods.ts';
 
-const NODES = ['node-1', 'node-2.example'];
 const INSTALL = commandsOf('operate/install.md');
 const UPGRADE = commandsOf('operate/upgrade.md', (page) => page.slice(0, page.indexOf('\n## ')));
 const BREAK_GLASS = commandsOf('operate/break-glass.md');
@@ -24,7 +22,6 @@ const BESIDE = [
   ...commandsOf('operate/troubleshooting.md', from('The debugger')),
 ];
 const UNINSTALL = commandsOf('operate/upgrade.md', from('Uninstall'));
-const CHECK = blocksOf('operate/install.md').find(({ text }) => text.startsWith('# check.yaml'))?.text ?? '';
 
 type Excerpt = (page: string) => string;
 
@@ -51,10 +48,7 @@ describe('documented commands', () => {
     plane = await startControlPlane();
     reader = await createPluginRunner(plane, 'default');
     await symlink(join(REPOSITORY, 'charts'), join(reader.directory, 'charts'));
-    await writeFile(join(reader.directory, 'check.yaml'), CHECK);
     await installForeignResources(plane.admin.client, printProgress);
-    for (const name of NODES)
-      await createObject(plane.admin.client, { apiVersion: 'v1', kind: 'Node', metadata: { name } });
   });
   afterAll(async () => {
     await reader.stop();
@@ -76,9 +70,8 @@ describe('documented commands', () => {
       }
     };
     const isInstallation = (command: string): boolean => command.startsWith('helm install ');
+    await run('kubectl create namespace runtime-enforcer');
     await each(INSTALL.filter((command) => !isInstallation(command)));
-    const jobs = await run('kubectl -n runtime-enforcer get jobs -o name');
-    expect(jobs.trim().split('\n')).toEqual(NODES.map((node) => `job.batch/check-${node}`));
 
     await run('kubectl create namespace shop');
     const isCrdDeletion = (command: string): boolean => command.startsWith('kubectl delete crd ');
@@ -102,14 +95,14 @@ describe('documented commands', () => {
   });
 });
 
-it('the check Job has the privileges and mounts of the agent, plus the runtime configuration', async () => {
-  const { template } = (parse(CHECK) as { spec: { template: { spec: PodSpec } } }).spec;
-  const [container] = template.spec.containers;
+it('the pod of doctor --nodes has the privileges and mounts of the agent, plus the runtime configuration', async () => {
+  const pod = createCheckPod({ metadata: { name: 'node-1' } }, 'agent').spec as unknown as PodSpec;
+  const [container] = pod.containers;
   expect(readCommand(container.args ?? [], {})).toMatchObject({ name: 'check' });
   const agent = workloadOf(await renderChart(), 'agent');
   expect(container.securityContext).toEqual(agent.container.securityContext);
-  expect(template.spec['securityContext']).toEqual(agent.pod['securityContext']);
-  expect(template.spec['hostPID']).toBe(agent.pod['hostPID']);
+  expect(pod['securityContext']).toEqual(agent.pod['securityContext']);
+  expect(pod['hostPID']).toBe(agent.pod['hostPID']);
   const paths = new Set(agent.container.volumeMounts.map(({ mountPath }) => mountPath));
   expect(container.volumeMounts.filter(({ mountPath }) => !paths.has(mountPath))).toEqual([
     { name: 'runtime-configuration', mountPath: '/etc/containerd', readOnly: true },

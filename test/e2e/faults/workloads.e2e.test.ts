@@ -1,11 +1,9 @@
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { SHORT_KINDS } from '@runtime-enforcer/api/resources/workload';
+import { createCheckPod } from '@runtime-enforcer/kubectl-plugin/doctor/node-check-pod';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { eventually } from '../../harness/runner/eventually.ts';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { FORBIDDEN_LOOP_PATHS, startForbiddenLoop } from '../../harness/whole-cluster/forbidden-loop.ts';
@@ -300,24 +298,21 @@ describe('the capabilities of the agent', () => {
     { capability: 'PERFMON', expected: 'This process may not use BPF: it lacks CAP_PERFMON.' },
     { capability: 'SYS_RESOURCE', expected: 'This node can run the agent.' },
     { capability: 'SYS_PTRACE', expected: 'This process may not inspect container processes' },
-  ])('the documented agent check Job without $capability: $expected', async ({ capability, expected }) => {
-    const page = await readFile(join(REPOSITORY, 'docs/operate/install.md'), 'utf8');
-    const [, job = expect.fail('the page has no Job')] =
-      /^```yaml\n(# check\.yaml[^]*?)^```/m.exec(page) ?? [];
+  ])('agent check without $capability: $expected', async ({ capability, expected }) => {
     const image = await operator.kubectl(
       `get daemonset ${AGENTS} -o jsonpath={.spec.template.spec.containers[0].image}`,
     );
     const name = `check-${capability.toLowerCase().replace('_', '-')}`;
-    const text = job
-      .replace('nodeName: NODE', `nodeName: ${NODE_NAME}`)
-      .replace('name: check-NODE', `name: ${name}`)
-      .replace(/image: .*/, `image: ${image}`)
-      .replace(ALL, without(capability).join(', '));
+    const pod = createCheckPod({ metadata: { name: NODE_NAME } }, image);
+    const text = JSON.stringify({ ...pod, metadata: { name, labels: { check: name } } }).replace(
+      JSON.stringify(ALL.split(', ')),
+      JSON.stringify(without(capability)),
+    );
     await operator.kubectl('apply -f -', text);
     await eventually(
       'the check has ended',
       async () => {
-        const log = await operator.kubectl(`logs -l job-name=${name} --tail=-1`);
+        const log = await operator.kubectl(`logs -l check=${name} --tail=-1`).catch(() => '');
         if (!log.includes('the agent')) return undefined;
         expect(log).toContain(expected);
         return true;

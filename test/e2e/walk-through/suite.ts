@@ -10,6 +10,7 @@ export const run: RunSuite = async (report, scope) => {
   if (scope === 'whole') {
     await runWholeCluster('namespace', report, { applications: true });
     await runWholeCluster('updates', report);
+    await runWholeCluster('node-check', report);
     return await runWholeCluster('doctor', report);
   }
   report.note(

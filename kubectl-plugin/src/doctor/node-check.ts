@@ -1,0 +1,150 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { ApiError, isNotFound } from '@runtime-enforcer/kube/api-error';
+import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
+import { isFinished, type Node, type Pod, type Stored } from '../base/kube-types.ts';
+import { isReady } from '../cluster/components.ts';
+import { getObject, PODS } from '../cluster/objects.ts';
+import { counted } from '../output/named.ts';
+import type { Finding, Severity } from './facts.ts';
+import { mapInParallel, readText } from './gather-facts.ts';
+import { describePullFailure, findPullFailures, PUSH_COMMAND } from './image-checks.ts';
+import { CHECK_DEADLINE_SECONDS, createCheckPod } from './node-check-pod.ts';
+
+const POLL_MS = 1_000;
+/** A new namespace gets its service account within seconds, and admits no pod until then. */
+const ACCOUNT_ATTEMPTS = 30;
+const SHOWN_NODES = 3;
+const CHECK_LINE = /^(limited|MISSING|unknown) +(\S+) +(.*)$/gm;
+const VERDICT = /^This node can(not)? run the agent/m;
+
+export interface NodeCheck {
+  readonly client: ApiClient;
+  readonly image: string;
+  /** Where the pods run. Absent: a namespace that exists only during the check. */
+  readonly namespace: string | undefined;
+  readonly signal: AbortSignal;
+}
+
+type NodeFinding = Omit<Finding, 'subject'>;
+
+export interface NodeResult {
+  readonly node: string;
+  readonly findings: readonly NodeFinding[];
+}
+
+/** Runs `agent check` on each node. Deletes what it created, also after an error or an interruption. */
+export async function checkNodes(nodes: readonly Node[], check: NodeCheck): Promise<NodeResult[]> {
+  const { client } = check;
+  const namespace = check.namespace ?? (await createNamespace(client));
+  try {
+    return await mapInParallel(nodes, async (node) => ({
+      node: node.metadata.name,
+      findings: isReady(node)
+        ? await checkNode(node, namespace, check)
+        : [notChecked('the node is not ready')],
+    }));
+  } finally {
+    if (check.namespace === undefined)
+      await remove(client, objectPath({ resource: NAMESPACES, name: namespace }));
+  }
+}
+
+/** Reports a finding that several nodes share once. */
+export function mergeNodeFindings(results: readonly NodeResult[]): Finding[] {
+  const all = results.flatMap(({ node, findings }) => findings.map((finding) => ({ node, finding })));
+  return [...Map.groupBy(all, ({ finding }) => JSON.stringify(finding)).values()].flatMap((group) => {
+    const names = group
+      .slice(0, SHOWN_NODES)
+      .map(({ node }) => node)
+      .join(', ');
+    const more = group.length > SHOWN_NODES ? ', …' : '';
+    const subject =
+      group.length === 1 ? `node ${names}` : `${counted(group.length, 'node')} (${names}${more})`;
+    return group.slice(0, 1).map(({ finding }) => ({ ...finding, subject }));
+  });
+}
+
+/** Converts the output of `agent check`. Output without a verdict is an error. */
+export function parseCheckOutput(text: string): NodeFinding[] {
+  if (!VERDICT.test(text)) return [notChecked(`agent check failed: ${text.trim().split('\n').at(-1) ?? ''}`)];
+  return Array.from(text.matchAll(CHECK_LINE), ([, state, name = '', message = '']) => {
+    // A limited hook lets execs pass unchecked. Other limits, such as a missing validator, are usual.
+    const severity: Severity = state === 'MISSING' ? 'error' : name === 'hook' ? 'warning' : 'note';
+    return { check: `node-${name}`, severity, message: `${name}: ${message}` };
+  });
+}
+
+async function checkNode(node: Node, namespace: string, check: NodeCheck): Promise<NodeFinding[]> {
+  const { client, signal } = check;
+  const { name } = (await createPod(node, namespace, check)).metadata;
+  const reference = { resource: PODS, namespace, name };
+  try {
+    let pod: Pod | undefined;
+    for (let waitedMs = 0; waitedMs < CHECK_DEADLINE_SECONDS * 1_000; waitedMs += POLL_MS) {
+      await delay(POLL_MS, undefined, { signal });
+      pod = await getObject(client, PODS, reference);
+      const [failure] = findPullFailures(pod);
+      if (failure !== undefined) {
+        const advice =
+          'name another image with --image, or with -n a namespace whose default service account may pull it';
+        return [{ ...notChecked(`${describePullFailure(failure)}; ${advice}`), repair: PUSH_COMMAND }];
+      }
+      if (isFinished(pod)) break;
+    }
+    const state = pod?.status?.containerStatuses?.[0]?.state;
+    if (state?.terminated === undefined || state.terminated.message !== undefined) {
+      const why = state?.terminated?.message ?? state?.waiting?.message ?? pod?.status?.message;
+      return [notChecked(why ?? `its pod did not finish within ${CHECK_DEADLINE_SECONDS} s`)];
+    }
+    try {
+      return parseCheckOutput(
+        await readText(client, objectPath({ ...reference, subresource: 'log' }), signal),
+      );
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error;
+      return [notChecked(`cannot read the log of its pod: ${error.serverMessage}`)];
+    }
+  } finally {
+    await remove(client, objectPath(reference));
+  }
+}
+
+async function createNamespace(client: ApiClient): Promise<string> {
+  const metadata = {
+    generateName: 'runtime-enforcer-check-',
+    labels: { 'pod-security.kubernetes.io/enforce': 'privileged' },
+  };
+  const body = { apiVersion: 'v1', kind: 'Namespace', metadata };
+  return ((await client.request({ method: 'POST', path: collectionPath(NAMESPACES), body })) as Stored)
+    .metadata.name;
+}
+
+async function createPod(node: Node, namespace: string, { client, image, signal }: NodeCheck): Promise<Pod> {
+  const request = {
+    method: 'POST',
+    path: collectionPath(PODS, namespace),
+    body: createCheckPod(node, image),
+  } as const;
+  for (let attempt = 1; ; attempt++) {
+    signal.throwIfAborted();
+    try {
+      return (await client.request(request)) as Pod;
+    } catch (error) {
+      const lacksAccount =
+        error instanceof ApiError && error.serverMessage.includes('looking up service account');
+      if (!lacksAccount || attempt === ACCOUNT_ATTEMPTS) throw error;
+    }
+    await delay(POLL_MS, undefined, { signal });
+  }
+}
+
+async function remove(client: ApiClient, path: string): Promise<void> {
+  await client.request({ method: 'DELETE', path }).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+  });
+}
+
+function notChecked(why: string): NodeFinding {
+  return { check: 'node-check', severity: 'error', message: `not checked: ${why}` };
+}

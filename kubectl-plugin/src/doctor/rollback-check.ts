@@ -1,0 +1,82 @@
+import { GROUP, VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { recordOf } from '../base/kube-types.ts';
+import { UsageError } from '../base/plugin-error.ts';
+import { listObjects } from '../cluster/objects.ts';
+import type { Finding } from './facts.ts';
+import { ignoreMissingKind } from './gather-facts.ts';
+import { FIELD_VERSIONS } from './gen/field-versions.ts';
+
+/** A field or value that the first release does not have. The path `spec` stands for a whole kind. */
+export interface NewField {
+  readonly kind: string;
+  readonly plural: string;
+  /** With `*` for each key of a map and `[]` for each item of a list. */
+  readonly path: string;
+  readonly value?: string;
+  readonly default?: unknown;
+  readonly since: string;
+}
+
+/** The fields that a release does not have. Throws a UsageError for an unknown version. */
+export function fieldsAfter(version: string): readonly NewField[] {
+  const { versions, fields } = FIELD_VERSIONS;
+  const index = versions.indexOf(version.replace(/^v/, ''));
+  if (index < 0)
+    throw new UsageError(`unknown version ${quote(version)}, expected one of ${versions.join(', ')}`);
+  return fields.filter(({ since }) => versions.indexOf(since) > index);
+}
+
+/** Finds the objects of all namespaces that use one of the fields. */
+export async function checkRollback(client: ApiClient, fields: readonly NewField[]): Promise<Finding[]> {
+  const kinds = [...Map.groupBy(fields, ({ plural }) => plural)].map(async ([plural, ofKind]) => {
+    const resource = { group: GROUP, version: VERSION, plural };
+    const objects = await listObjects(client, resource, undefined).catch(ignoreMissingKind);
+    return objects.flatMap((object) => findNewFields(object, ofKind) ?? []);
+  });
+  return (await Promise.all(kinds)).flat();
+}
+
+/** @param fields of the object's kind */
+export function findNewFields(object: KubeObject, fields: readonly NewField[]): Finding | undefined {
+  const used = fields.flatMap((field) =>
+    valuesAt(object, field.path.replaceAll('[]', '.*').split('.'))
+      // The API server sets a default in every object, and it means the previous behaviour.
+      .filter(({ value }) =>
+        field.value === undefined ? value !== field.default : [value].flat().includes(field.value),
+      )
+      .map(({ path }) => ({ ...field, path })),
+  );
+  const [first] = used;
+  if (first === undefined) return undefined;
+  const { name, namespace } = object.metadata;
+  const target = `${first.kind.toLowerCase()} ${name}${namespace === undefined ? '' : ` -n ${namespace}`}`;
+  const base = {
+    check: 'rollback',
+    severity: 'error',
+    subject: `${first.kind} ${objectKey(object)}`,
+  } as const;
+  if (first.path === 'spec')
+    return { ...base, message: `this kind needs ${first.since}`, repair: `kubectl delete ${target}` };
+  const message = [...Map.groupBy(used, ({ since }) => since)]
+    .map(([since, group]) => `needs ${since} for ${group.map(describeField).join(', ')}`)
+    .join('; ');
+  return { ...base, message, repair: `kubectl edit ${target}` };
+}
+
+function describeField({ path, value }: NewField): string {
+  return value === undefined ? path : `${path}: ${value}`;
+}
+
+function valuesAt(
+  value: unknown,
+  [step, ...rest]: readonly string[],
+  parents: readonly string[] = [],
+): { readonly path: string; readonly value: unknown }[] {
+  if (step === undefined) return [{ path: parents.join('.'), value }];
+  return Object.entries(Array.isArray(value) ? (value as unknown[]) : recordOf(value))
+    .filter(([key]) => step === '*' || key === step)
+    .flatMap(([key, inner]) => valuesAt(inner, rest, [...parents, key]));
+}
