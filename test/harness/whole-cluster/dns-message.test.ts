@@ -24,7 +24,7 @@ it('answers queries from a resolver', async () => {
 
 it('rejects truncated queries', () => {
   const whole = Buffer.from('000101000001000000000000016103636f6d0000010001', 'hex');
-  expect(parseDnsQuestion(whole)).toMatchObject({ id: 1, name: 'a.com', isForAddresses: true });
+  expect(parseDnsQuestion(whole)).toMatchObject({ id: 1, name: 'a.com', asked: { type: 'A' } });
   for (let length = 0; length < whole.length; length++) {
     expect(parseDnsQuestion(whole.subarray(0, length)), String(length)).toBeUndefined();
   }
