@@ -1,0 +1,97 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+
+/** Folders from the bottom to the top. Each imports only from earlier rows. A row can name a single file, and `.` the loose ones. */
+type Layers = readonly (readonly string[])[];
+
+const PACKAGES: Layers = [
+  ['lib/api'],
+  ['lib/certs', 'lib/flags'],
+  ['lib/kube', 'lib/rpc', 'lib/telemetry'],
+  ['agent', 'controller', 'debugger', 'kubectl-plugin'],
+  ['tools'],
+  ['test'],
+];
+
+const FOLDERS: Readonly<Record<string, Layers>> = {
+  'agent/src': [
+    ['base'],
+    ['options', 'kernel', 'nri'],
+    ['policies', 'runtime-check'],
+    ['containers'],
+    ['violations'],
+    ['learning', 'server'],
+    ['node'],
+    ['cluster', 'standalone'],
+    ['commands'],
+    ['.'],
+  ],
+  'lib/api/src': [['base'], ['schema'], ['paths', 'platform'], ['resources'], ['policy'], ['learning'], ['status']],
+  'kubectl-plugin/src': [
+    ['base', 'cli/option-spec.ts'],
+    ['output'],
+    ['cluster'],
+    ['image', 'cli/command-spec.ts'],
+    ['doctor', 'drafts', 'migration', 'cli/arguments.ts'],
+    ['commands', 'cli/program.ts'],
+    // The page runs commands, and a command serves the page.
+    ['ui'],
+    ['commands/ui.ts'],
+    ['cli'],
+    ['wpgen'],
+    ['.'],
+  ],
+};
+
+const TEST_CODE = /\.test\.tsx?$|\/testing\//;
+const IMPORT = /(?:\bfrom |\bimport\(?\s*)'((?:\.|@runtime-enforcer\/)[^']+)'/g;
+const WORKSPACE = /^@runtime-enforcer\/([^/]+)\/(.*)/;
+
+/** The imports of a file that run upwards or sideways, each as `FILE: why`. Paths are relative to the repository. */
+export function findWrongImports(file: string, text: string): string[] {
+  return Array.from(text.matchAll(IMPORT), ([, specifier = '']) => resolve(file, specifier)).flatMap((target) => {
+    const problem = findProblem(file, target);
+    return problem === undefined ? [] : [`${file}: imports ${target}; ${problem}`];
+  });
+}
+
+function resolve(file: string, specifier: string): string {
+  const [, name, path = ''] = WORKSPACE.exec(specifier) ?? [];
+  if (name === undefined) return join(dirname(file), specifier);
+  const folder = PACKAGES.flat().find((each) => each === name || each === `lib/${name}`) ?? name;
+  return `${folder}/src/${path}.ts`;
+}
+
+function findProblem(file: string, target: string): string | undefined {
+  const packageOf = (path: string): string | undefined => PACKAGES.flat().find((each) => path.startsWith(`${each}/`));
+  const [from, to] = [packageOf(file), packageOf(target)];
+  if (from === undefined || to === undefined || TEST_CODE.test(file)) return undefined;
+  if (TEST_CODE.test(target) && from !== 'test' && from !== 'tools') return 'only tests may import test code';
+  if (from !== to) return compare(PACKAGES, from, to);
+  const root = `${from}/src/`;
+  const layers = FOLDERS[root.slice(0, -1)];
+  if (layers === undefined || !file.startsWith(root) || !target.startsWith(root)) return undefined;
+  const partOf = (path: string): string =>
+    layers.flat().find((name) => root + name === path) ?? /^([^/]+)\//.exec(path.slice(root.length))?.[1] ?? '.';
+  return compare(layers, partOf(file), partOf(target));
+}
+
+function compare(layers: Layers, from: string, to: string): string | undefined {
+  const levelOf = (name: string): number => layers.findIndex((row) => row.includes(name));
+  const unknown = [from, to].find((name) => levelOf(name) < 0);
+  if (unknown !== undefined) return `add ${unknown} to the layers in import-direction.ts`;
+  return from === to || levelOf(to) < levelOf(from) ? undefined : `${to} is not below ${from}`;
+}
+
+if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
+  const files = execFileSync('git', ['ls-files', '*.ts', '*.tsx', '*.mjs'], { cwd: REPOSITORY, encoding: 'utf8' });
+  const found = files
+    .trim()
+    .split('\n')
+    .flatMap((file) => findWrongImports(file, readFileSync(join(REPOSITORY, file), 'utf8')));
+  for (const line of found) console.error(line);
+  if (found.length > 0) process.exitCode = 1;
+}
