@@ -29,7 +29,15 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
     ['commands'],
     ['.'],
   ],
-  'lib/api/src': [['base'], ['schema'], ['paths', 'platform'], ['resources'], ['policy'], ['learning'], ['status']],
+  'lib/api/src': [
+    ['base'],
+    ['schema'],
+    ['paths', 'platform'],
+    ['resources'],
+    ['policy'],
+    ['learning'],
+    ['status'],
+  ],
   'kubectl-plugin/src': [
     ['base', 'cli/option-spec.ts'],
     ['output'],
@@ -52,10 +60,12 @@ const WORKSPACE = /^@runtime-enforcer\/([^/]+)\/(.*)/;
 
 /** The imports of a file that run upwards or sideways, each as `FILE: why`. Paths are relative to the repository. */
 export function findWrongImports(file: string, text: string): string[] {
-  return Array.from(text.matchAll(IMPORT), ([, specifier = '']) => resolve(file, specifier)).flatMap((target) => {
-    const problem = findProblem(file, target);
-    return problem === undefined ? [] : [`${file}: imports ${target}; ${problem}`];
-  });
+  return Array.from(text.matchAll(IMPORT), ([, specifier = '']) => resolve(file, specifier)).flatMap(
+    (target) => {
+      const problem = findProblem(file, target);
+      return problem === undefined ? [] : [`${file}: imports ${target}; ${problem}`];
+    },
+  );
 }
 
 function resolve(file: string, specifier: string): string {
@@ -66,7 +76,8 @@ function resolve(file: string, specifier: string): string {
 }
 
 function findProblem(file: string, target: string): string | undefined {
-  const packageOf = (path: string): string | undefined => PACKAGES.flat().find((each) => path.startsWith(`${each}/`));
+  const packageOf = (path: string): string | undefined =>
+    PACKAGES.flat().find((each) => path.startsWith(`${each}/`));
   const [from, to] = [packageOf(file), packageOf(target)];
   if (from === undefined || to === undefined || TEST_CODE.test(file)) return undefined;
   if (TEST_CODE.test(target) && from !== 'test' && from !== 'tools') return 'only tests may import test code';
@@ -75,7 +86,9 @@ function findProblem(file: string, target: string): string | undefined {
   const layers = FOLDERS[root.slice(0, -1)];
   if (layers === undefined || !file.startsWith(root) || !target.startsWith(root)) return undefined;
   const partOf = (path: string): string =>
-    layers.flat().find((name) => root + name === path) ?? /^([^/]+)\//.exec(path.slice(root.length))?.[1] ?? '.';
+    layers.flat().find((name) => root + name === path) ??
+    /^([^/]+)\//.exec(path.slice(root.length))?.[1] ??
+    '.';
   return compare(layers, partOf(file), partOf(target));
 }
 
@@ -87,7 +100,10 @@ function compare(layers: Layers, from: string, to: string): string | undefined {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const files = execFileSync('git', ['ls-files', '*.ts', '*.tsx', '*.mjs'], { cwd: REPOSITORY, encoding: 'utf8' });
+  const files = execFileSync('git', ['ls-files', '*.ts', '*.tsx', '*.mjs'], {
+    cwd: REPOSITORY,
+    encoding: 'utf8',
+  });
   const found = files
     .trim()
     .split('\n')

@@ -22,7 +22,10 @@ export function parseDnsQuestion(query: Buffer): DnsQuestion | undefined {
 }
 
 /** @param addresses the IPv4 addresses of the name, or undefined if it does not exist */
-export function createDnsResponse({ id, asked }: DnsQuestion, addresses: readonly string[] | undefined): Buffer {
+export function createDnsResponse(
+  { id, asked }: DnsQuestion,
+  addresses: readonly string[] | undefined,
+): Buffer {
   const answers = asked.type === 'A' ? (addresses ?? []) : [];
   return dns.encode({
     id,
