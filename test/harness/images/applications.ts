@@ -1,5 +1,5 @@
-import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { DEBIAN_SUITE } from '../../../tools/release/images/debian-packages.ts';
 import { createOciImage, toLayer } from '../../../tools/release/images/oci-image.ts';
 import { diskAsset } from '../vm/assets-disk.ts';
@@ -9,7 +9,7 @@ import type { ImageTar } from '../vm/image-import.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { type ApplicationName, APPLICATIONS } from './application-clients.ts';
 import { buildTestImages } from './build.ts';
-import { archiveFiles, runInRoot, selectFiles } from './debian-layer.ts';
+import { archiveFiles, runInRoot, selectFiles, writeFiles } from './debian-layer.ts';
 
 const RECIPE = '1';
 const BASE_LAYER = 'base.tar';
@@ -207,10 +207,7 @@ const ASSET: Asset = {
 
 /** @returns the files of the layer */
 async function applyRecipe(root: string, { files, run, keep }: LayerRecipe): Promise<ReadonlySet<string>> {
-  for (const [path, content] of Object.entries(files)) {
-    await mkdir(dirname(join(root, path)), { recursive: true });
-    await writeFile(join(root, path), content, { mode: content.startsWith('#!') ? 0o755 : 0o644 });
-  }
+  await writeFiles(root, files);
   await runInRoot(root, run);
   return await selectFiles(root, [...Object.keys(files), ...keep]);
 }

@@ -1,5 +1,5 @@
 import { globSync, lstatSync, readlinkSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 
@@ -9,6 +9,14 @@ export async function runInRoot(root: string, script: string, ...args: readonly 
   return await runHostCommand(['unshare', ...namespaces, '/bin/sh', '-ec', script, 'sh', ...args], {
     env: { PATH: '/usr/sbin:/usr/bin', LC_ALL: 'C' },
   });
+}
+
+/** Writes files by relative path. Scripts get an execute bit. */
+export async function writeFiles(root: string, files: Readonly<Record<string, string>>): Promise<void> {
+  for (const [path, content] of Object.entries(files)) {
+    await mkdir(dirname(join(root, path)), { recursive: true });
+    await writeFile(join(root, path), content, { mode: content.startsWith('#!') ? 0o755 : 0o644 });
+  }
 }
 
 /** The files of a root file system that match the globs, and the shared libraries that they need. */

@@ -16,6 +16,7 @@ export interface ImageDefaults {
   readonly environment?: Readonly<Record<string, string>>;
   /** Numeric user and group, such as `65532:65532`. The default is root. */
   readonly user?: string;
+  readonly volumes?: readonly string[];
   readonly labels?: Readonly<Record<string, string>>;
 }
 
@@ -109,13 +110,14 @@ export function createOciImage(
   return { digest: manifest.digest, tar };
 }
 
-function configOf({ entrypoint, command, path, environment = {}, user, labels }: ImageDefaults): object {
+function configOf({ entrypoint, command, path, environment = {}, user, volumes, labels }: ImageDefaults): object {
   const variables = Object.entries({ PATH: path, ...environment });
   return {
     ...(user !== undefined && { User: user }),
     Env: variables.map(([name, value]) => `${name}=${value}`),
     ...(entrypoint && { Entrypoint: entrypoint }),
     ...(command && { Cmd: command }),
+    ...(volumes && { Volumes: Object.fromEntries(volumes.map((path) => [path, {}])) }),
     WorkingDir: '/',
     ...(labels && { Labels: labels }),
   };
