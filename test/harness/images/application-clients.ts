@@ -46,8 +46,12 @@ export async function isServing({ name, port, request }: Application, host = '12
   const socket = connect({ host, port, timeout: IDLE_TIMEOUT_MS });
   socket.on('timeout', () => socket.destroy());
   socket.write(request, 'latin1');
-  const chunks: unknown[] = await socket.toArray().catch(() => []);
-  return Buffer.concat(chunks as Buffer[]).includes(`${name} serves`);
+  let response = '';
+  const hasGreeting = (chunk: string) => (response += chunk).includes(`${name} serves`);
+  return await socket
+    .setEncoding('latin1')
+    .some(hasGreeting)
+    .catch(() => false);
 }
 
 export async function awaitServing(application: Application, host?: string): Promise<void> {

@@ -56,6 +56,12 @@ const SUITES: readonly Suite[] = [
   { name: 'chart', level: 'cluster', run: suiteModule('test/cluster/chart/suite.ts') },
   { name: 'drafts', level: 'node', run: suiteModule('test/node/drafts/suite.ts'), isByNameOnly: true },
   {
+    name: 'applications',
+    level: 'node',
+    run: suiteModule('test/node/applications/suite.ts'),
+    isByNameOnly: true,
+  },
+  {
     name: 'registry',
     level: 'cluster',
     run: suiteModule('test/cluster/registry/suite.ts'),

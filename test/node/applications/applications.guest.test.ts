@@ -1,0 +1,192 @@
+import assert from 'node:assert/strict';
+import { chown, mkdtemp } from 'node:fs/promises';
+import { after, before, it } from 'node:test';
+import { parse } from 'yaml';
+import { type Application, isServing } from '../../harness/images/application-clients.ts';
+import { eventually } from '../../harness/runner/eventually.ts';
+import { enforcedSuite } from '../../harness/runtime/enforced-suite.ts';
+import type { ViolationLine } from '../../harness/runtime/enforcer.ts';
+import { mustBeDenied, mustRun } from '../../harness/runtime/expectations.ts';
+import {
+  containerLog,
+  containerOf,
+  type ContainerSpec,
+  type Pod,
+  removePod,
+  runPod,
+} from '../../harness/runtime/pod.ts';
+import { readProposals, replicaOf, waitForProposal } from '../../harness/runtime/proposals.ts';
+import { forwardHostPorts, type HostPorts } from '../cluster-agent/host-network.ts';
+import { APPLICATIONS } from './applications.ts';
+import { callOperator, OPERATOR_PORT_VARIABLE } from './operator-protocol.ts';
+
+const START_BUDGET_MS = 900_000;
+/** No application starts it, so it marks the end of a trace. */
+const COPIER = '/usr/bin/install';
+const COPY = '/tmp/copy';
+const VALKEY_USER = 999;
+
+interface Scenario {
+  readonly application: Application;
+  /** What the first start violates, without a remedy. */
+  readonly violations?: readonly RegExp[];
+  /** Changes to the application that avoid the violations. */
+  readonly advice?: Partial<ContainerSpec>;
+  /** The place that a warning of the draft names. Without it, the draft is complete and has no warning. */
+  readonly draftEndsAt?: RegExp;
+}
+
+const [pyinstaller, jna, dotnet, rabbitmq, valkey, npm, bundler, supervisord, permissions] = APPLICATIONS;
+
+const SCENARIOS: readonly Scenario[] = [
+  {
+    application: pyinstaller,
+    violations: [/^\/tmp\/_MEI\w+\/lib/],
+    advice: { command: ['/app/one-folder/server/server'] },
+  },
+  {
+    application: jna,
+    violations: [/\/jna\d+\.tmp/, /\/libnetty_transport_native_epoll_x86_64\d+\.so/],
+    advice: {
+      env: { JAVA_TOOL_OPTIONS: '-Djna.boot.library.path=/app/native -Djava.library.path=/app/native' },
+    },
+    draftEndsAt: /\/app\/jna-[\d.]+\.jar/,
+  },
+  {
+    application: dotnet,
+    violations: [/^\/memfd:doublemapper/],
+    advice: { env: { DOTNET_EnableWriteXorExecute: '0' } },
+  },
+  {
+    application: permissions,
+    violations: [/^\/app\/owned\//, /^\/app\/moded\//, /^\/app\/capable\//],
+    advice: { command: ['/app/start.sh'] },
+  },
+  { application: npm },
+  { application: bundler },
+  { application: supervisord, draftEndsAt: /\/usr\/bin\/supervisord/ },
+  {
+    application: rabbitmq,
+    violations: [/^\/memfd:vmem/],
+    advice: { env: { ERL_FLAGS: '+JMsingle true' } },
+    draftEndsAt: /\/erlexec/,
+  },
+];
+
+enforcedSuite('under "only the image"', (suite) => {
+  const { cri } = suite;
+  let ports: HostPorts;
+  before(async () => {
+    ports = await forwardHostPorts([Number(process.env[OPERATOR_PORT_VARIABLE])]);
+  });
+  after(() => ports.close());
+
+  async function load(policy: string): Promise<void> {
+    const { name, namespace } = (parse(policy) as { metadata: Record<'name' | 'namespace', string> }).metadata;
+    const { agent } = suite.enforcer;
+    const from = agent.log.length;
+    await suite.enforcer.write(namespace, policy);
+    await agent.waitFor({ policy: `${namespace}/${name}`, msg: 'policy loaded' }, undefined, from);
+  }
+
+  async function withPod<Result>(
+    namespace: string,
+    workload: string,
+    container: Partial<ContainerSpec>,
+    use: (pod: Pod) => Promise<Result>,
+  ): Promise<Result> {
+    const containers = [{ name: 'main', command: [], ...container }];
+    const pod = await runPod(cri, { ...replicaOf(workload), namespace, runtime: 'crun', containers });
+    try {
+      return await use(pod);
+    } finally {
+      await removePod(cri, pod);
+    }
+  }
+
+  /** The latest line of each violation. */
+  async function violationsOf({ spec }: Pod): Promise<readonly ViolationLine[]> {
+    const lines = (await suite.enforcer.violations()).filter(({ podName }) => podName === spec.name);
+    return [...new Map(lines.map((line) => [line.executablePath, line])).values()];
+  }
+
+  /** Starts the application until it has caused the expected violations. */
+  async function violate({ name, image }: Application, expected: readonly RegExp[]) {
+    return await withPod(name, `${name}-first`, { image }, async (pod) => {
+      let lines: readonly ViolationLine[] = [];
+      const poll = async () => {
+        lines = await violationsOf(pod);
+        const hasAll = expected.every((path) => lines.some((line) => path.test(line.executablePath)));
+        return hasAll ? lines : undefined;
+      };
+      return await eventually(() => `${expected.join(' ')} in ${JSON.stringify(lines)}`, poll, 180_000);
+    });
+  }
+
+  /** Asserts that it serves without a violation, and that a copy is denied. Returns the programs that it started. */
+  async function serve(
+    application: Application,
+    namespace: string,
+    change: Partial<ContainerSpec> = {},
+  ): Promise<readonly string[]> {
+    const workload = `${namespace}-serving`;
+    return await withPod(namespace, workload, { image: application.image, ...change }, async (pod) => {
+      const poll = async () => {
+        if (await isServing(application)) return 'serves';
+        const { status } = await cri.call('ContainerStatus', { containerId: containerOf(pod, 'main').id });
+        if (status.state !== 'CONTAINER_EXITED') return undefined;
+        return `${await containerLog(pod, 'main')}${JSON.stringify(await violationsOf(pod))}`;
+      };
+      assert.equal(await eventually(`${application.name} serves`, poll, START_BUDGET_MS), 'serves');
+      await mustRun(cri, pod, 'main', [COPIER, '/usr/bin/true', COPY]);
+      const file = await waitForProposal(suite.enforcer, workload, [COPIER]);
+      const learned = (await readProposals(suite.enforcer)).get(file)?.spec.rulesByContainer['main'];
+      await mustBeDenied(cri, pod, 'main', [COPY]);
+      // Records arrive in order, so this violation follows any other.
+      await suite.enforcer.violation({ podName: pod.spec.name, executablePath: COPY });
+      const violated = (await violationsOf(pod)).map(({ executablePath }) => executablePath);
+      assert.deepEqual(violated, [COPY]);
+      return learned?.executables.allowed.filter((path) => path !== COPIER) ?? [];
+    });
+  }
+
+  async function checkDraft({ application, draftEndsAt }: Scenario, trace: readonly string[]): Promise<void> {
+    const { paths, warnings } = await callOperator('draft', application.image);
+    const missing = trace.filter((path) => !paths.includes(path));
+    console.log(`${application.name} starts ${trace.join(' ')}; the draft lacks ${missing.join(' ') || 'none'}`);
+    assert.ok(trace.length > 0);
+    if (draftEndsAt !== undefined) assert.match(warnings, draftEndsAt);
+    else assert.deepEqual([missing, warnings.match(/^warning: (?!allowing).*/gm)], [[], null]);
+  }
+
+  for (const scenario of SCENARIOS) {
+    const { application, violations, advice } = scenario;
+    const { name } = application;
+    it(`${name} serves ${violations ? 'after the printed remedy' : 'as it is'}, and its draft is right`, async () => {
+      await load(await callOperator('protect', name));
+      if (violations) await load(await callOperator('remedy', name, await violate(application, violations)));
+      await checkDraft(scenario, await serve(application, name));
+    });
+    if (advice === undefined) continue;
+    it(`${name} needs no remedy with ${JSON.stringify(advice)}`, async () => {
+      await load(await callOperator('protect', `${name}-advised`));
+      await serve(application, `${name}-advised`, advice);
+    });
+  }
+
+  it('valkey serves on an empty and on a filled volume, and its draft covers both', async () => {
+    const traces: (readonly string[])[] = [];
+    for (const owner of [0, VALKEY_USER]) {
+      const hostPath = await mkdtemp('/var/lib/valkey-');
+      await chown(hostPath, owner, owner);
+      await load(await callOperator('protect', `valkey-${owner}`));
+      const mounts = [{ hostPath, containerPath: '/data', readonly: false }];
+      traces.push(await serve(valkey, `valkey-${owner}`, { mounts }));
+    }
+    assert.deepEqual(
+      traces.map((trace) => trace.includes('/usr/bin/chown')),
+      [true, false],
+    );
+    await checkDraft({ application: valkey }, [...new Set(traces.flat())]);
+  });
+});

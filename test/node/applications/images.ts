@@ -1,0 +1,48 @@
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
+import { bootstrapDebian } from '../../../tools/host/debian.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { DEBIAN_SUITE } from '../../../tools/release/images/debian-packages.ts';
+import { createOciImage, toLayer } from '../../../tools/release/images/oci-image.ts';
+import type { Application } from '../../harness/images/application-clients.ts';
+import { runInRoot, writeFiles } from '../../harness/images/debian-layer.ts';
+import type { ImageTar } from '../../harness/vm/image-import.ts';
+import type { ApplicationName } from './applications.ts';
+import { BASE, DOWNLOADERS, type Recipe, RECIPES } from './recipes.ts';
+
+const PATH = '/usr/local/bin:/usr/sbin:/usr/bin';
+const EXCLUDED = ['download*', 'dev/*', 'usr/include', 'usr/share/{doc,info,locale,man}', 'var/{cache,lib}/apt'];
+
+/** Builds an image with whole packages, cached by recipe. Needs root, and pip, mvn or micromamba for some. */
+export async function buildImage({ name, image, port }: Application<ApplicationName>): Promise<ImageTar> {
+  const recipe = RECIPES[name];
+  const make = async (directory: string) => {
+    const layer = toLayer(await createLayer(recipe, directory), 'none');
+    const defaults = { ...recipe, path: PATH, environment: { ...recipe.environment, PORT: String(port) } };
+    await writeFile(join(directory, 'image.tar'), createOciImage(image, { name: 'amd64' }, [layer], defaults).tar);
+  };
+  const key = contentKey([DEBIAN_SUITE, JSON.stringify([PATH, EXCLUDED, BASE, recipe, image, port])]);
+  const title = `the image of ${name}`;
+  const directory = await cachedAsset({ kind: `application-${name}`, key, title, make }, printProgress);
+  return { ref: image, tarPath: join(directory, 'image.tar') };
+}
+
+async function createLayer(recipe: Recipe, directory: string): Promise<Buffer> {
+  const [root, archive] = [join(directory, 'root'), join(directory, 'layer.tar')];
+  const packages = [...BASE.packages, ...recipe.packages];
+  await bootstrapDebian({ suite: DEBIAN_SUITE, variant: 'extract', architecture: 'amd64', packages, target: root });
+  const { download } = recipe;
+  if (download) await DOWNLOADERS[download.registry](download.packages, join(root, 'download'));
+  await mkdir(join(root, 'usr/local/bin'), { recursive: true });
+  for (const { files, run } of [BASE, recipe]) {
+    await writeFiles(root, files);
+    await runInRoot(root, run);
+  }
+  await runInRoot(root, `bash -c 'rm -rf ${EXCLUDED.map((path) => `/${path}`).join(' ')}'`);
+  await runHostCommand(['tar', '-C', root, '--numeric-owner', '--xattrs', '-cf', archive, '.']);
+  const layer = await readFile(archive);
+  await Promise.all([rm(root, { recursive: true }), rm(archive)]);
+  return layer;
+}

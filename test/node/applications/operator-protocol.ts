@@ -1,0 +1,23 @@
+import type { ViolationLine } from '../../harness/runtime/enforcer.ts';
+
+/** The guest's variable with the port of the {@link Operator}. */
+export const OPERATOR_PORT_VARIABLE = 'OPERATOR_PORT';
+
+/** What a user does with the plugin. It runs on the host; the guest posts its arguments to `/METHOD`. */
+export interface Operator {
+  /** Protects a new namespace by image files. Returns the policy as a file. */
+  readonly protect: (namespace: string) => Promise<string>;
+  /** Runs the command that the plugin prints for these violations. Returns the changed policy as a file. */
+  readonly remedy: (namespace: string, violations: readonly ViolationLine[]) => Promise<string>;
+  readonly draft: (image: string) => Promise<{ readonly paths: readonly string[]; readonly warnings: string }>;
+}
+
+export async function callOperator<Method extends keyof Operator>(
+  method: Method,
+  ...args: Parameters<Operator[Method]>
+): Promise<Awaited<ReturnType<Operator[Method]>>> {
+  const url = `http://127.0.0.1:${process.env[OPERATOR_PORT_VARIABLE] ?? ''}/${method}`;
+  const response = await fetch(url, { method: 'POST', body: JSON.stringify(args) });
+  if (!response.ok) throw new Error(await response.text());
+  return (await response.json()) as Awaited<ReturnType<Operator[Method]>>;
+}

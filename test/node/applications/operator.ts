@@ -1,0 +1,59 @@
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { violationStatus } from '../../harness/plugin/cluster-contents.ts';
+import type { CommandResult, PluginRunner } from '../../harness/plugin/plugin-runner.ts';
+import type { ImageTar } from '../../harness/vm/image-import.ts';
+import type { Operator } from './operator-protocol.ts';
+
+const PRINTED_COMMAND = /kubectl runtime-enforcer policy .*/;
+
+interface StoredPolicy {
+  readonly metadata: { readonly name: string; readonly namespace: string };
+  readonly status?: unknown;
+  readonly spec: { readonly rulesByContainer: { readonly main: { executables: { allowed: string[] } } } };
+}
+
+/** Uses the packaged plugin and a real API server. In place of the controller, it stores the agent's violations. */
+export function createOperator(
+  { kubectl, plugin, command }: PluginRunner,
+  images: readonly ImageTar[],
+  note: (text: string) => void,
+): Operator {
+  const getPolicy = async (namespace: string): Promise<StoredPolicy> => {
+    const output = outputOf(await kubectl(['get', 'wp', '-n', namespace, '-o', 'jsonpath={.items[0]}']));
+    return JSON.parse(output) as StoredPolicy;
+  };
+  const policyFile = async (namespace: string): Promise<string> => {
+    const { status: _status, metadata, ...policy } = await getPolicy(namespace);
+    return yamlText({ ...policy, metadata: { name: metadata.name, namespace } });
+  };
+  return {
+    async protect(namespace) {
+      outputOf(await kubectl(['create', 'namespace', namespace]));
+      outputOf(await plugin(`protect-namespace ${namespace} --mode protect --no-wait`));
+      return await policyFile(namespace);
+    },
+    async remedy(namespace, violations) {
+      const policy = await getPolicy(namespace);
+      const status = violationStatus(violations.map((line, id) => ({ ...line, id })));
+      const replace = ['replace', '--subresource=status', '--validate=false', '-f', '-'];
+      outputOf(await kubectl(replace, { input: JSON.stringify({ ...policy, status }) }));
+      const { stdout, stderr } = await plugin(`violations ${policy.metadata.name} -n ${namespace}`);
+      const [line] = PRINTED_COMMAND.exec(stdout + stderr) ?? [];
+      if (line === undefined) throw new Error(`the plugin prints no command:\n${stdout}${stderr}`);
+      const applied = await command(line);
+      note(`${stdout}${stderr}$ ${line}\n${outputOf(applied)}${applied.stderr}`);
+      return await policyFile(namespace);
+    },
+    async draft(image) {
+      const archive = images.find(({ ref }) => ref === image)?.tarPath ?? '';
+      const result = await plugin(['generate', 'image', archive, '-o', 'json']);
+      const { spec } = JSON.parse(outputOf(result)) as StoredPolicy;
+      return { paths: spec.rulesByContainer.main.executables.allowed, warnings: result.stderr };
+    },
+  };
+}
+
+function outputOf({ code, stdout, stderr }: CommandResult): string {
+  if (code !== 0) throw new Error(`exit code ${String(code)}:\n${stdout}${stderr}`);
+  return stdout;
+}

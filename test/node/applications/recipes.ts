@@ -1,0 +1,239 @@
+import { rename } from 'node:fs/promises';
+import { join } from 'node:path';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import type { ImageDefaults } from '../../../tools/release/images/oci-image.ts';
+import type { ApplicationName } from './applications.ts';
+
+const JAVA_HOME = '/usr/lib/jvm/java-21-openjdk-amd64';
+const NETTY = '4.2.21.Final';
+
+/** A Dockerfile, as data. */
+export interface Recipe extends Pick<ImageDefaults, 'entrypoint' | 'command' | 'environment' | 'volumes'> {
+  /** Of Debian. They are unpacked, and their installation scripts do not run. */
+  readonly packages: readonly string[];
+  /** Packages of other registries, which go to /download. */
+  readonly download?: {
+    readonly registry: keyof typeof DOWNLOADERS;
+    readonly packages: readonly string[];
+  };
+  /** Content by path. Scripts get an execute bit. */
+  readonly files: Readonly<Record<string, string>>;
+  /** A shell script, like RUN. */
+  readonly run: string;
+}
+
+export const DOWNLOADERS = {
+  async pypi(packages: readonly string[], target: string) {
+    const flags = ['--quiet', '--no-compile', '--python-version=3.13', '--only-binary=:all:'];
+    await runHostCommand(['pip', 'install', ...flags, '--target', target, ...packages]);
+  },
+  async maven(packages: readonly string[], target: string) {
+    for (const artifact of packages) {
+      const properties = [`-Dartifact=${artifact}`, `-DoutputDirectory=${target}`];
+      await runHostCommand(['mvn', '--batch-mode', '--quiet', 'dependency:copy', ...properties]);
+    }
+  },
+  async 'conda-forge'(packages: readonly string[], target: string) {
+    const flags = ['--yes', '--quiet', '--no-deps', '--always-copy', '--override-channels'];
+    const prefix = `${target}-environment`;
+    await runHostCommand(['micromamba', 'create', ...flags, '-c', 'conda-forge', '-p', prefix, ...packages]);
+    await rename(join(prefix, 'lib'), target);
+  },
+};
+
+export const BASE: Recipe = {
+  packages: ['base-files', 'bash', 'coreutils', 'dash', 'findutils', 'grep', 'libc-bin', 'mawk', 'sed', 'util-linux'],
+  files: {
+    'etc/passwd': 'root:x:0:0::/root:/bin/sh\napp:x:999:999::/:/bin/sh\nrabbitmq:x:998:998::/var/lib/rabbitmq:/bin/sh\n',
+    'etc/group': 'root:x:0:\napp:x:999:\nrabbitmq:x:998:\n',
+  },
+  run: 'chmod 1777 /tmp; ln -s mawk /usr/bin/awk; ldconfig',
+};
+
+export const RECIPES: Readonly<Record<ApplicationName, Recipe>> = {
+  pyinstaller: {
+    packages: ['python3', 'libpython3.13', 'binutils'],
+    download: { registry: 'pypi', packages: ['pyinstaller==6.22.3'] },
+    files: {
+      'download/server.py': `import os, socket, sqlite3
+
+(greeting,) = sqlite3.connect(":memory:").execute("SELECT 'pyinstaller serves'").fetchone()
+server = socket.create_server(("", int(os.environ["PORT"])))
+while True:
+    with server.accept()[0] as client:
+        client.recv(4096)
+        client.sendall(greeting.encode())
+`,
+    },
+    run: `cd /download
+python3 -m PyInstaller --log-level ERROR --onefile --distpath /app/one-file server.py
+python3 -m PyInstaller --log-level ERROR --onedir --distpath /app/one-folder server.py
+rm -r /usr/lib/python3* /usr/bin/python3* /usr/lib/x86_64-linux-gnu/libpython3*`,
+    entrypoint: ['/app/one-file/server'],
+  },
+  jna: {
+    packages: ['openjdk-21-jre-headless', 'unzip'],
+    // Debian patches both libraries to load their native code from /usr/lib.
+    download: {
+      registry: 'maven',
+      packages: [
+        'net.java.dev.jna:jna:5.19.1',
+        ...['common', 'buffer', 'transport', 'transport-classes-epoll', 'transport-native-unix-common'].map(
+          (name) => `io.netty:netty-${name}:${NETTY}`,
+        ),
+        `io.netty:netty-transport-native-epoll:${NETTY}:jar:linux-x86_64`,
+      ],
+    },
+    files: {
+      'app/Server.java': `class Server {
+  public static void main(String[] args) throws Exception {
+    boolean hasEpoll = io.netty.channel.epoll.Epoll.isAvailable();
+    com.sun.jna.NativeLibrary.getInstance("c").getFunction("getpid").invokeInt(null);
+    if (!hasEpoll) throw new Error(io.netty.channel.epoll.Epoll.unavailabilityCause());
+    var server = new java.net.ServerSocket(Integer.parseInt(System.getenv("PORT")));
+    while (true) {
+      try (var client = server.accept()) {
+        client.getInputStream().read(new byte[4096]);
+        client.getOutputStream().write("jna serves".getBytes());
+      }
+    }
+  }
+}
+`,
+    },
+    run: `ln -s ${JAVA_HOME}/bin/java /usr/bin/java
+mv /download/*.jar /app
+unzip -qj /app/jna-*.jar com/sun/jna/linux-x86-64/libjnidispatch.so -d /app/native
+unzip -qj /app/netty-transport-native-epoll-*.jar '*.so' -d /app/native
+java -Xshare:dump
+java -m jdk.compiler/com.sun.tools.javac.Main -cp "$(echo /app/*.jar | tr ' ' :)" /app/Server.java`,
+    entrypoint: ['java', '-Xint', '-Xmx64m', '-XX:+UseSerialGC', '-cp', '/app:/app/*', 'Server'],
+  },
+  dotnet: {
+    packages: ['libstdc++6', 'libssl3t64', 'zlib1g'],
+    download: { registry: 'conda-forge', packages: ['dotnet-sdk=8', 'dotnet-runtime=8'] },
+    files: {
+      'app/Server.cs': `using System.Net.Sockets;
+
+var server = TcpListener.Create(int.Parse(System.Environment.GetEnvironmentVariable("PORT")));
+server.Start();
+while (true) {
+  using var client = server.AcceptSocket();
+  client.Receive(new byte[4096]);
+  client.Send("dotnet serves"u8);
+}
+`,
+      'app/Server.runtimeconfig.json':
+        '{"runtimeOptions":{"framework":{"name":"Microsoft.NETCore.App","version":"8.0.0"}}}',
+    },
+    run: `mv /download/dotnet /usr/share/dotnet
+ln -s /usr/share/dotnet/dotnet /usr/bin/dotnet
+cd /usr/share/dotnet
+DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 dotnet sdk/*/Roslyn/bincore/csc.dll -out:/app/Server.dll /app/Server.cs \\
+  $(ls shared/Microsoft.NETCore.App/*/System.*.dll | sed 's/^/-r:/')
+rm -rf sdk sdk-manifests packs templates`,
+    environment: { DOTNET_SYSTEM_GLOBALIZATION_INVARIANT: '1', DOTNET_TieredPGO: '0' },
+    entrypoint: ['dotnet', '/app/Server.dll'],
+  },
+  rabbitmq: {
+    packages: ['rabbitmq-server', 'hostname'],
+    files: {
+      'usr/local/bin/docker-entrypoint.sh': `#!/usr/bin/env bash
+set -euo pipefail
+export RABBITMQ_NODE_PORT=$PORT
+if [ "$(id -u)" = 0 ]; then
+  find /var/lib/rabbitmq \\! -user rabbitmq -exec chown rabbitmq '{}' +
+  exec setpriv --reuid rabbitmq --regid rabbitmq --clear-groups "$BASH_SOURCE" "$@"
+fi
+exec "$@"
+`,
+      'etc/rabbitmq/advanced.config': '[{rabbit, [{cluster_name, <<"rabbitmq serves">>}]}].\n',
+    },
+    run: 'mkdir -p /var/lib/rabbitmq',
+    environment: {
+      HOME: '/var/lib/rabbitmq',
+      LANG: 'C.UTF-8',
+      RABBITMQ_LOGS: '-',
+      RABBITMQ_NODENAME: 'rabbit@localhost',
+      // Schedulers that spin take the emulated processors from the start.
+      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+sbwt none +sbwtdcpu none +sbwtdio none',
+    },
+    volumes: ['/var/lib/rabbitmq'],
+    entrypoint: ['docker-entrypoint.sh'],
+    command: ['/usr/lib/rabbitmq/bin/rabbitmq-server'],
+  },
+  valkey: {
+    packages: ['valkey-server'],
+    files: {
+      'usr/local/bin/docker-entrypoint.sh': `#!/bin/sh
+set -e
+cd /data
+if [ "$1" = valkey-server ] && [ "$(id -u)" = 0 ]; then
+  find . \\! -user app -exec chown app '{}' +
+  exec setpriv --reuid app --regid app --clear-groups -- "$0" "$@"
+fi
+exec "$@" --port "$PORT"
+`,
+    },
+    run: 'mkdir /data',
+    volumes: ['/data'],
+    entrypoint: ['docker-entrypoint.sh'],
+    command: ['valkey-server'],
+  },
+  npm: {
+    packages: ['npm'],
+    files: {
+      'app/package.json': '{"scripts":{"start":"node server.js"}}',
+      'app/server.js': `require('node:http')
+  .createServer((request, response) => response.end('npm serves'))
+  .listen(process.env.PORT);
+`,
+    },
+    run: 'node --check /app/server.js',
+    environment: { npm_config_update_notifier: 'false' },
+    entrypoint: ['npm', '--prefix', '/app', 'start'],
+  },
+  bundler: {
+    packages: ['bundler', 'puma', 'ruby-rack'],
+    files: {
+      'app/Gemfile': "gem 'puma'\ngem 'rack'\n",
+      'app/config.ru': "run ->(_) { [200, {}, ['bundler serves']] }\n",
+    },
+    run: 'cd /app; bundle install --local --quiet',
+    environment: { BUNDLE_GEMFILE: '/app/Gemfile' },
+    entrypoint: ['bundle', 'exec', 'puma', '--port', '8107', '/app/config.ru'],
+  },
+  supervisord: {
+    packages: ['supervisor', 'busybox'],
+    files: {
+      'etc/supervisor/conf.d/web.conf': '[program:web]\ncommand=busybox httpd -f -p %(ENV_PORT)s -h /www\n',
+      'www/index.html': 'supervisord serves',
+    },
+    // Importing a module stores its byte code.
+    run: 'mkdir -p /var/log/supervisor; ln -sfn /run /var/run; python3 -c "import supervisor.supervisord, supervisor.rpcinterface"',
+    entrypoint: ['supervisord', '--nodaemon', '-c', '/etc/supervisor/supervisord.conf'],
+  },
+  permissions: {
+    packages: ['busybox', 'libcap2-bin'],
+    files: {
+      'entrypoint.sh': `#!/bin/sh
+chown -R app /app/owned
+chmod 755 /app/moded/true
+setcap cap_net_bind_service=+ep /app/capable/httpd
+exec /app/start.sh
+`,
+      'app/start.sh': `#!/bin/sh
+/app/owned/true; owned=$?
+/app/moded/true; moded=$?
+/app/capable/httpd --help 2> /dev/null && [ $owned$moded = 00 ] && exec /app/capable/httpd -f -p "$PORT" -h /www
+`,
+      'www/index.html': 'permissions serves',
+    },
+    // The image has the result of the entrypoint already, so that start.sh can run without it.
+    run: `install -D -o app /usr/bin/true /app/owned/true
+install -D /usr/bin/true /app/moded/true
+install -D /usr/bin/busybox /app/capable/httpd
+setcap cap_net_bind_service=+ep /app/capable/httpd`,
+    entrypoint: ['/entrypoint.sh'],
+  },
+};
