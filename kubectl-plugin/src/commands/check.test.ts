@@ -1,5 +1,8 @@
-import { POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { GAPS_ANNOTATION } from '../drafts/start-findings.ts';
+import { programs } from '../testing/container-starts.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import {
   BASE_FILES,
@@ -15,9 +18,16 @@ import {
 type Objects = readonly Readonly<Record<string, unknown>>[];
 
 const image = () =>
-  writeImage([BASE_FILES, { 'opt/2/tool': PROGRAM, 'opt/ruby3.3': PROGRAM, 'opt/text': 'x' }], {
-    command: ['a'],
-  });
+  writeImage(
+    [
+      BASE_FILES,
+      programs('chmod cp cron nsenter'),
+      { 'opt/2/tool': PROGRAM, 'opt/ruby3.3': PROGRAM, 'opt/text': 'x' },
+    ],
+    {
+      command: ['a'],
+    },
+  );
 const run = async (line: string) => await createFakeCluster().run(`check --image-src file ${line}`.trim());
 const check = async (objects: Objects, flags = '') =>
   await run(`-f ${writeManifests(...objects)} --image-archive ${image()} ${flags}`);
@@ -103,6 +113,116 @@ describe('with workloads', () => {
     expect((await check(objects, '-o junit')).stdout).toMatch(
       /tests="6" failures="1".*<failure message="app: \/&lt;a&gt;.*<skipped /s,
     );
+  });
+});
+
+describe('with several policies', () => {
+  const only = (executables: object) => ({ rulesByContainer: {}, defaultRules: { executables } });
+  const forAll = (executables: object) =>
+    examplePolicy({}, { ...only(executables), binding: { allPods: true } }, { name: 'wide' });
+  const cluster = (spec: object = {}) => ({
+    apiVersion: API_VERSION,
+    kind: 'ClusterWorkloadPolicy',
+    metadata: { name: 'base' },
+    spec: { mode: 'protect', executables: ALL, ...spec },
+  });
+  const noA = { executables: { ...ALL, denied: ['/usr/bin/a'] } };
+  const byTeam = cluster({ ...noA, namespaceSelector: { matchLabels: { team: 'a' } } });
+  const namespace = (team: string) => ({
+    apiVersion: 'v1',
+    kind: 'Namespace',
+    metadata: { name: 'shop', labels: { team } },
+  });
+  const mounted = (...readOnly: readonly boolean[]) =>
+    deploy([
+      {
+        command: ['/v0/x'],
+        volumeMounts: readOnly.map((each, n) => ({ name: 'v', mountPath: `/v${n}`, readOnly: each })),
+      },
+    ]);
+  const readOnly = examplePolicy({ readOnlyVolumes: 'Allow', ...ALL });
+  const extending = examplePolicy(
+    {},
+    {
+      ...only({ allowed: ['/usr/bin/a'] }),
+      rulesByContainer: { app: { extendsDefault: true, executables: { allowed: ['/usr/bin/b'] } } },
+    },
+  );
+
+  it.each<[number, string, Objects]>([
+    [0, '0 warnings', [deploy([probe('b')]), extending]],
+    [0, '/v0/x is allowed', [mounted(true), readOnly]],
+    [1, '/v0/x is started and not allowed', [mounted(true, false), readOnly]],
+    [1, '/usr/bin/a is started and denied', [deploy(), examplePolicy(noA.executables)]],
+    [0, '/bin/sh denies nothing', [deploy(), examplePolicy({ ...ALL, denied: ['/bin/sh', '/absent'] })]],
+    [1, 'not allowed by policy wide', [deploy(), allow(), forAll({ allowed: ['/usr/bin/b'] })]],
+    [0, 'side: policy wide has rules', [deploy([{}, { name: 'side' }]), allow(), forAll(ALL)]],
+    [0, 'cluster policy base applies to all pods', [deploy([{ name: undefined }], {}), cluster()]],
+    [1, 'denied by cluster policy base', [deploy(), allow(), cluster(noA)]],
+    [1, '/v0/x is started and not allowed by cluster policy base', [mounted(true), readOnly, cluster()]],
+    [
+      0,
+      '/v0/x is allowed',
+      [
+        mounted(true),
+        readOnly,
+        cluster({
+          exceptions: [{ namespace: 'shop', container: 'app', executables: { allowed: ['/v0/x'] } }],
+        }),
+      ],
+    ],
+    [1, 'denied by cluster policy base', [deploy(), allow(), byTeam, namespace('a')]],
+    [0, 'applies to no workload', [deploy(), allow(), byTeam, namespace('b')]],
+    [0, 'add the Namespace shop to the files', [deploy(), allow(), byTeam]],
+    [1, 'unknown kind "ClusterPolicy"', [deploy(), allow(), { ...cluster(), kind: 'ClusterPolicy' }]],
+  ])('exits with %i: %s', async (expected, message, objects) => {
+    const { code, stdout, stderr } = await check(objects, '-n shop');
+    expect([code, stdout + stderr]).toEqual([expected, expect.stringContaining(message)]);
+  });
+
+  it('checks an image against a cluster policy', async () => {
+    const { code, stdout } = await run(`-f ${writeManifests(cluster(noA))} --image ${image()} --strict`);
+    expect([code, stdout]).toEqual([1, expect.stringContaining('/usr/bin/a is started and denied')]);
+  });
+});
+
+describe('with --strict', () => {
+  const start = (...command: readonly string[]) => deploy([{ command }]);
+  const cron = { allowed: ['/usr/bin/cron'] };
+  const acknowledged = (lines: string) =>
+    examplePolicy(cron, {}, { annotations: { [GAPS_ANNOTATION]: lines } });
+  const copying = start('sh', '-c', 'cp /bin/b /tmp/b && /tmp/b');
+  const changing = start('sh', '-c', 'chmod 755 /bin/b; b');
+  const mounted = deploy([probe('gpu-status')]);
+
+  it.each<[number, string, Objects, string?]>([
+    [1, 'FAIL  app: /usr/bin/cron: it is a supervisor', [start('cron'), examplePolicy(cron)]],
+    [1, 'FAIL  app: /usr/bin/cron', [start('cron'), acknowledged('side: /usr/bin/cron')]],
+    [0, '0 warnings, 0 skipped', [start('cron'), examplePolicy(ALL)]],
+    [1, 'foreignRoot: Allow', [start('nsenter', '-at1', 'x'), examplePolicy(ALL)]],
+    [0, '0 warnings', [start('nsenter', '-at1', 'x'), examplePolicy({ ...ALL, foreignRoot: 'Allow' })]],
+    [1, '/tmp/b is started and not allowed', [copying, examplePolicy({ imageFiles: 'All' })]],
+    [0, '/tmp/b is allowed', [copying, examplePolicy({ imageFiles: 'All', allowed: ['/tmp/b'] })]],
+    [1, 'entrypoint creates it', [copying, examplePolicy({ ...ALL, allowed: ['/tmp/b'] })]],
+    [1, 'entrypoint changes it', [changing, examplePolicy(ALL)]],
+    [0, '/usr/local/bin/gpu-status is ignored', [mounted, allow()], '--ignore /usr/local/bin/gpu-status'],
+    [0, 'is ignored', [mounted, allow('/usr/local/bin/gpu-status')], '--ignore /usr/local'],
+    [1, '"gpu-status" is not an executable', [mounted, allow()], '--ignore /usr/local'],
+    [0, 'skip  it has no pod template', [deploy(), allow(), { apiVersion: 'example.org/v1', kind: 'Queue' }]],
+  ])('exits with %i: %s', async (expected, message, objects, flags = '') => {
+    const { code, stdout } = await check(objects, `--strict ${flags}`);
+    expect([code, stdout]).toEqual([expected, expect.stringContaining(message)]);
+  });
+
+  it('passes with the annotation that it prints', async () => {
+    const { stdout } = await check([start('cron'), examplePolicy(cron)], '--strict');
+    const annotations: unknown = parse(/^ +runtimeenforcer.*\n(?: {4}.*\n)+/m.exec(stdout)?.[0] ?? '');
+    expect((await check([start('cron'), examplePolicy(cron, {}, { annotations })], '--strict')).code).toBe(0);
+  });
+
+  it('checks the other workloads despite a container without a name', async () => {
+    const { stdout } = await check([deploy([{ name: undefined }]), deploy(), allow()]);
+    expect(stdout).toMatch(/FAIL {2}a container has no name.*\/usr\/bin\/a is allowed/s);
   });
 });
 

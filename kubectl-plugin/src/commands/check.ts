@@ -1,31 +1,35 @@
 import { writeFile } from 'node:fs/promises';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { outputOf, type RunCommand } from '../cluster/command-context.ts';
 import { parseIgnored } from '../base/executable-argument.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { isAtOrBelow } from '../image/file-tree.ts';
 import { parseImageOptions } from '../image/image-options.ts';
-import { type ImageReader, withImageReader } from '../image/image-reader.ts';
+import { withImageReader } from '../image/image-reader.ts';
 import { toImageReference } from '../image/reference.ts';
 import { junitReport } from '../output/junit.ts';
 import { counted } from '../output/named.ts';
 import { printData } from '../output/print.ts';
-import { asWarning, checkPaths, checkStarts, type Finding } from '../drafts/findings.ts';
-import { type Manifest, parseManifest, readManifests } from '../base/manifest-files.ts';
+import { asWarning, checkPaths, type Finding } from '../drafts/findings.ts';
+import { readManifests } from '../base/manifest-files.ts';
+import { analyze } from '../drafts/container-draft.ts';
+import { findPolicies, type ManifestPolicies } from '../drafts/manifest-policies.ts';
 import {
+  findPassedOver,
   findWorkloads,
   type ManifestWorkload,
   titleOf,
   type WorkloadContainer,
-} from '../drafts/manifests.ts';
-import { checkWorkloads, type ManifestPolicy, type Report, toReport } from '../drafts/workload-check.ts';
+} from '../drafts/manifest-workloads.ts';
+import { checkStarts, GAPS_ANNOTATION, toGapEntry } from '../drafts/start-findings.ts';
+import { type CheckOptions, checkWorkloads, type Report, toReport } from '../drafts/workload-check.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { createContainerView } from '../drafts/exec-analysis/container-view.ts';
 import type { Terminal } from '../base/terminal.ts';
+
+const PASSED_OVER: Finding = { check: 'binding', status: 'skipped', message: 'it has no pod template' };
 
 /** `--image` and `--container`. */
 interface GivenImage {
@@ -52,13 +56,19 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
     namespace: each.namespace || (flags.namespace ?? ''),
   }));
   const [policies, workloads] = [findPolicies(manifests), findWorkloads(manifests)];
-  if (image === undefined && workloads.length === 0)
+  const passedOver = findPassedOver(manifests);
+  if (image === undefined && workloads.length === 0) {
+    for (const each of passedOver)
+      terminal.note(escapeUnprintable(`skipped: ${titleOf(each)}: ${PASSED_OVER.message}`));
     throw new UsageError('the files have no workload', 'add its manifest with -f, or pass --image');
+  }
 
   const found = await withImageReader(imageOptions, terminal, async (reader) => {
-    if (image === undefined) return await checkWorkloads(workloads, policies, reader);
-    if (workloads.length === 0) return [await checkImage(policies, { image, container }, reader)];
-    return await checkWorkloads(replaceImage(workloads, { image, container }), policies, reader);
+    const inputs = { reader, ignored };
+    if (image === undefined) return await checkWorkloads(workloads, policies, inputs);
+    if (workloads.length === 0)
+      return [await checkImage(policies, flags.namespace, { image, container }, inputs)];
+    return await checkWorkloads(replaceImage(workloads, { image, container }), policies, inputs);
   });
   const adjust = (finding: Finding): Finding => {
     const { path = '', status } = finding;
@@ -66,7 +76,10 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
       return { ...finding, status: 'skipped', message: 'is ignored' };
     return status === 'warning' && options.flag('strict') ? { ...finding, status: 'failed' } : finding;
   };
-  const reports = found.map((report) => ({ ...report, findings: report.findings.map(adjust) }));
+  const reports = [
+    ...found.map((report) => ({ ...report, findings: report.findings.map(adjust) })),
+    ...passedOver.map((manifest) => toReport(manifest, [PASSED_OVER])),
+  ];
   const summary = { ok: 0, failed: 0, warning: 0, skipped: 0 };
   for (const { status } of reports.flatMap(({ findings }) => findings)) summary[status]++;
 
@@ -76,6 +89,7 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
   else if (format === 'json') printData(terminal, { kind: 'json' }, { summary, reports });
   else {
     printReports(terminal, reports);
+    printAcknowledgements(terminal, reports);
     terminal.write(
       `${summary.ok} passed, ${summary.failed} failed, ${counted(summary.warning, 'warning')}, ${summary.skipped} skipped.\n`,
     );
@@ -83,28 +97,23 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
   return summary.failed > 0 ? EXIT_ERROR : EXIT_OK;
 };
 
-function findPolicies(manifests: readonly Manifest[]): readonly ManifestPolicy[] {
-  const policies = manifests
-    .filter(({ kind }) => kind.toLowerCase() === WORKLOAD_POLICY_KIND.toLowerCase())
-    .map((manifest) => ({ ...manifest, ...parseManifest(manifest, parseWorkloadPolicy) }));
-  for (const [title, same] of Map.groupBy(policies, titleOf)) {
-    if (same.length === 1) continue;
-    const places = same.map(({ file, locate }) => `${file}:${locate([]).line}`);
-    throw new PluginError(`${title} is defined more than once: ${places.join(', ')}`);
-  }
-  return policies;
-}
-
+/** Policies for all pods apply in addition to the one that is checked. */
 async function checkImage(
-  policies: readonly ManifestPolicy[],
+  all: ManifestPolicies,
+  namespace: string | undefined,
   given: GivenImage,
-  reader: ImageReader,
+  { reader, ignored }: CheckOptions,
 ): Promise<Report> {
+  const own = all.namespaced.filter(({ spec }) => spec.binding.allPods !== true);
+  const { implicit, doubts } = all.in((own[0] ?? all.namespaced[0])?.namespace ?? namespace ?? '');
+  const policies = [...own, implicit.namespaceWide, implicit.clusterWide].filter(
+    (each) => each !== undefined,
+  );
   const [policy] = policies;
-  if (policy === undefined || policies.length > 1)
+  if (policy === undefined || own.length > 1)
     throw new UsageError(
-      `--image needs exactly one policy, and the files have ${policies.length}`,
-      'or add the workloads with -f',
+      `--image needs exactly one policy, and the files have ${own.length}`,
+      doubts[0] ?? 'or add the workloads with -f',
     );
   const names = [...policy.spec.rulesByContainer.keys()];
   const choose = `pass --container with one of: ${names.join(', ')}`;
@@ -114,10 +123,14 @@ async function checkImage(
   const rules = rulesOf(policy.spec, container);
   if (rules === undefined)
     throw new PluginError(`${titleOf(policy)} has no rules for container ${quote(container)}`, choose);
-  const view = createContainerView(await reader.read(given.image));
-  // A pod can replace the image's command.
-  const starts = checkStarts(policy.spec, container, view).map(asWarning);
-  return toReport(policy, [...starts, ...checkPaths(rules.executables, container, [view])]);
+  const analysis = analyze(createContainerView(await reader.read(given.image)));
+  return toReport(policy, [
+    ...doubts.map((message): Finding => ({ check: 'binding', status: 'warning', message })),
+    // A pod can replace the image's command.
+    ...checkStarts({ container, policies, ignored }, analysis).map(asWarning),
+    // The paths of a cluster policy are for many images.
+    ...(policy === implicit.clusterWide ? [] : checkPaths(rules.executables, container, [analysis])),
+  ]);
 }
 
 /** Gives the image to the named container, else to the only one, else to those of the same repository. */
@@ -163,6 +176,22 @@ function printReports({ write, colors }: Terminal, reports: readonly Report[]): 
       write(`  ${marks[finding.status]}  ${escapeUnprintable(describe(finding))}\n`);
     if (shown.length < findings.length)
       write(`  ${marks.ok}  found ${counted(findings.length - shown.length, 'allowed path')}\n`);
+  }
+}
+
+/** The annotation that acknowledges the open gaps of each subject. */
+function printAcknowledgements({ write }: Terminal, reports: readonly Report[]): void {
+  for (const { subject, findings } of reports) {
+    const entries = findings.flatMap(({ container = '', place, status }) =>
+      place === undefined || status === 'skipped' ? [] : toGapEntry(container, place),
+    );
+    if (entries.length === 0) continue;
+    const lines = [
+      `To acknowledge the gaps of ${subject}, allow what is started there and add to its policy's annotations:`,
+      `  ${GAPS_ANNOTATION}: |`,
+      ...new Set(entries.map((entry) => `    ${entry}`)),
+    ];
+    write(`${lines.map((line) => escapeUnprintable(line)).join('\n')}\n`);
   }
 }
 

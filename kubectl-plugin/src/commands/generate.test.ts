@@ -1,8 +1,10 @@
+import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { expect, it } from 'vitest';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import {
   BASE_FILES,
   exampleDeployment,
+  examplePolicy,
   exampleTemplate,
   PROGRAM,
   writeImage,
@@ -79,6 +81,84 @@ it('merges workloads with one label, and names the others like proposals', async
   expect(stderr).toContain('CronJob nightly: its pods need the label');
 });
 
+it('finds pod templates at any depth, and lists the objects without one', async () => {
+  const role = (name: string) => ({ template: exampleTemplate([{ name }]) });
+  const custom = (kind: string, spec: object) => ({
+    apiVersion: 'example.org/v1',
+    kind,
+    metadata: { name: 'x' },
+    spec,
+  });
+  const pattern = { spec: { containers: [{ image: '!*:latest' }] } };
+  const { code, stdout, stderr } = await forWorkloads(
+    writeManifests(
+      custom('Training', { roles: { lead: role('lead') }, groups: [role('worker')] }),
+      custom('Rule', { pattern }),
+      { apiVersion: 'v1', kind: 'Service' },
+    ),
+  );
+  expect([code, stderr]).toEqual([0, 'skipped: Rule x: it has no pod template\n']);
+  expect(JSON.parse(stdout)).toMatchObject({ spec: { rulesByContainer: { lead: {}, worker: {} } } });
+});
+
+it.each([
+  [{ name: undefined }, 'a container has no name'],
+  [{ image: 'auto' }, 'container app was not drafted: its image "auto" is a placeholder; if admission'],
+  [{ image: 'other:1' }, 'container app was not drafted: image other:1: not found'],
+  [
+    { command: ['sh', '-c', '( '.repeat(999)] },
+    'container app was not drafted: entrypoint: the script is nested',
+  ],
+])('drafts the other workloads despite container %#', async (container, message) => {
+  const workload = (name: string, containers = [{}]) =>
+    exampleDeployment(exampleTemplate(containers, {}), { name });
+  const { code, stdout, stderr } = await forWorkloads(
+    writeManifests(workload('odd', [container]), workload('w'.repeat(60))),
+  );
+  expect([code, stderr]).toEqual([1, expect.stringContaining(`error: Deployment odd: ${message}`)]);
+  expect(stdout).toContain(`"name": "${shortName(`deploy-${'w'.repeat(60)}`)}"`);
+});
+
+it('lists with --image-files what a volume of the image holds and what the entrypoint changes', async () => {
+  const files = {
+    'usr/bin/chown': PROGRAM,
+    'data/python': PROGRAM,
+    'data/job': '#!/data/python',
+    start: '#!/bin/sh\nchown 1 /bin/b\nb; c; /data/job',
+  };
+  const archive = writeImage([BASE_FILES, files], { command: ['/start'], volumes: ['/data/'] });
+  const { stdout, stderr } = await generate(`image ${archive} --image-files`);
+  expect(stdout.match(/(?<=- ).*/g)).toEqual([
+    '/data/job # entrypoint, /start:3 (on a volume)',
+    '/data/python # entrypoint, /data/job:1 (on a volume)',
+    '/usr/bin/b # entrypoint, /start:3 (changed at /start:2)',
+  ]);
+  expect(stderr).toMatch(/^warning: \/start:2: it changes \/usr\/bin\/b,.*\nThe policy/);
+});
+
+it('follows the scripts of an image volume, and marks the draft if it cannot read them', async () => {
+  const { metadata, spec } = exampleTemplate([
+    { command: ['/t/run'], volumeMounts: [{ name: 't', mountPath: '/t', subPath: 'bin' }] },
+  ]);
+  const volumes = [{ name: 't', image: { reference: 'tools:1' } }];
+  const file = writeManifests(exampleDeployment({ metadata, spec: { ...spec, volumes } }));
+  const tools = writeImage([{ 'bin/run': '#!/bin/sh\nc' }]);
+  expect((await forWorkloads(file, `--image-archive tools:1=${tools}`)).stdout).toContain(
+    '/usr/bin/c # entrypoint, /t/run:2',
+  );
+  expect((await forWorkloads(file, '-o yaml')).stdout).toContain(
+    '# May be incomplete: /t/run: it is on a volume that was not read: image tools:1: not found',
+  );
+});
+
+it('warns about what a policy for all pods denies', async () => {
+  const spec = { binding: { allPods: true } };
+  const all = examplePolicy({ imageFiles: 'All', denied: ['/usr/bin/b'] }, spec, { name: 'all' });
+  expect((await forWorkloads(writeManifests(exampleDeployment(), all))).stderr).toBe(
+    'warning: Deployment web: container app: under WorkloadPolicy all, /usr/bin/b is started and denied (entrypoint, /start:2)\n',
+  );
+});
+
 it('warns that busybox includes a shell', async () => {
   const archive = writeImage([{ 'bin/busybox': PROGRAM, 'bin/sleep': { symlink: 'busybox' } }], {
     command: ['sleep'],
@@ -104,7 +184,7 @@ it.each([
   ['a: 1\n---\nb: [', 'in.yaml:3:'],
   ['{{- if .Values.on }}\nkind: Pod', 'render templates first'],
   ['apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: a}', 'Deployment a: it has no containers'],
-  ['kind: Pod\nspec: {containers: [{name: a}]}', 'container a has no image'],
+  ['kind: Pod\nspec: {containers: [{name: a}]}', 'container a was not drafted: it has no image'],
 ])('rejects the manifest %j', async (text, message) => {
   const { code, stderr } = await forWorkloads(writeTestFile('in.yaml', text));
   expect([code, stderr]).toEqual([1, expect.stringContaining(message)]);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';
-import { listAt } from '../base/json-field.ts';
+import { uncheckedPolicy } from '../base/kube-types.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 import {
   exampleDeployment,
@@ -53,7 +53,7 @@ function setUp(imageID = `docker-pullable://${RUNNING}`) {
     prune: async (flags: string, answer?: string) =>
       await cluster.run(`policy prune web --image-src file ${archives.join(' ')} ${flags}`.trim(), answer),
     allowed: () =>
-      listAt(cluster.get(POLICIES, 'web'), 'spec', 'rulesByContainer', 'app', 'executables', 'allowed'),
+      uncheckedPolicy(cluster.get(POLICIES, 'web')).spec?.rulesByContainer?.['app']?.executables?.allowed,
   };
 }
 

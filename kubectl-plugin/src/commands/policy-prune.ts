@@ -1,3 +1,5 @@
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -12,7 +14,6 @@ import { toImagePath } from '../image/executables.ts';
 import { isAtOrBelow, resolvePath } from '../image/file-tree.ts';
 import { parseImageOptions } from '../image/image-options.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
-import { fieldOf } from '../base/json-field.ts';
 import { counted, named } from '../output/named.ts';
 import { listRolloutHistory, type PastContainer } from '../drafts/rollout-history.ts';
 import { PluginError } from '../base/plugin-error.ts';
@@ -40,6 +41,12 @@ export const prunePolicy: RunCommand = async ({ terminal, connect }, [operand = 
   const place = { namespace: connection.namespace, name };
   const title = named('WorkloadPolicy', place);
   const policy = await getPolicy(connection, name);
+  const manager = managerOf(policy);
+  if (manager !== undefined)
+    throw new PluginError(
+      `${title} is managed by ClusterWorkloadPolicy ${manager}`,
+      'edit the exceptions of that policy',
+    );
   const history = await listRolloutHistory(connection, policy);
   const print = (line: string) => terminal.write(`${escapeUnprintable(line)}\n`);
 
@@ -52,7 +59,8 @@ export const prunePolicy: RunCommand = async ({ terminal, connect }, [operand = 
         `Container ${container}: ${images.join(', ') || 'no pod or revision has it, so its paths are kept'}`,
       );
       if (users.length === 0) continue;
-      for (const { path, keptBecause } of await findAbsentPaths(executables, users, reader)) {
+      const inEffect = { ...rulesOf(policy.spec, container)?.executables, allowed: executables.allowed };
+      for (const { path, keptBecause } of await findAbsentPaths(inEffect, users, reader)) {
         const reason = ignored.some((each) => isAtOrBelow(path, each)) ? 'it is ignored' : keptBecause;
         print(reason === undefined ? `  remove ${path}` : `  keep ${path}: ${reason}`);
         if (reason === undefined)
@@ -97,7 +105,7 @@ function identityOf({ image, imageId, container }: PastContainer): string {
 
 /** @throws PluginError if an image cannot be read, because it may contain any of the paths */
 async function findAbsentPaths(
-  { allowed, drift }: ExecutableRules,
+  { allowed, drift }: Pick<ExecutableRules, 'allowed' | 'drift'>,
   users: readonly PastContainer[],
   reader: ImageReader,
 ): Promise<readonly AbsentPath[]> {
@@ -109,18 +117,14 @@ async function findAbsentPaths(
       const message = `container ${user.name} runs the image ${user.imageId}, and ${user.image} now names another one`;
       throw new PluginError(escapeUnprintable(message), 'finish the rollout first');
     }
-    const mayCreate =
-      drift !== 'Deny' && fieldOf(user.container, 'securityContext', 'readOnlyRootFilesystem') !== true;
+    const mayCreate = drift !== 'Deny' && user.container.securityContext?.readOnlyRootFilesystem !== true;
     for (const image of images) {
       const view = createContainerView(image, user);
       const started = findStarts(view).absent;
       for (const path of absent) {
         const file = toImagePath(path);
         if (resolvePath(image.root, file).node !== undefined) absent.delete(path);
-        else if (
-          isOnVolume(view, file) ||
-          [...image.volumes, '/dev/shm'].some((each) => isAtOrBelow(file, each))
-        )
+        else if (isOnVolume(view, file) || isAtOrBelow(file, '/dev/shm'))
           reasons.set(path, 'it is on a volume');
         else if (started.has(file)) reasons.set(path, 'a command of the container starts it');
         else if (mayCreate && RUN_TIME_DIRECTORIES.some((each) => isAtOrBelow(file, each)))

@@ -9,12 +9,13 @@ import {
   parseWorkloadPolicy,
 } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeInYamlQuotes, yamlText } from '@runtime-enforcer/api/schema/yaml-text';
-import { parseDocument, type Scalar, type YAMLSeq } from 'yaml';
+import { parseDocument, type Scalar, type YAMLMap, type YAMLSeq } from 'yaml';
 import type { Image } from '../image/image-reader.ts';
 import { toImageReference } from '../image/reference.ts';
 import { printData } from '../output/print.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import { formatGap, type Gap } from './exec-analysis/gap.ts';
 
 /** A policy that is about to be printed. */
 export interface Draft {
@@ -23,8 +24,23 @@ export interface Draft {
   readonly namespace: string;
   readonly mode: PolicyMode;
   readonly imageFiles?: 'All' | undefined;
-  /** By container: the allowed paths, each with a comment that may be empty. */
-  readonly containers: Map<string, ReadonlyMap<string, string>>;
+  readonly containers: ReadonlyMap<string, DraftedRules>;
+}
+
+export interface DraftedRules {
+  /** The allowed paths, each with a comment that may be empty. */
+  readonly paths: ReadonlyMap<string, string>;
+  readonly gaps: readonly Gap[];
+}
+
+/** Containers of one name share their rules. */
+export function addContainer(draft: Draft, name: string, { paths, gaps }: DraftedRules): Draft {
+  const known = draft.containers.get(name);
+  const rules = {
+    paths: new Map([...paths, ...(known?.paths ?? [])]),
+    gaps: [...(known?.gaps ?? []), ...gaps],
+  };
+  return { ...draft, containers: new Map(draft.containers).set(name, rules) };
 }
 
 /** The last part of the image's repository, as the name of a policy. */
@@ -40,15 +56,17 @@ export function policyNameOf({ reference = '' }: Image): string | undefined {
 
 /** Prints YAML documents, or JSON with a `List` for several drafts. Throws a PluginError if a cluster would reject one. */
 export function printDrafts(terminal: Terminal, drafts: readonly Draft[], format: 'yaml' | 'json'): void {
-  for (const draft of drafts) validate(draft);
+  for (const draft of drafts) validateDraft(draft);
   const items = drafts.map(toObject);
   const only = items.length === 1 ? items[0] : undefined;
   if (format === 'yaml') terminal.write(drafts.map(toYaml).join('---\n'));
   else printData(terminal, { kind: 'json' }, only ?? { apiVersion: 'v1', kind: 'List', items });
 }
 
-function validate(draft: Draft): void {
-  for (const [container, { size }] of draft.containers) {
+/** @throws PluginError if a cluster would reject the policy */
+export function validateDraft(draft: Draft): Draft {
+  for (const [container, { paths }] of draft.containers) {
+    const { size } = paths;
     if (size <= MAX_PATHS_PER_CONTAINER) continue;
     throw new PluginError(
       `container ${quote(container)} would allow ${size} paths, and a policy holds at most ${MAX_PATHS_PER_CONTAINER}`,
@@ -58,10 +76,11 @@ function validate(draft: Draft): void {
   const parsed = parseWorkloadPolicy(toObject(draft));
   if (!parsed.ok)
     throw new PluginError(`policy ${quote(draft.name)}: ${parsed.errors.map(formatFieldError).join('\n')}`);
+  return draft;
 }
 
 function toObject({ name, namespace, mode, imageFiles, containers }: Draft): Record<string, unknown> {
-  const rules = Array.from(containers, ([container, paths]) => {
+  const rules = Array.from(containers, ([container, { paths }]) => {
     const allowed = [...paths.keys()].sort();
     const executables = imageFiles ? { imageFiles, ...(allowed.length > 0 && { allowed }) } : { allowed };
     return [container, { executables }] as const;
@@ -76,10 +95,13 @@ function toObject({ name, namespace, mode, imageFiles, containers }: Draft): Rec
 
 function toYaml(draft: Draft): string {
   const document = parseDocument(yamlText(toObject(draft)));
-  for (const [container, comments] of draft.containers) {
-    const allowed = document.getIn(['spec', 'rulesByContainer', container, 'executables', 'allowed']);
+  for (const [container, { paths, gaps }] of draft.containers) {
+    const rules = document.getIn(['spec', 'rulesByContainer', container]) as YAMLMap;
+    const lines = new Set(gaps.map((gap) => ` May be incomplete: ${escapeUnprintable(formatGap(gap))}`));
+    if (lines.size > 0) rules.commentBefore = [...lines].join('\n');
+    const allowed = rules.getIn(['executables', 'allowed']);
     for (const item of (allowed as YAMLSeq<Scalar<string>> | undefined)?.items ?? []) {
-      const comment = comments.get(item.value);
+      const comment = paths.get(item.value);
       if (comment) item.comment = ` ${escapeUnprintable(comment)}`;
     }
   }

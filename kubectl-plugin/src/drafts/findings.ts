@@ -1,13 +1,12 @@
 import { basename } from 'node:path/posix';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import { findPattern, type PathPattern, reachesInto } from '@runtime-enforcer/api/paths/path-pattern';
-import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import { isPattern } from '@runtime-enforcer/api/resources/rule-settings';
 import { listExecutables, toImagePath } from '../image/executables.ts';
 import { isAtOrBelow, isExecutable, resolvePath, walk } from '../image/file-tree.ts';
+import type { Analysis } from './container-draft.ts';
 import { type ContainerView, isOnVolume } from './exec-analysis/container-view.ts';
-import { findStarts } from './exec-analysis/find-starts.ts';
 
 const MAX_CANDIDATES = 5;
 
@@ -17,6 +16,8 @@ export interface Finding {
   readonly status: 'ok' | 'failed' | 'warning' | 'skipped';
   readonly container?: string;
   readonly path?: string;
+  /** For a gap of the draft: what acknowledges it. */
+  readonly place?: string;
   readonly message: string;
   /** For a missing path: programs of the same name in the image. */
   readonly candidates?: readonly string[];
@@ -25,53 +26,46 @@ export interface Finding {
 type Verdict = Pick<Finding, 'status' | 'message' | 'candidates'>;
 
 const ON_VOLUME: Verdict = { status: 'skipped', message: 'is on a volume' };
-
-/** Whether the policy allows what the container's entrypoint, probes and hooks start. */
-export function checkStarts(
-  spec: WorkloadPolicySpec,
-  container: string,
-  view: ContainerView,
-): readonly Finding[] {
-  const { starts, failures, warnings } = findStarts(view);
-  return [
-    ...failures.map((message): Finding => ({ check: 'start', status: 'failed', container, message })),
-    ...starts.map(({ path, sources, isCertain, isOnVolume }): Finding => {
-      const { outcome } = decidePath(spec, container, path, { fileState: isOnVolume ? 'Volume' : 'Image' });
-      const status = outcome !== 'violation' ? 'ok' : isCertain ? 'failed' : 'warning';
-      const text = {
-        ok: 'is allowed',
-        failed: 'is started and not allowed',
-        warning: 'may be started and is not allowed',
-      };
-      return { check: 'start', status, container, path, message: `${text[status]} (${sources.join('; ')})` };
-    }),
-    ...warnings.map((message): Finding => ({ check: 'start', status: 'warning', container, message })),
-  ];
-}
+const CREATED: Verdict = { status: 'ok', message: 'is written by the container' };
 
 /** Whether each entry of an allow-list names an executable in at least one of the containers that use it. */
 export function checkPaths(
-  rules: ExecutableRules,
+  { allowed, allowedPatterns = [], denied = [] }: ExecutableRules,
   container: string,
-  views: readonly ContainerView[],
+  users: readonly Analysis[],
 ): readonly Finding[] {
-  return [
-    ...rules.allowed.map((path): Finding => ({ check: 'path', container, path, ...judgePath(path, views) })),
-    ...(rules.allowedPatterns ?? []).map((path): Finding => ({
-      check: 'path',
-      container,
-      path,
-      ...judgePattern(path, views),
-    })),
+  const views = users.map(({ view }) => view);
+  const changed = new Set(
+    users.flatMap(({ starts }) => starts.filter(({ change }) => change)).map(({ path }) => path),
+  );
+  const isCreated = (pattern: PathPattern) => changed.values().some((path) => findPattern([pattern], path));
+  const verdicts = [
+    ...allowed.map((path) => [path, changed.has(path) ? CREATED : judgePath(path, views)] as const),
+    ...allowedPatterns.map((path) => [path, isCreated(path) ? CREATED : judgePattern(path, views)] as const),
+    ...denied.map((path) => [path, isPattern(path) ? undefined : judgeDenied(path, views)] as const),
   ];
+  return verdicts.flatMap(([path, verdict]) =>
+    verdict ? [{ check: 'path', container, path, ...verdict }] : [],
+  );
+}
+
+/** A denied path that the image lacks is no mistake. */
+function judgeDenied(denied: ExecutablePath, views: readonly ContainerView[]): Verdict | undefined {
+  const path = toImagePath(denied);
+  const target = views
+    .map(({ root }) => resolvePath(root, path))
+    .find((file) => file.node && file.path !== path)?.path;
+  if (target === undefined) return undefined;
+  const message = `denies nothing, because it leads through a symbolic link; the kernel sees ${target}`;
+  return { status: 'warning', message, candidates: [target] };
 }
 
 function judgePath(allowed: ExecutablePath, views: readonly ContainerView[]): Verdict {
   const path = toImagePath(allowed);
-  if (views.some((view) => isOnVolume(view, path))) return ON_VOLUME;
   const found = views.map(({ root }) => resolvePath(root, path)).filter(({ node }) => node !== undefined);
   if (found.some((file) => file.path === path && isExecutable(file.node)))
     return { status: 'ok', message: 'is in the image' };
+  if (views.some((view) => isOnVolume(view, path))) return ON_VOLUME;
   const target = found.find((file) => file.path !== path)?.path;
   if (target !== undefined)
     return {
@@ -108,7 +102,7 @@ function findNamesakes(path: string, views: readonly ContainerView[]): readonly 
 function judgePattern(pattern: PathPattern, views: readonly ContainerView[]): Verdict {
   if (
     views.some(({ mounts }) =>
-      mounts.some((mount) => isAtOrBelow(pattern, mount) || reachesInto(pattern, mount)),
+      mounts.some(({ path }) => isAtOrBelow(pattern, path) || reachesInto(pattern, path)),
     )
   )
     return ON_VOLUME;

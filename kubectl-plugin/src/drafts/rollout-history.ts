@@ -1,14 +1,16 @@
+import type { V1Pod, V1PodTemplateSpec } from '@kubernetes/client-node';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { labelsOf, listOf, ownerOf, textOf, unchecked } from '../base/kube-types.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { listObjects, PODS } from '../cluster/objects.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
-import { listAt, ownerOf, textAt } from '../base/json-field.ts';
-import { containersOf, templateOf, type WorkloadContainer } from './manifests.ts';
-import { isAutoBound } from './workload-check.ts';
+import { isAutoBound } from './manifest-policies.ts';
+import { containersOf, findTemplates, type WorkloadContainer } from './manifest-workloads.ts';
 
 const REVISIONS = { kind: 'ControllerRevision', group: 'apps', version: 'v1', plural: 'controllerrevisions' };
-const STATUS_LISTS = ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'];
+const STATUS_LISTS = ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'] as const;
 
 export interface PastContainer extends WorkloadContainer {
   /** For a started container whose runtime knows no digest of a manifest: that of its image's configuration. */
@@ -26,17 +28,19 @@ export async function listRolloutHistory(
         kind: resource.kind,
         name: object.metadata.name,
         owner: ownerOf(object),
-        template: resource.kind === 'Pod' ? object : templateOf(object),
+        template: unchecked<V1PodTemplateSpec>(
+          resource.kind === 'Pod' ? object : findTemplates(object)[0]?.template,
+        ),
       })),
     ),
   );
   const objects = lists.flat();
-  // The default of a namespace can apply to a container of any pod.
+  // A default, and a policy for all pods, can apply to a container of any pod.
   const bound = new Set(
     objects.filter(
       (object) =>
-        policy.spec.binding.namespaceDefault === true ||
-        textAt(object.template, 'metadata', 'labels', POLICY_LABEL) === policy.metadata.name ||
+        isImplicit(policy) ||
+        labelsOf(object.template).get(POLICY_LABEL) === policy.metadata.name ||
         isAutoBound(policy, object),
     ),
   );
@@ -57,10 +61,11 @@ export async function listRolloutHistory(
 
 /** A tag can move, so the image that a pod runs is identified by its digest. */
 function findStarted(pod: unknown, container: WorkloadContainer): readonly PastContainer[] {
-  const status = STATUS_LISTS.flatMap((list) => listAt(pod, 'status', list)).find(
-    (each) => textAt(each, 'name') === container.name,
+  const { status } = unchecked<V1Pod>(pod);
+  const found = STATUS_LISTS.flatMap((list) => listOf(status?.[list])).find(
+    ({ name }) => name === container.name,
   );
-  const id = textAt(status, 'imageID').replace(/^[\w-]+:\/\//, '');
+  const id = textOf(found?.imageID).replace(/^[\w-]+:\/\//, '');
   if (id === '') return [];
   return [
     id.includes('@')

@@ -1,22 +1,27 @@
-import { findNamespaceDefault, isBoundByDefault, rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { selectPolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { Manifest } from '../base/manifest-files.ts';
 import type { ImageReader } from '../image/image-reader.ts';
-import { PluginError } from '../base/plugin-error.ts';
-import { type ContainerView, createContainerView } from './exec-analysis/container-view.ts';
-import { asWarning, checkPaths, checkStarts, type Finding } from './findings.ts';
-import { type Manifest } from '../base/manifest-files.ts';
+import { type Analysis, analyzeContainer, describeFailure } from './container-draft.ts';
+import { asWarning, checkPaths, type Finding } from './findings.ts';
+import {
+  isAutoBound,
+  type ManifestPolicies,
+  type ManifestPolicy,
+  nameOf,
+  type PoliciesOfNamespace,
+} from './manifest-policies.ts';
 import {
   defaultPolicyName,
+  describeInvalidName,
   labelOf,
   type ManifestWorkload,
-  mayShareNamespace,
   titleOf,
-} from './manifests.ts';
-
-export type ManifestPolicy = Manifest & WorkloadPolicy;
+} from './manifest-workloads.ts';
+import { checkStarts } from './start-findings.ts';
 
 /** The findings for a workload or a policy. */
 export interface Report {
@@ -25,123 +30,152 @@ export interface Report {
   readonly findings: readonly Finding[];
 }
 
-/** The containers that use each allow-list; undefined for one whose image cannot be read. */
-type Users = Map<ContainerRules, readonly (ContainerView | undefined)[]>;
+export interface CheckOptions {
+  readonly reader: ImageReader;
+  /** The values of `--ignore`. */
+  readonly ignored: readonly string[];
+}
+
+/** The containers that use each allow-list as it is written; undefined for one whose image cannot be read. */
+type Users = Map<ContainerRules, (Analysis | undefined)[]>;
 
 /** Checks workloads against their policies, then policies against the images that use them. */
 export async function checkWorkloads(
   workloads: readonly ManifestWorkload[],
-  policies: readonly ManifestPolicy[],
-  reader: ImageReader,
+  policies: ManifestPolicies,
+  options: CheckOptions,
 ): Promise<readonly Report[]> {
   const users: Users = new Map();
   const reports: Report[] = [];
   for (const workload of workloads) {
-    const nearby = policies.filter(({ namespace }) => mayShareNamespace(namespace, workload.namespace));
-    reports.push(toReport(workload, await checkWorkload(workload, nearby, reader, users)));
+    const findings = await checkWorkload(workload, policies.in(workload.namespace), options, users);
+    reports.push({ subject: workload.title, file: workload.file, findings });
   }
-  return [...reports, ...policies.map((policy) => toReport(policy, checkPolicy(policy, users)))];
+  const selected = new Set(
+    workloads.map(({ namespace }) => policies.in(namespace).implicit.clusterWide?.data),
+  );
+  const unused: Finding = {
+    check: 'binding',
+    status: 'skipped',
+    message: 'it applies to no workload of the files',
+  };
+  return [
+    ...reports,
+    ...policies.namespaced.map((policy) => toReport(policy, checkPolicy(policy, users))),
+    ...policies.cluster.filter(({ data }) => !selected.has(data)).map((policy) => toReport(policy, [unused])),
+  ];
 }
 
 export function toReport(manifest: Manifest, findings: readonly Finding[]): Report {
   return { subject: titleOf(manifest), file: manifest.file, findings };
 }
 
-/** Whether admission gives the pods of this workload the policy's label. */
-export function isAutoBound(
-  { metadata, spec }: WorkloadPolicy,
-  workload: Pick<Manifest, 'kind' | 'name'>,
-): boolean {
-  const { autoBind, workload: target } = spec.binding;
-  if (target === undefined) return autoBind && metadata.name === defaultPolicyName(workload);
-  // A custom kind is followed by its group.
-  return autoBind && target.kind.split('.')[0] === workload.kind && target.name === workload.name;
-}
-
 async function checkWorkload(
   workload: ManifestWorkload,
-  policies: readonly ManifestPolicy[],
-  reader: ImageReader,
+  nearby: PoliciesOfNamespace,
+  { reader, ignored }: CheckOptions,
   users: Users,
 ): Promise<readonly Finding[]> {
-  const fallback = findNamespaceDefault(policies);
-  const { policy: bound, ...binding } = findBinding(workload, policies, fallback);
-  const findings: Finding[] = [{ check: 'binding', ...binding }];
+  if (workload.containers.length === 0)
+    return [{ check: 'container', status: 'failed', message: 'it has no containers' }];
+  const { named, bound = named, ...binding } = findBinding(workload, nearby);
+  const findings: Finding[] = [
+    { check: 'binding', ...binding },
+    ...nearby.doubts.map((message): Finding => ({ check: 'binding', status: 'warning', message })),
+  ];
   if (bound === undefined) return findings;
-  const labels = new Map([[POLICY_LABEL, bound.name]]);
+  const labels = new Map(named && [[POLICY_LABEL, named.name]]);
   for (const source of workload.containers) {
     const container = source.name;
-    const { name, spec } =
-      fallback && isBoundByDefault({ labels, container }, bound.spec, fallback.spec) ? fallback : bound;
-    const rules = rulesOf(spec, container);
-    if (rules === undefined) {
-      const effect = spec.unlistedContainers === 'deny' ? 'every exec is a violation' : 'it is not protected';
-      findings.push({
-        check: 'container',
-        status: 'failed',
-        container,
-        message: `policy ${name} does not name it, so ${effect}`,
-      });
+    const applied = selectPolicies({ container, labels }, named, nearby.implicit).applied.map(
+      ({ policy }) => policy,
+    );
+    const policies = applied.filter(({ spec }) => rulesOf(spec, container) !== undefined);
+    const invalid = describeInvalidName(container);
+    // Default rules cover a container whichever name it gets.
+    if (invalid !== undefined && (container !== '' || policies.length === 0)) {
+      findings.push({ check: 'container', status: 'failed', message: invalid });
       continue;
     }
-    findings.push({
-      check: 'container',
-      status: 'ok',
-      container,
-      message: `policy ${name} has rules for it`,
-    });
-    let view: ContainerView | undefined;
+    for (const policy of applied.length > 0 ? applied : [bound])
+      findings.push(checkContainer(policy, container));
+    if (policies.length === 0) continue;
+    let analysis: Analysis | undefined;
     try {
-      view = createContainerView(await reader.read(source.image), source);
-      findings.push(...checkStarts(spec, container, view));
+      analysis = await analyzeContainer(reader, source);
+      findings.push(...checkStarts({ container, policies, ignored }, analysis));
     } catch (error) {
-      if (!(error instanceof PluginError)) throw error;
-      const message = error.remedy === undefined ? error.message : `${error.message}; ${error.remedy}`;
-      findings.push({ check: 'image', status: 'failed', container, message });
+      findings.push({ check: 'image', status: 'failed', container, message: describeFailure(error) });
     }
-    users.set(rules, [...(users.get(rules) ?? []), view]);
+    for (const rules of policies.flatMap((policy) => writtenRulesOf(policy, container)))
+      users.set(rules, [...(users.get(rules) ?? []), analysis]);
   }
   return findings;
 }
 
-function findBinding(
-  workload: ManifestWorkload,
-  policies: readonly ManifestPolicy[],
-  fallback: ManifestPolicy | undefined,
-): Pick<Finding, 'status' | 'message'> & { readonly policy?: ManifestPolicy | undefined } {
+function checkContainer(policy: ManifestPolicy, container: string): Finding {
+  const { spec } = policy;
+  if (rulesOf(spec, container) !== undefined)
+    return { check: 'container', status: 'ok', container, message: `${nameOf(policy)} has rules for it` };
+  const effect = spec.unlistedContainers === 'deny' ? 'every exec is a violation' : 'it is not protected';
+  return {
+    check: 'container',
+    status: 'failed',
+    container,
+    message: `${nameOf(policy)} does not name it, so ${effect}`,
+  };
+}
+
+function writtenRulesOf({ spec }: ManifestPolicy, container: string): readonly ContainerRules[] {
+  const entry = spec.rulesByContainer.get(container);
+  const usesDefault = entry === undefined || entry.extendsDefault === true;
+  return [entry, usesDefault ? spec.defaultRules : undefined].filter((rules) => rules !== undefined);
+}
+
+interface Binding extends Pick<Finding, 'status' | 'message'> {
+  /** The policy that the pods' label names, or should name. */
+  readonly named?: ManifestPolicy | undefined;
+  /** A policy that applies without a label. */
+  readonly bound?: ManifestPolicy;
+}
+
+function findBinding(workload: ManifestWorkload, { policies, implicit }: PoliciesOfNamespace): Binding {
   const label = labelOf(workload);
   const wanted = label || defaultPolicyName(workload);
   const namesakes = policies.filter(({ name }) => name === wanted);
-  const policy = namesakes.find(({ namespace }) => namespace === workload.namespace) ?? namesakes[0];
+  const named = namesakes.find(({ namespace }) => namespace === workload.namespace) ?? namesakes[0];
   if (label !== '') {
-    if (policy === undefined)
+    if (named === undefined)
       return {
         status: 'failed',
         message: `its label names the policy ${quote(label)}, which the files do not have in its namespace`,
       };
-    if (workload.namespace === '' && policy.namespace !== '')
+    if (workload.namespace === '' && named.namespace !== '')
       return {
-        policy,
+        named,
         status: 'warning',
-        message: `it has no namespace, and policy ${label} applies only in ${policy.namespace}; pass --namespace`,
+        message: `it has no namespace, and policy ${label} applies only in ${named.namespace}; pass --namespace`,
       };
-    return { policy, status: 'ok', message: `its label names policy ${label}` };
+    return { named, status: 'ok', message: `its label names policy ${label}` };
   }
   const automatic = workload.labels.has(POLICY_LABEL)
     ? undefined
     : policies.find((each) => isAutoBound(each, workload));
   if (automatic)
-    return { policy: automatic, status: 'ok', message: `policy ${automatic.name} binds it automatically` };
-  if (fallback)
+    return { named: automatic, status: 'ok', message: `policy ${automatic.name} binds it automatically` };
+  const { namespaceDefault, namespaceWide, clusterWide } = implicit;
+  if (namespaceDefault)
     return {
-      policy: fallback,
+      bound: namespaceDefault,
       status: 'ok',
-      message: `policy ${fallback.name} is the default of its namespace`,
+      message: `${nameOf(namespaceDefault)} is the default of its namespace`,
     };
+  const bound = namespaceWide ?? clusterWide;
+  if (bound) return { bound, status: 'ok', message: `${nameOf(bound)} applies to all pods of its namespace` };
   if (workload.labels.get(REQUIRE_POLICY_LABEL) === 'exempt')
     return { status: 'skipped', message: 'it is exempt from policies' };
   return {
-    policy,
+    named,
     status: 'failed',
     message: `its pods name no policy; give them the label ${POLICY_LABEL}: ${wanted}`,
   };
@@ -149,8 +183,8 @@ function findBinding(
 
 function checkPolicy({ spec }: ManifestPolicy, users: Users): readonly Finding[] {
   const check = (container: string, rules: ContainerRules): readonly Finding[] => {
-    const views = users.get(rules);
-    if (views === undefined)
+    const analyses = users.get(rules);
+    if (analyses === undefined)
       return [
         {
           check: 'container',
@@ -159,7 +193,8 @@ function checkPolicy({ spec }: ManifestPolicy, users: Users): readonly Finding[]
           message: 'no workload of the files uses these rules',
         },
       ];
-    if (views.every((view) => view !== undefined)) return checkPaths(rules.executables, container, views);
+    if (analyses.every((each) => each !== undefined))
+      return checkPaths(rules.executables, container, analyses);
     return [{ check: 'path', status: 'skipped', container, message: 'an image cannot be read' }];
   };
   const named = [...spec.rulesByContainer].flatMap(([container, rules]) => check(container, rules));

@@ -10,6 +10,8 @@ export interface RegularFile {
   readonly hasExecuteBit: boolean;
   /** Present for files that may be scripts. */
   readonly readText?: () => string;
+  /** A Java archive that bundles a library for Linux. */
+  readonly hasNativeCode?: true;
 }
 
 export interface Directory {

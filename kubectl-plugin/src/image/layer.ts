@@ -26,7 +26,10 @@ const EXECUTE_BITS = 0o111;
 const ELF = { headerBytes: 52, executable: 2, sharedObject: 3 };
 /** Files that a shell may read although they have no execute bit. */
 const SHELL_INPUT = /\/\.?[^./]+$|\.(?:\w*sh|env|conf|cfg|rc|inc|lib)$/;
-const APPLICATION_SOURCE = /\.(?:py|[cm]?js)$|\/package\.json$/;
+/** Code and configuration that may name programs. */
+const APPLICATION_SOURCE = /\.(?:py|[cm]?js|awk|ini|toml|ya?ml)$|\/package\.json$/;
+const NATIVE_ENTRY = /(?:linux|native)[\w/.+-]*$/i;
+const MAX_ENTRY_BYTES = 256;
 const DEPENDENCY = /\/(?:node_modules|lib\/python[\d.]*)\//;
 /** Most files share this node, so that each costs only its name. */
 const DATA_FILE: RegularFile = { kind: 'file', format: 'unknown', hasExecuteBit: false };
@@ -108,6 +111,8 @@ async function readMember(
   if (header.type === 'directory') return DATA_FILE;
   const isRegular = header.type === 'file' || header.type === 'contiguous-file';
   const hasExecuteBit = isRegular && (header.mode & EXECUTE_BITS) !== 0;
+  if (isRegular && !hasExecuteBit && /\.[jw]ar$/.test(path))
+    return (await hasNativeEntry(content)) ? { ...DATA_FILE, hasNativeCode: true } : DATA_FILE;
   const mayBeScript =
     isRegular && !DEPENDENCY.test(path) && (SHELL_INPUT.test(path) || APPLICATION_SOURCE.test(path));
   const start = await readStart(content, hasExecuteBit || mayBeScript ? MAX_SCRIPT_BYTES : 0);
@@ -124,6 +129,17 @@ async function readMember(
       readText: storeText(start.subarray(0, textBytes), scratch),
     };
   return hasExecuteBit ? { kind: 'file', format, hasExecuteBit } : DATA_FILE;
+}
+
+/** A zip archive does not compress the names of its entries, nor the archives that it nests. */
+async function hasNativeEntry(archive: Bytes): Promise<boolean> {
+  let isFound = false;
+  for await (const chunk of archive)
+    for (let at = chunk.indexOf('.so'); at >= 0 && !isFound; at = chunk.indexOf('.so', at + 1))
+      isFound =
+        !/[a-z]/.test(chunk.toString('latin1', at + 3, at + 4)) &&
+        NATIVE_ENTRY.test(chunk.toString('latin1', Math.max(0, at - MAX_ENTRY_BYTES), at));
+  return isFound;
 }
 
 function storeText(text: Buffer, scratch: ScratchFile): () => string {

@@ -17,7 +17,7 @@ import { withImageReader } from '../image/image-reader.ts';
 import { counted } from '../output/named.ts';
 import { printData } from '../output/print.ts';
 import { parseManifest, readManifests } from '../base/manifest-files.ts';
-import { type WorkloadContainer } from '../drafts/manifests.ts';
+import type { WorkloadContainer } from '../drafts/manifest-workloads.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { formatsOf, imageOptionsOf, readWorkloads } from './input.ts';

@@ -5,8 +5,8 @@ import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { listExecutables } from '../image/executables.ts';
 import type { FileFormat } from '../image/file-tree.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
-import { type Draft, policyNameOf, printDrafts } from '../drafts/draft.ts';
-import { defaultPolicyName, labelOf, mayShareNamespace } from '../drafts/manifests.ts';
+import { type Draft, type DraftedRules, policyNameOf, printDrafts } from '../drafts/draft.ts';
+import { defaultPolicyName, labelOf, mayShareNamespace } from '../drafts/manifest-workloads.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { formatsOf, imageOptionsOf, readWorkloads } from './input.ts';
@@ -79,14 +79,14 @@ async function draftAll(
     const drafts: Draft[] = [];
     const rows: (string | number)[][] = [];
     for (const { name, namespace, containers } of wanted) {
-      const draft: Draft = { name, namespace, mode, containers: new Map() };
-      drafts.push(draft);
+      const rules = new Map<string, DraftedRules>();
+      drafts.push({ name, namespace, mode, containers: rules });
       for (const { name: container, image } of containers) {
         const { root } = await reader.read(image);
         const paths = listExecutables(root, formats);
         const skipped = (kind: FileFormat) =>
           formats.includes(kind) ? 0 : listExecutables(root, [kind]).length;
-        draft.containers.set(container, new Map(paths.map((path) => [path, ''])));
+        rules.set(container, { paths: new Map(paths.map((path) => [path, ''])), gaps: [] });
         rows.push([container, image, paths.length, skipped('library'), skipped('unknown')]);
         if (threshold > 0 && paths.length > threshold)
           warn(

@@ -82,7 +82,8 @@ enforcedSuite('under "only the image"', (suite) => {
   after(() => ports.close());
 
   async function load(policy: string): Promise<void> {
-    const { name, namespace } = (parse(policy) as { metadata: Record<'name' | 'namespace', string> }).metadata;
+    const { name, namespace } = (parse(policy) as { metadata: Record<'name' | 'namespace', string> })
+      .metadata;
     const { agent } = suite.enforcer;
     const from = agent.log.length;
     await suite.enforcer.write(namespace, policy);
@@ -153,7 +154,9 @@ enforcedSuite('under "only the image"', (suite) => {
   async function checkDraft({ application, draftEndsAt }: Scenario, trace: readonly string[]): Promise<void> {
     const { paths, warnings } = await callOperator('draft', application.image);
     const missing = trace.filter((path) => !paths.includes(path));
-    console.log(`${application.name} starts ${trace.join(' ')}; the draft lacks ${missing.join(' ') || 'none'}`);
+    console.log(
+      `${application.name} starts ${trace.join(' ')}; the draft lacks ${missing.join(' ') || 'none'}`,
+    );
     assert.ok(trace.length > 0);
     if (draftEndsAt !== undefined) assert.match(warnings, draftEndsAt);
     else assert.deepEqual([missing, warnings.match(/^warning: (?!allowing).*/gm)], [[], null]);

@@ -13,7 +13,13 @@ import type { ApplicationName } from './applications.ts';
 import { BASE, DOWNLOADERS, type Recipe, RECIPES } from './recipes.ts';
 
 const PATH = '/usr/local/bin:/usr/sbin:/usr/bin';
-const EXCLUDED = ['download*', 'dev/*', 'usr/include', 'usr/share/{doc,info,locale,man}', 'var/{cache,lib}/apt'];
+const EXCLUDED = [
+  'download*',
+  'dev/*',
+  'usr/include',
+  'usr/share/{doc,info,locale,man}',
+  'var/{cache,lib}/apt',
+];
 
 /** Builds an image with whole packages, cached by recipe. Needs root, and pip, mvn or micromamba for some. */
 export async function buildImage({ name, image, port }: Application<ApplicationName>): Promise<ImageTar> {
@@ -21,7 +27,10 @@ export async function buildImage({ name, image, port }: Application<ApplicationN
   const make = async (directory: string) => {
     const layer = toLayer(await createLayer(recipe, directory), 'none');
     const defaults = { ...recipe, path: PATH, environment: { ...recipe.environment, PORT: String(port) } };
-    await writeFile(join(directory, 'image.tar'), createOciImage(image, { name: 'amd64' }, [layer], defaults).tar);
+    await writeFile(
+      join(directory, 'image.tar'),
+      createOciImage(image, { name: 'amd64' }, [layer], defaults).tar,
+    );
   };
   const key = contentKey([DEBIAN_SUITE, JSON.stringify([PATH, EXCLUDED, BASE, recipe, image, port])]);
   const title = `the image of ${name}`;
@@ -32,7 +41,13 @@ export async function buildImage({ name, image, port }: Application<ApplicationN
 async function createLayer(recipe: Recipe, directory: string): Promise<Buffer> {
   const [root, archive] = [join(directory, 'root'), join(directory, 'layer.tar')];
   const packages = [...BASE.packages, ...recipe.packages];
-  await bootstrapDebian({ suite: DEBIAN_SUITE, variant: 'extract', architecture: 'amd64', packages, target: root });
+  await bootstrapDebian({
+    suite: DEBIAN_SUITE,
+    variant: 'extract',
+    architecture: 'amd64',
+    packages,
+    target: root,
+  });
   const { download } = recipe;
   if (download) await DOWNLOADERS[download.registry](download.packages, join(root, 'download'));
   await mkdir(join(root, 'usr/local/bin'), { recursive: true });

@@ -9,7 +9,9 @@ export interface Operator {
   readonly protect: (namespace: string) => Promise<string>;
   /** Runs the command that the plugin prints for these violations. Returns the changed policy as a file. */
   readonly remedy: (namespace: string, violations: readonly ViolationLine[]) => Promise<string>;
-  readonly draft: (image: string) => Promise<{ readonly paths: readonly string[]; readonly warnings: string }>;
+  readonly draft: (
+    image: string,
+  ) => Promise<{ readonly paths: readonly string[]; readonly warnings: string }>;
 }
 
 export async function callOperator<Method extends keyof Operator>(

@@ -14,12 +14,14 @@ interface StoredPolicy {
 
 /** Uses the packaged plugin and a real API server. In place of the controller, it stores the agent's violations. */
 export function createOperator(
-  { kubectl, plugin, command }: PluginRunner,
+  runner: PluginRunner,
   images: readonly ImageTar[],
   note: (text: string) => void,
 ): Operator {
   const getPolicy = async (namespace: string): Promise<StoredPolicy> => {
-    const output = outputOf(await kubectl(['get', 'wp', '-n', namespace, '-o', 'jsonpath={.items[0]}']));
+    const output = outputOf(
+      await runner.kubectl(['get', 'wp', '-n', namespace, '-o', 'jsonpath={.items[0]}']),
+    );
     return JSON.parse(output) as StoredPolicy;
   };
   const policyFile = async (namespace: string): Promise<string> => {
@@ -28,25 +30,25 @@ export function createOperator(
   };
   return {
     async protect(namespace) {
-      outputOf(await kubectl(['create', 'namespace', namespace]));
-      outputOf(await plugin(`protect-namespace ${namespace} --mode protect --no-wait`));
+      outputOf(await runner.kubectl(['create', 'namespace', namespace]));
+      outputOf(await runner.plugin(`protect-namespace ${namespace} --mode protect --no-wait`));
       return await policyFile(namespace);
     },
     async remedy(namespace, violations) {
       const policy = await getPolicy(namespace);
       const status = violationStatus(violations.map((line, id) => ({ ...line, id })));
       const replace = ['replace', '--subresource=status', '--validate=false', '-f', '-'];
-      outputOf(await kubectl(replace, { input: JSON.stringify({ ...policy, status }) }));
-      const { stdout, stderr } = await plugin(`violations ${policy.metadata.name} -n ${namespace}`);
+      outputOf(await runner.kubectl(replace, { input: JSON.stringify({ ...policy, status }) }));
+      const { stdout, stderr } = await runner.plugin(`violations ${policy.metadata.name} -n ${namespace}`);
       const [line] = PRINTED_COMMAND.exec(stdout + stderr) ?? [];
       if (line === undefined) throw new Error(`the plugin prints no command:\n${stdout}${stderr}`);
-      const applied = await command(line);
+      const applied = await runner.command(line);
       note(`${stdout}${stderr}$ ${line}\n${outputOf(applied)}${applied.stderr}`);
       return await policyFile(namespace);
     },
     async draft(image) {
       const archive = images.find(({ ref }) => ref === image)?.tarPath ?? '';
-      const result = await plugin(['generate', 'image', archive, '-o', 'json']);
+      const result = await runner.plugin(['generate', 'image', archive, '-o', 'json']);
       const { spec } = JSON.parse(outputOf(result)) as StoredPolicy;
       return { paths: spec.rulesByContainer.main.executables.allowed, warnings: result.stderr };
     },

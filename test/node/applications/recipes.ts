@@ -42,9 +42,21 @@ export const DOWNLOADERS = {
 };
 
 export const BASE: Recipe = {
-  packages: ['base-files', 'bash', 'coreutils', 'dash', 'findutils', 'grep', 'libc-bin', 'mawk', 'sed', 'util-linux'],
+  packages: [
+    'base-files',
+    'bash',
+    'coreutils',
+    'dash',
+    'findutils',
+    'grep',
+    'libc-bin',
+    'mawk',
+    'sed',
+    'util-linux',
+  ],
   files: {
-    'etc/passwd': 'root:x:0:0::/root:/bin/sh\napp:x:999:999::/:/bin/sh\nrabbitmq:x:998:998::/var/lib/rabbitmq:/bin/sh\n',
+    'etc/passwd':
+      'root:x:0:0::/root:/bin/sh\napp:x:999:999::/:/bin/sh\nrabbitmq:x:998:998::/var/lib/rabbitmq:/bin/sh\n',
     'etc/group': 'root:x:0:\napp:x:999:\nrabbitmq:x:998:\n',
   },
   run: 'chmod 1777 /tmp; ln -s mawk /usr/bin/awk; ldconfig',

@@ -110,7 +110,15 @@ export function createOciImage(
   return { digest: manifest.digest, tar };
 }
 
-function configOf({ entrypoint, command, path, environment = {}, user, volumes, labels }: ImageDefaults): object {
+function configOf({
+  entrypoint,
+  command,
+  path,
+  environment = {},
+  user,
+  volumes,
+  labels,
+}: ImageDefaults): object {
   const variables = Object.entries({ PATH: path, ...environment });
   return {
     ...(user !== undefined && { User: user }),

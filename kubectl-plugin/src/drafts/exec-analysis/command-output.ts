@@ -21,6 +21,8 @@ export function predictOutput(
       return [dirname(first)];
     case 'basename':
       return [basename(first, second)];
+    case 'uname':
+      return [args.every((word) => word === '-s') ? 'Linux' : UNKNOWN];
     case 'pwd':
       return valueOf(scope.variables, 'PWD');
     case 'readlink':

@@ -31,6 +31,28 @@ export function locate({ root, variables }: Scope, path: string): FoundFile[] {
     .map((called) => ({ called, ...resolvePath(root, called) }));
 }
 
+export interface TextFile {
+  readonly path: string;
+  readonly text: string;
+}
+
+/** Leaves out what is missing, and files whose text was not kept. */
+export function readFiles(scope: Scope, file: string): readonly TextFile[] {
+  return locate(scope, file).flatMap(({ path, node }) =>
+    node?.kind === 'file' && node.readText !== undefined ? [{ path, text: node.readText() }] : [],
+  );
+}
+
+/** Each path at which `execvp` would look for a program. */
+export function listCandidates(scope: Scope, name: string): FoundFile[] {
+  if (name.includes('/')) return locate(scope, name);
+  return valueOf(scope.variables, 'PATH').flatMap((directories) => locateIn(scope, directories, name));
+}
+
+function locateIn(scope: Scope, directories: string, name: string): FoundFile[] {
+  return directories.split(':').flatMap((directory) => locate(scope, `${directory || '.'}/${name}`));
+}
+
 /** Searches like `execvp`, for each possible `PATH`. A volume of unknown content counts only if nothing else matches. */
 export function searchPath(
   scope: Scope,
@@ -39,9 +61,7 @@ export function searchPath(
 ): FoundFile[] {
   if (name.includes('/')) return locate(scope, name).filter(({ node }) => isWanted(node) || isUnknown(node));
   const found = valueOf(scope.variables, 'PATH').flatMap((directories) => {
-    const candidates = directories
-      .split(':')
-      .flatMap((directory) => locate(scope, `${directory || '.'}/${name}`));
+    const candidates = locateIn(scope, directories, name);
     return (
       candidates.find(({ node }) => isWanted(node)) ?? candidates.find(({ node }) => isUnknown(node)) ?? []
     );

@@ -1,37 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { ImageFiles } from '../../../../test/harness/images/image-files.ts';
-import { BASE_FILES, PROGRAM, withImage, writeImage } from '../../testing/image-example.ts';
-import { createContainerView } from './container-view.ts';
-import { findStarts, type Starts } from './find-starts.ts';
-
-const FILES: ImageFiles = {
-  'opt/v1/tool': PROGRAM,
-  'opt/now': { symlink: 'v1' },
-  'opt/lib.sh': 'used() { b; }\nunused() { c; }',
-  'hooks/1.sh': '#!/bin/sh\nb',
-  'hooks/notes.txt': 'c',
-  'var/run': { symlink: '/run' },
-};
-const CONFIG_MAPS = new Map([['scripts', { data: { 'ready.sh': '#!/bin/sh\nb', TOOL: 'c' } }]]);
-const POD_SPEC = { volumes: [{ name: 'scripts', configMap: { name: 'scripts' } }] };
-
-async function find(container: object, files: ImageFiles = {}): Promise<Starts> {
-  const archive = writeImage([BASE_FILES, { ...FILES, ...files }], {
-    entrypoint: ['/opt/start'],
-    command: ['a', '--serve'],
-  });
-  return await withImage(archive, (image) =>
-    findStarts(createContainerView(image, { container, podSpec: POD_SPEC, configMaps: CONFIG_MAPS })),
-  );
-}
-
-/** Leaves out the entrypoint and `/usr/bin/`. A question mark follows what may not be started. */
-function summarize({ starts }: Starts): string {
-  return starts
-    .filter(({ path }) => path !== '/opt/start')
-    .map(({ path, isCertain }) => `${path.replace('/usr/bin/', '')}${isCertain ? '' : '?'}`)
-    .join(' ');
-}
+import {
+  describeStarts,
+  findExampleStarts as find,
+  programs,
+  summarize,
+} from '../../testing/container-starts.ts';
+import { formatGap } from './gap.ts';
 
 describe('shell scripts', () => {
   it.each([
@@ -70,7 +44,7 @@ describe('shell scripts', () => {
     ['su me -c "b | c"', 'b c dash su'],
   ])('%j starts %j', async (script, expected) => {
     const found = await find({}, { 'opt/start': `#!/bin/bash\n${script}` });
-    expect([summarize(found), ...found.warnings]).toEqual([expected]);
+    expect([summarize(found), ...found.gaps.map(formatGap)]).toEqual([expected]);
   });
 
   it.each([
@@ -79,20 +53,64 @@ describe('shell scripts', () => {
     ['find "$UNSET/" | while read f; do $f; done', 'known only at run time'],
     ['\nabsent', '/opt/start:3: "absent" is not an executable of the image'],
     ['a | sh', 'a shell reads its commands from standard input'],
+    ['eval '.repeat(2_000), '/opt/start:2: the calls are nested too deeply'],
     ['if a; then', 'the shell syntax is not understood'],
     [`X=x; ${'X=$X$X;'.repeat(99)} $X`, 'known only at run time'],
   ])('warns when it cannot follow script %#', async (script, warning) => {
-    const { warnings } = await find(
+    const { gaps } = await find(
       { envFrom: [{ secretRef: { name: 'a' } }] },
       { 'opt/start': `#!/bin/sh\n${script}` },
     );
-    expect(warnings.join('\n')).toContain(warning);
+    expect(gaps.map(formatGap).join('\n')).toContain(warning);
+  });
+
+  it.each([
+    'cygwin=false; case "$(uname)" in CYGWIN*) cygwin=true;; esac; if $cygwin; then "$(b)"; fi',
+    'if [ "$1" = debug ]; then "$(b)"; elif [ ! -z "$1" ]; then a; else "$(c)"; fi',
+    '[[ $1 == -* ]] && "$(b)"; test -x /opt/now/tool || "$(c)"',
+    'if ! [ -d /opt ] && c; then "$(b)"; fi; case $1 in a) exec a;; *) "$(b)";; esac; "$(c)"',
+    'X=/opt/now; while [ -h "$X" ]; do X=$(b); done; "$X/tool"',
+  ])('has no gap in a branch that does not run: %s', async (script) => {
+    const found = await find({}, { ...programs('uname'), 'opt/start': `#!/bin/bash\n${script}` });
+    expect(describeStarts(found)).toEqual([expect.stringContaining('b?')]);
+  });
+
+  it.each([
+    'if [ -f /run/created ]; then "$(b)"; fi',
+    'if [ "$(a)" = 1 ]; then exit; fi; "$(b)"',
+    '[ -n "$HOSTNAME" ] && "$(b)"',
+    'first=1; for x in 1 2; do [ $first = 1 ] || "$(b)"; first=0; done',
+    'f() { a || return; exit; }; f; "$(b)"',
+    '(exit); exit | a; exec 2>&1; "$(b)"',
+    'trap \'[ "$up" ] && "$(b)"\' TERM; up=1',
+  ])('has a gap in a branch that may run: %s', async (script) => {
+    const { gaps } = await find({}, { 'opt/start': `#!/bin/bash\n${script}` });
+    expect(gaps.map(formatGap)).toEqual(['/opt/start:2: the name of a program is known only at run time']);
+  });
+
+  it.each([
+    ['( ', ' )'],
+    ['{ ', '; }'],
+    ['if a; then ', '; fi'],
+    ['a "$(', ')"'],
+    ['echo ${X:-', '}'],
+  ])('refuses a script that nests %j too deeply', async (open, close) => {
+    const nested = (levels: number) => ({
+      'opt/start': `#!/bin/sh\n${open.repeat(levels)}c${close.repeat(levels)}`,
+    });
+    expect((await find({}, nested(40))).gaps).toEqual([]);
+    await expect(find({}, nested(5_000))).rejects.toThrow(
+      '/opt/start: the script is nested more than 200 levels deep',
+    );
   });
 
   it('reaches the end of a script with a billion calls', async () => {
     const functions = Array.from({ length: 30 }, (_, n) => `f${n + 1}() { f${n}; f${n}; };`).join('');
     const found = await find({}, { 'opt/start': `#!/bin/sh\nf0() { :; }; ${functions} f30; b` });
-    expect([summarize(found), ...found.warnings]).toEqual(['b', expect.stringContaining('too complex')]);
+    expect([summarize(found), ...found.gaps.map(formatGap)]).toEqual([
+      'b',
+      expect.stringContaining('too complex'),
+    ]);
   });
 });
 
@@ -110,7 +128,7 @@ describe('interpreters', () => {
       'a? node timeout?',
     ],
   ])('%j starts %j', async (script, expected) => {
-    expect(summarize(await find({}, { 'opt/start': script }))).toBe(expected);
+    expect(summarize(await find({ args: ['--serve'] }, { 'opt/start': script }))).toBe(expected);
   });
 
   it('follows npm start', async () => {
@@ -130,7 +148,7 @@ describe('containers', () => {
 
   it.each<[object, string]>([
     [{ args: ['b'] }, 'b'],
-    [{ command: ['b', 'c'] }, 'b'],
+    [{ command: ['b', 'c'] }, 'b c?'],
     [
       { command: ['tini', '-g', '--', 'env', '-u', 'a', 'PATH=/opt/now'], args: ['tool'] },
       '/opt/v1/tool env tini',
@@ -162,6 +180,6 @@ describe('containers', () => {
 
   it('reports a command that the image lacks', async () => {
     const { failures } = await find({ command: ['a'], livenessProbe: { exec: { command: ['curl'] } } });
-    expect(failures).toEqual(['livenessProbe: "curl" is not an executable of the image']);
+    expect(failures.map(formatGap)).toEqual(['livenessProbe: "curl" is not an executable of the image']);
   });
 });

@@ -1,210 +1,84 @@
-import { basename } from 'node:path/posix';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { toPolicyPath } from '../../image/executables.ts';
-import { isUnknown } from '../../image/file-tree.ts';
 import { compareText } from '../../output/named.ts';
-import { type ContainerView, isOnVolume } from './container-view.ts';
-import { type FoundFile, locate, searchPath } from './file-search.ts';
-import { findLaunches } from './launchers.ts';
-import { findScriptCalls } from './script-calls.ts';
-import { type Caller, type Tracer, traceShellScript } from './shell-script.ts';
-import { UNKNOWN, valueOf } from './values.ts';
-
-const SHELLS = new Set(['ash', 'bash', 'dash', 'ksh', 'mksh', 'sh', 'zsh']);
-/** For one command of a container. */
-const LIMITS = { stepsWithRepeats: 50_000, steps: 200_000, depth: 32 };
-/** A script that drops privileges runs itself once more. */
-const MAX_RECURSION = 2;
+import { CommandTrace } from './command-trace.ts';
+import type { ContainerView } from './container-view.ts';
+import { type Change, Workspace } from './file-changes.ts';
+import { formatGap, type Gap } from './gap.ts';
+import type { Tracer } from './tracer.ts';
+import { findMount, type Mount } from './volumes.ts';
 
 /** An executable that a container starts. */
 export interface Start {
   readonly path: ExecutablePath;
   /** Such as `livenessProbe` or `entrypoint, /start.sh:12`. */
   readonly sources: readonly string[];
-  /** False if only a branch of a script starts it. */
+  /** False if only a branch of a script starts it, or if it is only named in arguments. */
   readonly isCertain: boolean;
-  readonly isOnVolume: boolean;
+  /** It only stands in the first line of scripts. The kernel checks such a file if it is not the image's. */
+  readonly isInterpreter: boolean;
+  readonly mount: Mount | undefined;
+  /** Undefined for a file on a volume. */
+  readonly change: Change | undefined;
 }
 
 export interface Starts {
   /** Sorted by path. */
   readonly starts: readonly Start[];
   /** Commands of the container that cannot start with this image. */
-  readonly failures: readonly string[];
+  readonly failures: readonly Gap[];
   /** Why `starts` may be incomplete. */
-  readonly warnings: readonly string[];
-  /** Absolute paths that scripts start and the image lacks. The container may create them. */
+  readonly gaps: readonly Gap[];
+  /** Absolute paths that are started and that the image lacks. The container may create them. */
   readonly absent: ReadonlySet<string>;
 }
 
-interface Trace {
-  /** The first certain caller of each path, or else the first. */
-  readonly callers: Map<string, Omit<Caller, 'variables'>>;
-  readonly warnings: Set<string>;
-  readonly absent: Set<string>;
-}
-
-/** Finds what the entrypoint, probes and hooks execute, as far as their arguments and scripts show. */
+/**
+ * Finds what the entrypoint, probes and hooks execute, as far as their arguments and scripts show.
+ *
+ * @throws PluginError if a script is nested too deeply
+ */
 export function findStarts(view: ContainerView): Starts {
+  const all = traceCommands(view, 'all');
+  // Programs count in every branch, so that a misjudged condition cannot remove one. Gaps count where they are reached.
+  const reachable = all.some(([, { gaps }]) => gaps.length > 0) ? traceCommands(view, 'reachable') : [];
+  const gaps = reachable.flatMap(([, trace]) => trace.gaps);
   const starts = new Map<ExecutablePath, Start>();
-  const failures: string[] = [];
-  const [warnings, absent] = [new Set<string>(), new Set<string>()];
-  for (const [origin, words] of view.commands) {
-    const [program = ''] = words;
-    const callers: Trace['callers'] = new Map();
-    if (program === '') failures.push('neither the image nor the container has a command');
-    else if (program.includes(UNKNOWN) || searchPath(view, program).length > 0)
-      traceCommand(view, origin, words, { callers, warnings, absent });
-    else {
-      failures.push(`${origin}: ${quote(program)} is not an executable of the image`);
-      for (const { path } of locate(view, program)) absent.add(path);
-    }
-    for (const [file, { place, isCertain }] of callers) {
+  for (const [index, [origin, { execs }]] of all.entries()) {
+    for (const [file, exec] of new Map([...(reachable[index]?.[1].execs ?? []), ...execs])) {
+      const mount = findMount(view.mounts, file);
+      const change = mount === undefined ? exec.change : undefined;
+      if (exec.isInterpreter && mount === undefined && change === undefined) continue;
       const path = toPolicyPath(file);
       if (path === undefined) {
-        warnings.add(`${origin}: the path ${quote(file)} cannot be written into a policy`);
+        gaps.push({ place: origin, message: `the path ${quote(file)} cannot be written into a policy` });
         continue;
       }
       const known = starts.get(path);
       starts.set(path, {
         path,
-        sources: [...(known?.sources ?? []), place === '' ? origin : `${origin}, ${place}`],
-        isCertain: isCertain || known?.isCertain === true,
-        isOnVolume: isOnVolume(view, file),
+        sources: [...(known?.sources ?? []), exec.place === '' ? origin : `${origin}, ${exec.place}`],
+        isCertain: exec.isCertain || known?.isCertain === true,
+        isInterpreter: exec.isInterpreter && known?.isInterpreter !== false,
+        mount,
+        change: known?.change ?? change,
       });
     }
   }
-  const sorted = [...starts.values()].sort((one, other) => compareText(one.path, other.path));
-  return { starts: sorted, failures, warnings: [...warnings], absent };
+  return {
+    starts: [...starts.values()].sort((one, other) => compareText(one.path, other.path)),
+    failures: all.flatMap(([, { failure }]) => failure ?? []),
+    gaps: [...new Map(gaps.map((gap) => [formatGap(gap), gap])).values()],
+    absent: new Set(all.flatMap(([, { absent }]) => [...absent])),
+  };
 }
 
-function traceCommand(
-  view: ContainerView,
-  origin: string,
-  command: readonly string[],
-  { callers, warnings, absent }: Trace,
-): void {
-  const { root } = view;
-  /** The shell scripts that are being followed. */
-  const stack: string[] = [];
-  let depth = 0;
-  let steps = 0;
-  const warn: Tracer['warn'] = (place, message) => void warnings.add(`${place || origin}: ${message}`);
-  const entered = new Set<string>();
-  const tracer: Tracer = { root, start, readScript, warn, mayEnter, takeStep: () => ++steps <= LIMITS.steps };
-  start([command], { variables: view.variables, place: '', isCertain: true });
-  if (steps > LIMITS.stepsWithRepeats) warn('', 'its scripts are too complex to follow completely');
-
-  function mayEnter(name: string): boolean {
-    const isNew = !entered.has(name);
-    entered.add(name);
-    return isNew || steps <= LIMITS.stepsWithRepeats;
-  }
-
-  function start(commands: readonly (readonly string[])[], caller: Caller): void {
-    const scope = { root, variables: caller.variables };
-    const names = new Set(commands.map(([name = '']) => name).filter((name) => /^[^-]/.test(name)));
-    const files = new Map(Array.from(names, (name) => [name, searchPath(scope, name)]));
-    const paths = new Set([...files.values()].flat().map(({ path }) => path));
-    for (const [name, found] of files)
-      if (found.length === 0)
-        noteMissing(name, { ...caller, isCertain: caller.isCertain && paths.size === 0 });
-    for (const words of commands) {
-      // However a script reaches `exec "$@"`, the container's arguments are what it is meant to run.
-      const isArguments = words.every((word, index) => word === command.at(index - words.length));
-      const isCertain = (caller.isCertain && paths.size === 1) || isArguments;
-      for (const file of files.get(words[0] ?? '') ?? []) {
-        const known = callers.get(file.path);
-        if (known === undefined || (isCertain && !known.isCertain))
-          callers.set(file.path, { place: caller.place, isCertain });
-        follow(file, words.slice(1), {
-          ...caller,
-          isCertain: isCertain && (commands.length === 1 || isArguments),
-        });
-      }
-    }
-  }
-
-  function noteMissing(name: string, { variables, place, isCertain }: Caller): void {
-    const isRelative = name.includes('/') && !name.startsWith('/');
-    if (name.includes(UNKNOWN) || (isRelative && valueOf(variables, 'PWD').includes(UNKNOWN)))
-      warn(place, 'the name of a program is known only at run time');
-    else if (isCertain) warn(place, `${quote(name)} is not an executable of the image`);
-    if (name.includes('/')) for (const { path } of locate({ root, variables }, name)) absent.add(path);
-  }
-
-  function readScript({ path, node }: FoundFile): string | undefined {
-    if (isUnknown(node)) warn(path, 'it is on a volume whose content is not in the manifests');
-    if (node?.kind !== 'file') return undefined;
-    if (node.readText === undefined) warn(path, 'the script was not read, because of its size or name');
-    return node.readText?.();
-  }
-
-  /** Finds what a running file executes in turn. */
-  function follow(file: FoundFile, args: readonly string[], caller: Caller): void {
-    const { node, path, called } = file;
-    const isProgram = node?.kind === 'file' && (node.format === 'program' || node.format === 'library');
-    if (depth === LIMITS.depth) warn(caller.place, 'the calls are nested too deeply');
-    if (depth === LIMITS.depth || !tracer.takeStep()) return;
-    depth++;
-    followArguments(basename(called), args, caller);
-    const text = isProgram ? undefined : readScript(file);
-    if (text !== undefined) {
-      // The kernel does not look up the interpreter. A shell runs a file without `#!` itself.
-      const [, interpreter = '/bin/sh', option = ''] = /^#![ \t]*(\S+)(.*)/.exec(text) ?? [];
-      const words = [...(option.trim() === '' ? [] : [option.trim()]), called, ...args];
-      for (const found of locate({ root, variables: caller.variables }, interpreter)) {
-        if (found.node === undefined) warn(path, `its interpreter ${quote(interpreter)} is not in the image`);
-        else follow(found, words, { ...caller, place: `${path}:1` });
-      }
-    }
-    depth--;
-  }
-
-  function followArguments(name: string, args: readonly string[], caller: Caller): void {
-    const scope = { root, variables: caller.variables };
-    if (name === 'busybox' && args[0] !== name) followArguments(args[0] ?? '', args.slice(1), caller);
-    if (SHELLS.has(name)) followShell(args, caller);
-    const launches = findLaunches(scope, name, args);
-    for (const { words, variables = [], isCertain } of launches)
-      start([words], {
-        ...caller,
-        variables: new Map([...caller.variables, ...variables]),
-        isCertain: isCertain && caller.isCertain,
-      });
-    // In the command of a pod, unknown wrappers such as `wait-for db -- server` follow this convention.
-    if (launches.length === 0 && caller.place === '' && !SHELLS.has(name) && args.includes('--'))
-      start([args.slice(args.indexOf('--') + 1)], { ...caller, isCertain: false });
-    for (const { path, node } of locate(scope, args.find((word) => !word.startsWith('-')) ?? '')) {
-      if (node?.kind !== 'file' || node.readText === undefined) continue;
-      for (const { line, words } of findScriptCalls(name, node.readText))
-        start([words], { ...caller, place: `${path}:${line}`, isCertain: false });
-    }
-  }
-
-  function followShell(args: readonly string[], caller: Caller): void {
-    const at = args.findIndex(
-      (word, index) => !/^[-+]/.test(word) && !/^[-+][a-z]*o$/i.test(args[index - 1] ?? ''),
-    );
-    const [operand = '', ...rest] = args.slice(at);
-    if (at < 0) warn(caller.place, 'a shell reads its commands from standard input');
-    else if (args.slice(0, at).some((option) => /^-[a-zA-Z]+$/.test(option) && option.includes('c')))
-      traceShellScript({ text: operand }, rest, caller, tracer);
-    else if (operand.includes(UNKNOWN)) warn(caller.place, 'the name of a script is known only at run time');
-    else {
-      const scope = { root, variables: caller.variables };
-      const here = locate(scope, operand).filter(({ node }) => node !== undefined);
-      const files = here.length > 0 ? here : searchPath(scope, operand, (node) => node?.kind === 'file');
-      if (files.length === 0 && caller.isCertain)
-        warn(caller.place, `the script ${quote(operand)} is not in the image`);
-      for (const file of files) {
-        const { path, called } = file;
-        if (stack.filter((each) => each === path).length === MAX_RECURSION || !mayEnter(path)) continue;
-        stack.push(path);
-        traceShellScript({ text: readScript(file) ?? '', path }, [called, ...rest], caller, tracer);
-        stack.pop();
-      }
-    }
-  }
+/** Probes and hooks see the files that the entrypoint has changed. */
+function traceCommands(view: ContainerView, branches: Tracer['branches']) {
+  const files = new Workspace(view.root);
+  return Array.from(
+    view.commands.keys(),
+    (origin) => [origin, new CommandTrace(view, origin, files, branches).run()] as const,
+  );
 }

@@ -1,16 +1,9 @@
 import { basename } from 'node:path/posix';
-import { textAt } from '../../base/json-field.ts';
 import { predictFind } from './command-output.ts';
-import { expandGlob, locate, type Scope } from './file-search.ts';
-import { concatenate, UNKNOWN, type Value, valueOf } from './values.ts';
-
-/** A command that a program executes because of its arguments. */
-export interface Launch {
-  readonly words: readonly string[];
-  /** Those that the program sets. */
-  readonly variables?: readonly (readonly [name: string, value: Value])[];
-  readonly isCertain: boolean;
-}
+import type { Effect, Invocation, Launch } from './effect.ts';
+import { expandGlob, readFiles } from './file-search.ts';
+import { MODIFIERS } from './program-names.ts';
+import { UNKNOWN, type Value } from './values.ts';
 
 /** A command line of the form `PROGRAM [OPTION...] [OPERAND...] COMMAND...`. */
 interface Syntax {
@@ -34,6 +27,7 @@ const LAUNCHERS = new Map<string, Syntax>(
     ionice: { valued: '-c --class -n --classdata' },
     nice: { valued: '-n --adjustment' },
     nohup: {},
+    nsenter: { valued: '-t --target -S --setuid -G --setgid' },
     numactl: { valued: '-i -m -N -C -p' },
     runuser: { valued: '-u --user -g --group -G' },
     's6-setuidgid': { operands: 1 },
@@ -50,101 +44,114 @@ const LAUNCHERS = new Map<string, Syntax>(
     timeout: { valued: '-s --signal -k --kill-after', operands: 1 },
     tini: TINI,
     'tini-static': TINI,
+    unshare: { valued: '-R --root -w --wd -S --setuid -G --setgid --propagation' },
     xargs: { valued: '-a -d -E -I -L -n -P -s' },
   }),
 );
+const COMPRESSORS = [
+  { program: 'gzip', flag: 'z', word: /^--g(?:un)?zip$|\.t?gz$/ },
+  { program: 'bzip2', flag: 'j', word: /^--bzip2$|\.t?bz2$/ },
+  { program: 'xz', flag: 'J', word: /^--xz$|\.t?xz$/ },
+];
 
-/** What the program of this name executes when it gets these arguments. */
-export function findLaunches(scope: Scope, name: string, args: readonly string[]): readonly Launch[] {
+/** What a program of a known command line starts; undefined for any other program. */
+export function findLaunches(invocation: Invocation): readonly Effect[] | undefined {
+  const { name, args } = invocation;
   const after = (option: string) => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
   const script = after('-c');
   if (script !== undefined && (name === 'su' || (name === 'runuser' && !args.includes('-u'))))
-    return [{ words: [after('-s') ?? loginShell(scope, args), '-c', script], isCertain: true }];
+    return [{ words: [after('-s') ?? loginShell(invocation), '-c', script], certainty: 'certain' }];
   const syntax = LAUNCHERS.get(name);
-  if (syntax !== undefined) return [parseLaunch(name, syntax, args)];
-  if (['npm', 'pnpm', 'yarn'].includes(name)) return findPackageScripts(scope, args);
-  return findPossibleCommands(scope, name, args).map((words) => ({ words, isCertain: false }));
+  if (syntax !== undefined) return [parseLaunch(invocation, syntax)];
+  return findPossibleCommands(invocation)?.map((words) => ({ words, certainty: 'possible' }));
 }
 
-function parseLaunch(name: string, { valued = '', operands = 0 }: Syntax, args: readonly string[]): Launch {
+function parseLaunch(invocation: Invocation, { valued = '', operands = 0 }: Syntax): Effect {
+  const { name, args } = invocation;
   const words = [...args];
-  const variables: [string, Value][] = [];
+  const options = new Map<string, string>();
   while (words[0]?.startsWith('-')) {
     const option = words.shift() ?? '';
     if (option === '--') break;
-    if (name === 'env' && option.startsWith('-S')) {
+    if (name === 'env' && option.startsWith('-S'))
       words.unshift(...(option.slice(2) || (words.shift() ?? '')).trim().split(/\s+/));
-    } else if (valued.split(' ').includes(option)) {
-      const value = words.shift() ?? '';
-      if (name === 'env' && ['-C', '--chdir'].includes(option)) variables.push(['PWD', [value]]);
-    }
+    else options.set(option, valued.split(' ').includes(option) ? (words.shift() ?? '') : '');
   }
+  const has = (pattern: RegExp) => options.keys().some((option) => pattern.test(option));
   const [operand] = words.splice(0, operands);
-  // Below another root, the command names other files.
-  if (name === 'chroot' && operand !== '/') return { words: [UNKNOWN], isCertain: false };
+  if (name === 'nsenter' && has(/^--(?:all|mount|root)|^-[cinpuCTU]*[amr]/))
+    return {
+      message: "nsenter starts a program outside the container; the host's programs need foreignRoot: Allow",
+      closedBy: 'foreignRoot',
+    };
+  if (name === 'unshare' && has(/^--mount|^-[a-zA-Z]*m/))
+    return {
+      message:
+        'unshare starts a program in a new mount namespace, which needs otherMountNamespaces: unchecked',
+      closedBy: 'otherMountNamespaces',
+    };
+  if ((name === 'chroot' && operand !== '/') || (name === 'unshare' && has(/^(?:-R|--root)/)))
+    return { message: `${name} starts a program below another root, where its path names another file` };
+  if (name === 'xargs') return withInput(invocation, words.length > 0 ? words : ['echo'], options);
   if (name === 'flock' && words[0] === '-c') words.unshift('/bin/sh');
-  if (name === 'xargs' && words.length === 0) words.push('echo');
+  const directory = name === 'env' ? (options.get('-C') ?? options.get('--chdir')) : undefined;
+  const variables: [string, Value][] = directory === undefined ? [] : [['PWD', [directory]]];
   while (/^\w+=/.test(words[0] ?? '')) {
     const [variable = '', ...value] = (words.shift() ?? '').split('=');
     variables.push([variable, [value.join('=')]]);
   }
-  return { words, variables, isCertain: name !== 'xargs' };
+  return { words, variables, certainty: 'certain' };
 }
 
-function findPossibleCommands(
-  scope: Scope,
-  name: string,
-  args: readonly string[],
-): readonly (readonly string[])[] {
+/** The command of `xargs`. */
+function withInput(
+  { input }: Invocation,
+  command: readonly string[],
+  options: ReadonlyMap<string, string>,
+): Launch {
+  const [option, value = ''] = options.entries().find(([each]) => /^-[iI]|^--replace/.test(each)) ?? [];
+  const mark = option && (value || option.replace(/^-[iI]|^--replace=?/, '') || '{}');
+  const words = mark === undefined ? [...command, '{}'] : command;
+  return { words: substitute(words, mark ?? '{}', input), certainty: 'possible' };
+}
+
+/** Only a change needs the names of the files. For other commands they stay unknown. */
+function substitute(command: readonly string[], mark: string, files: readonly string[]): readonly string[] {
+  const isChange = MODIFIERS.has(basename(command[0] ?? ''));
+  return command.flatMap((word) => (isChange && word === mark ? files : word.replaceAll(mark, UNKNOWN)));
+}
+
+function findPossibleCommands(invocation: Invocation): readonly (readonly string[])[] | undefined {
+  const { name, args, file } = invocation;
   if (name === 'run-parts')
     return args
       .filter((word) => /^[^-]/.test(word))
-      .flatMap((directory) => expandGlob(scope, `${directory}/*`).map((file) => [file]));
-  if (name !== 'find') return [];
+      .flatMap((directory) => expandGlob(invocation, `${directory}/*`).map((path) => [path]));
+  // Busybox decompresses by itself.
+  if (name === 'tar' && basename(file.path) === name) {
+    const flags = args.filter((word, index) => (index === 0 ? /^-?\w+$/ : /^-\w+$/).test(word)).join('');
+    return COMPRESSORS.filter(
+      ({ flag, word }) => flags.includes(flag) || args.some((each) => word.test(each)),
+    ).map(({ program }) => [program]);
+  }
+  if (name !== 'find') return undefined;
   return args.flatMap((word, index) => {
-    if (word !== '-exec' && word !== '-execdir') return [];
-    const command = args.slice(index + 1);
+    if (!/^-(?:exec|ok)(?:dir)?$/.test(word)) return [];
+    const rest = args.slice(index + 1);
+    const end = rest.findIndex((each, at) => each === ';' || (each === '+' && rest[at - 1] === '{}'));
+    const command = end < 0 ? rest : rest.slice(0, end);
     const [program = '', script] = command;
+    const files = predictFind(invocation, args);
     const runsFiles = program === '{}' || (script === '{}' && basename(program).endsWith('sh'));
     return runsFiles
-      ? predictFind(scope, args).map((file) => command.with(command.indexOf('{}'), file))
-      : [command];
+      ? files.map((path) => command.with(command.indexOf('{}'), path))
+      : [substitute(command, '{}', files)];
   });
 }
 
-function loginShell(scope: Scope, args: readonly string[]): string {
-  const users = readFiles(scope, '/etc/passwd').flatMap((text) =>
+function loginShell(invocation: Invocation): string {
+  const users = readFiles(invocation, '/etc/passwd').flatMap(({ text }) =>
     text.split('\n').map((line) => line.split(':')),
   );
-  return (users.find(([user = '']) => args.includes(user)) ?? users[0])?.[6] ?? '/bin/sh';
-}
-
-/** `npm start` and its relatives run scripts of package.json in a shell. */
-function findPackageScripts(scope: Scope, args: readonly string[]): readonly Launch[] {
-  const name = args.find((word) => !word.startsWith('-') && word !== 'run' && word !== 'run-script') ?? '';
-  const path = concatenate([
-    valueOf(scope.variables, 'PWD'),
-    ['/node_modules/.bin:'],
-    valueOf(scope.variables, 'PATH'),
-  ]);
-  return readFiles(scope, 'package.json').flatMap((text) => {
-    let manifest: unknown;
-    try {
-      manifest = JSON.parse(text);
-    } catch {
-      return [{ words: [UNKNOWN], isCertain: false }];
-    }
-    return [`pre${name}`, name, `post${name}`]
-      .map((key) => textAt(manifest, 'scripts', key) || (key === 'start' ? 'node server.js' : ''))
-      .filter((script) => script !== '')
-      .map((script): Launch => ({
-        words: ['sh', '-c', script],
-        variables: [['PATH', path]],
-        isCertain: true,
-      }));
-  });
-}
-
-function readFiles(scope: Scope, path: string): readonly string[] {
-  return locate(scope, path).flatMap(({ node }) => (node?.kind === 'file' ? (node.readText?.() ?? []) : []));
+  return (users.find(([user = '']) => invocation.args.includes(user)) ?? users[0])?.[6] ?? '/bin/sh';
 }

@@ -1,47 +1,159 @@
-/** A call whose first argument is a string, or a list that starts with one, and the rest of its line. */
-const CALL = /(?<![\w.])([\w.]+)\(\s{0,200}(\[\s{0,200})?(["'`])([^\n]{1,1000}?)\3(?=([^\n]{0,1000}))/g;
-const STRING = /(["'])(.*?)\1/g;
+import { dirname } from 'node:path/posix';
+import { guessFromArguments } from './argument-guesses.ts';
+import type { Effect, Invocation } from './effect.ts';
+import { readFiles, type TextFile } from './file-search.ts';
+import { UNKNOWN } from './values.ts';
 
-const LANGUAGES = [
+/** A call, with its first argument if that is a string or a list that starts with one, and the rest of its line. */
+const CALL =
+  /(?<![\w.])([\w.]{1,200})\((?:\s{0,200}(\[\s{0,200})?(["'`])([^\n]{1,1000}?)\3(?=([^\n]{0,1000})))?/g;
+const STRING = /(["'])(.*?)\1/g;
+const MAX_SOURCE_FILES = 2_000;
+const DEPENDENCY = /\/(?:node_modules|usr\/share\/nodejs)\//;
+
+interface Language {
+  readonly interpreter: RegExp;
+  /** The option whose value is code. */
+  readonly inline: RegExp;
+  /** Other options whose value is the next word. */
+  readonly valued: RegExp;
+  readonly findCalls: (text: string) => Iterable<Call>;
+  /** The files that a text may import, relative to its directory or to that of the main file. */
+  readonly findImports?: (text: string) => readonly string[];
+}
+
+interface Call {
+  readonly offset: number;
+  /** Absent if the command is not literal. */
+  readonly words?: readonly string[];
+}
+
+const PYTHON_CALLS = {
+  module: /\b(?:os|subprocess|ctypes)\b/,
+  direct:
+    /^(?:subprocess\.(?:run|call)|(?:subprocess\.)?(?:Popen|check_call|check_output)|os\.exec[lv]p?e?)$/,
+  inShell: /^(?:os\.(?:system|popen)|subprocess\.get(?:status)?output)$/,
+};
+const NODE_CALLS = {
+  module: /child_process/,
+  direct: /(?:^|\.)(?:spawn|execFile)(?:Sync)?$/,
+  // Regular expressions and databases have a method `exec` too.
+  inShell: /(?:^|\.)execSync$|^(?:(?:child_process|childProcess|cp)\.)?exec$/,
+};
+/** Of Ruby, Perl and PHP. */
+const OTHER_CALL =
+  /(?<![\w$>:])(?:system|exec|spawn|popen|shell_exec|passthru|proc_open)(?:\(| ["'$@{])|= ?`/g;
+
+const LANGUAGES: readonly Language[] = [
   {
     interpreter: /^python[\d.]*$/,
-    module: /\b(?:os|subprocess)\b/,
-    comment: '#',
-    direct:
-      /^(?:subprocess\.(?:run|call)|(?:subprocess\.)?(?:Popen|check_call|check_output)|os\.exec[lv]p?e?)$/,
-    inShell: /^(?:os\.(?:system|popen)|subprocess\.get(?:status)?output)$/,
+    inline: /^-[A-Za-z]*c$/,
+    valued: /^-[WX]$/,
+    findCalls: (text) => findLiteralCalls(text, PYTHON_CALLS),
+    findImports: (text) =>
+      Array.from(text.matchAll(/^[ \t]*(?:from[ \t]+([\w.]+)[ \t]+)?import[ \t(]+([\w., ]+)/gm)).flatMap(
+        ([, from, names = '']) =>
+          ['', ...(names.match(/[\w.]+/g) ?? [])].flatMap((name) => pythonFiles(`${from ?? ''}.${name}`)),
+      ),
   },
   {
     interpreter: /^node(?:js)?$/,
-    module: /child_process/,
-    comment: '//',
-    direct: /(?:^|\.)(?:spawn|execFile)(?:Sync)?$/,
-    // Regular expressions and databases have a method `exec` too.
-    inShell: /(?:^|\.)execSync$|^(?:(?:child_process|childProcess|cp)\.)?exec$/,
+    inline: /^(?:-[ep]|--eval|--print)$/,
+    valued: /^(?:-r|--require|--import|--loader)$/,
+    findCalls: (text) => findLiteralCalls(text, NODE_CALLS),
+    findImports: (text) =>
+      Array.from(text.matchAll(/\b(?:require\(|from |import[ (])["'](\.[^"'\n]{0,500})["']/g)).flatMap(
+        ([, path = '']) => [path, `${path}.js`, `${path}/index.js`],
+      ),
   },
+  {
+    interpreter: /^(?:perl|ruby)[\d.]*$/,
+    inline: /^-[a-z]*[eE]$/,
+    valued: /^-[ICr]$/,
+    findCalls: findOtherCalls,
+  },
+  { interpreter: /^php[\d.]*$/, inline: /^-r$/, valued: /^-[cd]$/, findCalls: findOtherCalls },
 ];
 
-export interface ScriptCall {
-  readonly line: number;
-  readonly words: readonly string[];
+/** What an interpreter's code starts through its standard library. Undefined for any other program. */
+export function findScriptCalls(invocation: Invocation): readonly Effect[] | undefined {
+  const language = LANGUAGES.find(({ interpreter }) => interpreter.test(invocation.name));
+  if (language === undefined) return undefined;
+  const { args } = invocation;
+  const at = args.findIndex(
+    (word, index) => !word.startsWith('-') && !language.valued.test(args[index - 1] ?? ''),
+  );
+  if (at < 0) return [];
+  const [operand = '', ...rest] = args.slice(at);
+  if (language.inline.test(args[at - 1] ?? '')) return findEffects(language, { path: '', text: operand });
+  // A server such as gunicorn gets the application as `MODULE:NAME`.
+  const modules = invocation.name.startsWith('python')
+    ? [operand, ...rest].flatMap((word) => pythonFiles(/^([\w.]+)(?::|$)/.exec(word)?.[1] ?? ''))
+    : [];
+  const sources = new Map<string, TextFile>();
+  const add = (path: string) => {
+    for (const file of readFiles(invocation, path))
+      if (sources.size < MAX_SOURCE_FILES && !DEPENDENCY.test(file.path)) sources.set(file.path, file);
+  };
+  for (const path of [operand, ...modules]) add(path);
+  for (const { path, text } of sources.values())
+    for (const imported of language.findImports?.(text) ?? [])
+      for (const directory of [dirname(path), dirname(operand), '.']) add(`${directory}/${imported}`);
+  return [
+    ...sources.values().flatMap((source) => findEffects(language, source)),
+    ...guessFromArguments({ ...invocation, args: rest }),
+  ];
 }
 
-/** The commands that a Python or Node script names literally in calls of its standard library. */
-export function* findScriptCalls(interpreter: string, readText: () => string): Generator<ScriptCall> {
-  const language = LANGUAGES.find((each) => each.interpreter.test(interpreter));
-  const text = language === undefined ? '' : readText();
-  if (!language?.module.test(text)) return;
+function pythonFiles(module: string): readonly string[] {
+  const path = module.split('.').filter(Boolean).join('/');
+  return path === '' ? [] : [`${path}.py`, `${path}/__init__.py`, `${path}/__main__.py`];
+}
+
+/** A file gets at most one gap. An empty path stands for code on the command line. */
+function findEffects({ findCalls }: Language, { path, text }: TextFile): readonly Effect[] {
+  const effects: Effect[] = [];
+  let [line, lineStart, hasGap] = [1, 0, false];
+  for (const { offset, words } of findCalls(text)) {
+    for (
+      let end = text.indexOf('\n', lineStart);
+      end >= 0 && end < offset;
+      end = text.indexOf('\n', lineStart)
+    )
+      [line, lineStart] = [line + 1, end + 1];
+    if (/^\s*(?:#|\/\/)/.test(text.slice(lineStart, Math.min(offset, lineStart + 200)))) continue;
+    const place = path === '' ? {} : { place: `${path}:${line}` };
+    if (words !== undefined) effects.push({ words, certainty: 'possible', ...place });
+    else if (!hasGap)
+      effects.push({ message: 'it starts a command that is not followed', closedBy: 'imageFiles', ...place });
+    hasGap ||= words === undefined;
+  }
+  return effects;
+}
+
+function* findLiteralCalls(text: string, { module, direct, inShell }: typeof NODE_CALLS): Generator<Call> {
+  if (!module.test(text)) return;
   for (const match of text.matchAll(CALL)) {
-    const [, name = '', list, , first = '', rest = ''] = match;
-    const isDirect = language.direct.test(name);
-    if (!isDirect && !language.inShell.test(name)) continue;
-    const lines = text.slice(0, match.index).split('\n');
-    if (lines.at(-1)?.trimStart().startsWith(language.comment)) continue;
+    const [, name = '', list, , literal, rest = ''] = match;
+    const offset = match.index;
+    // ctypes searches the cache of the dynamic loader with this program.
+    if (/(?:^|\.)find_library$/.test(name)) yield { offset, words: ['/sbin/ldconfig', '-p'] };
+    const isDirect = direct.test(name);
+    if (!isDirect && !inShell.test(name)) continue;
+    if (literal === undefined) {
+      yield { offset };
+      continue;
+    }
+    const first = literal.replaceAll(/\$\{[^}]*\}/g, UNKNOWN) + (/^\s*[+%]/.test(rest) ? UNKNOWN : '');
     const isInShell = !isDirect || /shell\s*[=:]\s*true/i.test(rest);
     // The arguments of `os.exec*` repeat the program.
-    const args = Array.from(rest.matchAll(STRING), ([, , word = '']) => word).slice(
+    const args = Array.from(rest.replace(/\);.*/, '').matchAll(STRING), ([, , word = '']) => word).slice(
       list === undefined && name.startsWith('os.') ? 1 : 0,
     );
-    yield { line: lines.length, words: isInShell ? ['/bin/sh', '-c', first] : [first, ...args] };
+    yield { offset, words: isInShell ? ['/bin/sh', '-c', first] : [first, ...args] };
   }
+}
+
+function findOtherCalls(text: string): Iterable<Call> {
+  return text.matchAll(OTHER_CALL).map(({ index }) => ({ offset: index }));
 }

@@ -1,24 +1,45 @@
-import { type Assignment, type Command, forEachChild, parse, type SyntaxNode } from 'unbash';
+import {
+  type AndOr,
+  type Assignment,
+  type Command,
+  type Elif,
+  forEachChild,
+  type If,
+  parse,
+  type SyntaxNode,
+  type While,
+} from 'unbash';
 import type { Directory } from '../../image/file-tree.ts';
 import { predictOutput } from './command-output.ts';
-import { type FoundFile, locate, searchPath } from './file-search.ts';
+import {
+  agree,
+  dependsOnRunTime,
+  negate,
+  type Outcome,
+  predictExpression,
+  predictOutcome,
+  selectItems,
+} from './conditions.ts';
+import { locate, searchPath } from './file-search.ts';
+import { ShellState } from './shell-state.ts';
 import { expandText, expandWords, type ExpansionScope } from './shell-words.ts';
+import type { Caller, Tracer } from './tracer.ts';
 import {
   concatenate,
   fromWords,
-  mergeVariables,
   toValue,
   toWords,
   UNKNOWN,
   type Value,
   valueOf,
-  type Variables,
   WORD_BREAK,
 } from './values.ts';
 
 /** A pseudo-variable: what the last command printed. */
 const OUTPUT = '>';
-const MAX_NESTING = 64;
+const MAX_CALLS = 64;
+/** The usual loop that resolves the symbolic links to a script. */
+const LINK_LOOP = /^\[\[? -[hL] "?\$\{?(\w+)\}?"? \]/;
 const DECLARATIONS = new Set(['declare', 'export', 'local', 'readonly', 'typeset']);
 /** Built into dash, ash or bash, and without effect on what a script starts. */
 const PLAIN_BUILTINS = new Set(
@@ -26,29 +47,6 @@ const PLAIN_BUILTINS = new Set(
     ' ',
   ),
 );
-
-/** Where and how a command is run. */
-export interface Caller {
-  readonly variables: Variables;
-  /** Such as `/entrypoint.sh:12`. Empty for a command of the pod. */
-  readonly place: string;
-  /** False within a branch or loop. */
-  readonly isCertain: boolean;
-}
-
-/** Receives what a script does. */
-export interface Tracer {
-  readonly root: Directory;
-  /** One of these commands is executed. */
-  start(commands: readonly (readonly string[])[], caller: Caller): void;
-  /** Warns if the file exists and its text is not available. */
-  readScript(file: FoundFile): string | undefined;
-  warn(place: string, message: string): void;
-  /** Counts a step. False when the limit is reached. */
-  takeStep(): boolean;
-  /** After many steps, each function and script is followed only once, so that the last commands are still reached. */
-  mayEnter(name: string): boolean;
-}
 
 export interface ShellScript {
   readonly text: string;
@@ -73,28 +71,30 @@ export function traceShellScript(
 
 class Shell implements ExpansionScope {
   readonly root: Directory;
-  variables: Map<string, Value>;
+  readonly #state: ShellState;
   readonly #tracer: Tracer;
   readonly #functions = new Map<string, { readonly body: SyntaxNode; readonly script: ShellScript }>();
   /** The functions and scripts that are being followed. */
   readonly #active = new Set<unknown>();
-  /** The variables at each `return`, `break` and `continue` of the current function. */
-  #jumps: Variables[] = [];
-  /** The outer values of its local variables. */
+  /** The outer values of the current function's local variables. */
   #shadowed = new Map<string, Value>();
   #script: ShellScript = { text: '' };
   #place: string;
-  #isCertain: boolean;
-  /** An earlier command may have ended the script successfully. */
-  #mayHaveEnded = false;
+  /** Within the current function. */
   #loops = 0;
+  /** False in loops, whose later rounds are not followed. */
+  #decides: boolean;
 
   constructor({ variables, place, isCertain }: Caller, tracer: Tracer) {
     this.root = tracer.root;
-    this.variables = new Map(variables);
+    this.#state = new ShellState(variables, { isUnconditional: isCertain });
     this.#tracer = tracer;
     this.#place = place;
-    this.#isCertain = isCertain;
+    this.#decides = tracer.branches === 'reachable';
+  }
+
+  get variables(): Map<string, Value> {
+    return this.#state.variables;
   }
 
   run(script: ShellScript): void {
@@ -108,27 +108,31 @@ class Shell implements ExpansionScope {
   }
 
   substitute(node: SyntaxNode): Value {
-    const [variables, mayHaveEnded, jumps] = [this.variables, this.#mayHaveEnded, this.#jumps];
-    [this.variables, this.#jumps] = [new Map(variables), []];
-    this.#visitChildren(node);
-    const output = valueOf(this.variables, OUTPUT);
-    [this.variables, this.#mayHaveEnded, this.#jumps] = [variables.set(OUTPUT, output), mayHaveEnded, jumps];
+    const output = valueOf(
+      this.#state.inSubshell(() => this.#visitChildren(node)),
+      OUTPUT,
+    );
+    this.variables.set(OUTPUT, output);
     return output;
+  }
+
+  nest<Result>(follow: () => Result): Result {
+    return this.#tracer.nest(this.#script.path ?? this.#place, follow);
   }
 
   #enter(key: unknown, script: ShellScript, follow: () => void): void {
     if (this.#active.has(key)) return;
-    if (this.#active.size === MAX_NESTING) {
+    if (this.#active.size === MAX_CALLS) {
       this.#tracer.warn(this.#place, 'the calls are nested too deeply');
       return;
     }
-    const outer = [this.#script, this.#place, this.#jumps] as const;
-    [this.#script, this.#jumps] = [script, []];
+    const outer = [this.#script, this.#place, this.#state.jumps] as const;
+    [this.#script, this.#state.jumps] = [script, []];
     this.#active.add(key);
     follow();
     this.#active.delete(key);
-    this.variables = mergeVariables([this.variables, ...this.#jumps]);
-    [this.#script, this.#place, this.#jumps] = outer;
+    this.#state.land();
+    [this.#script, this.#place, this.#state.jumps] = outer;
   }
 
   #placeOf(offset: number): string {
@@ -139,40 +143,59 @@ class Shell implements ExpansionScope {
   }
 
   #visitChildren(node: SyntaxNode): void {
-    forEachChild(node, (child) => this.#visit(child));
+    this.nest(() => forEachChild(node, (child) => void this.#visit(child)));
   }
 
-  #visit(...nodes: readonly SyntaxNode[]): void {
-    for (const node of nodes) if (this.#tracer.takeStep()) this.#visitNode(node);
+  /** @returns the outcome of the last node, if conditions are evaluated */
+  #visit(...nodes: readonly SyntaxNode[]): Outcome {
+    let outcome: Outcome;
+    for (const node of nodes)
+      outcome = !this.#state.hasEnded && this.#tracer.takeStep() ? this.#visitNode(node) : undefined;
+    return this.#decides ? outcome : undefined;
   }
 
-  #visitNode(node: SyntaxNode): void {
-    const oneOf = (...paths: readonly (readonly SyntaxNode[])[]) =>
-      this.#branch(paths, (path) => this.#visit(...path));
+  #oneOf(paths: readonly (readonly SyntaxNode[])[]): void {
+    this.#state.branch(paths, (path) => this.#visit(...path));
+  }
+
+  #visitNode(node: SyntaxNode): Outcome {
     switch (node.type) {
       case 'Command':
-        this.#visitCommand(node);
-        break;
+        return this.#visitCommand(node);
+      case 'AndOr':
+        return this.#visitAndOr(node);
+      case 'CompoundList':
+        return this.nest(() => node.commands.map((command) => this.#visit(command)).at(-1));
+      case 'Statement': {
+        const outcome = this.#visit(node.command);
+        this.#state.hasEnded &&= node.background !== true;
+        return outcome;
+      }
+      case 'Pipeline': {
+        const outcomes = node.commands.map((command) => {
+          const outcome = this.#visit(command);
+          this.#state.hasEnded = false;
+          return outcome;
+        });
+        return node.prefixes.filter(({ type }) => type === 'Negation').reduce(negate, outcomes.at(-1));
+      }
+      case 'TestCommand':
+        this.#visitChildren(node);
+        return this.#decides ? predictExpression(this, node.expression) : undefined;
       case 'Function':
         this.#functions.set(node.name.value, { body: node.body, script: this.#script });
         break;
       case 'If':
-        this.#visit(node.clause);
-        oneOf([node.then], ...node.elif.map((each) => [each]), node.else ? [node.else] : []);
+        this.#visitIf(node);
         break;
-      case 'Case':
+      case 'Case': {
         this.#visit(node.word);
-        oneOf(...node.items.map(({ body }) => [body]), []);
+        const { items, isExhaustive } = this.#decides
+          ? selectItems(this, node.word, node.items)
+          : { items: node.items, isExhaustive: false };
+        this.#oneOf([...items.map(({ body }) => [body]), ...(isExhaustive ? [] : [[]])]);
         break;
-      case 'AndOr':
-        // A script rarely continues after a failed `&&`, as in `cd /app && ./server`.
-        for (const [index, command] of node.commands.entries()) {
-          const isLikely =
-            node.commands.slice(0, index).every(isAction) && !node.operators.slice(0, index).includes('||');
-          if (isLikely) this.#visit(command);
-          else oneOf([command], []);
-        }
-        break;
+      }
       case 'For': {
         const list = node.wordlist ? expandWords(this, node.wordlist) : valueOf(this.variables, '@');
         this.variables.set(node.name.value, toValue(list.flatMap(toWords)));
@@ -180,8 +203,7 @@ class Shell implements ExpansionScope {
         break;
       }
       case 'While':
-        this.#visit(node.clause);
-        this.#loop(node.body);
+        this.#visitWhile(node);
         break;
       case 'ArithmeticFor':
       case 'Select':
@@ -192,6 +214,10 @@ class Shell implements ExpansionScope {
           this.variables.set(OUTPUT, [UNKNOWN]);
         this.#visit(...node.redirects, node.command);
         break;
+      case 'Redirect':
+        for (const file of node.target === undefined ? [] : expandText(this, node.target))
+          if (/^&?>[>|]?$/.test(node.operator)) this.#tracer.write(this, file, this.#placeOf(node.pos));
+        break;
       case 'Subshell':
       case 'CommandExpansion':
       case 'ProcessSubstitution':
@@ -200,59 +226,93 @@ class Shell implements ExpansionScope {
       default:
         this.#visitChildren(node);
     }
+    return undefined;
   }
 
-  /** Follows each choice from the same state, and merges the results. */
-  #branch<Choice>(choices: readonly Choice[], follow: (choice: Choice) => void): void {
-    if (choices.length <= 1) {
-      for (const choice of choices) follow(choice);
-      return;
-    }
-    const [variables, isCertain] = [this.variables, this.#isCertain];
-    this.#isCertain = false;
-    const results = choices.map((choice) => {
-      this.variables = new Map(variables);
-      follow(choice);
-      return this.variables;
+  #visitIf(node: If): void {
+    const choices: (If | Elif)[] = [node, ...node.elif];
+    const paths: (readonly SyntaxNode[])[] = [];
+    const isExhaustive = choices.some(({ clause, then }) => {
+      // A later condition is evaluated only if the earlier ones fail.
+      let outcome = paths.length === 0 ? this.#visit(clause) : undefined;
+      if (paths.length > 0) this.#state.branch([[clause], []], (path) => (outcome ??= this.#visit(...path)));
+      if (outcome !== false) paths.push([then]);
+      return outcome === true;
     });
-    [this.variables, this.#isCertain] = [mergeVariables(results), isCertain];
+    this.#oneOf(isExhaustive ? paths : [...paths, node.else ? [node.else] : []]);
+  }
+
+  #visitAndOr({ commands, operators }: AndOr): Outcome {
+    let outcome: Outcome;
+    // A script rarely continues after a failed `&&`, as in `cd /app && ./server`.
+    let isLikely = true;
+    for (const [index, command] of commands.entries()) {
+      const needed = operators[index - 1] !== '||';
+      isLikely &&= needed;
+      if (index === 0 || outcome === needed) outcome = this.#visit(command);
+      else if (outcome === undefined) {
+        let own: Outcome;
+        this.#state.branch(
+          isLikely ? [[command]] : [[command], []],
+          (path) => (own ??= this.#visit(...path)),
+        );
+        outcome = own === !needed ? own : undefined;
+      }
+      isLikely &&= isAction(command);
+    }
+    return outcome;
+  }
+
+  #visitWhile({ kind, clause, body }: While): void {
+    const [, link] = LINK_LOOP.exec(this.#script.text.slice(clause.pos, clause.end)) ?? [];
+    const targets = valueOf(this.variables, link ?? '').flatMap((path) =>
+      predictOutput(this, ['realpath', path], []),
+    );
+    if (this.#visit(clause) === (kind === 'until')) return;
+    this.#loop(body);
+    if (link !== undefined) this.variables.set(link, toValue(targets));
   }
 
   #loop(body: SyntaxNode): void {
-    const args = this.variables.get('@');
-    const iterate = () => this.#branch([[body], []], (path) => this.#visit(...path));
+    const [args, decides] = [this.variables.get('@'), this.#decides];
     this.#loops++;
-    iterate();
+    this.#decides = false;
+    this.#oneOf([[body], []]);
     // A loop that parses options sees the remaining ones in its second round.
-    if (this.variables.get('@') !== args) iterate();
+    if (this.variables.get('@') !== args) this.#oneOf([[body], []]);
+    this.#decides = decides;
     this.#loops--;
-    this.variables = mergeVariables([this.variables, ...this.#jumps]);
+    this.#state.land();
   }
 
-  #visitCommand({ name, prefix, args, redirects, pos }: Command): void {
-    const input = valueOf(this.variables, OUTPUT);
+  #visitCommand({ name, prefix, args, redirects, pos }: Command): Outcome {
+    const input = redirects.some(({ operator }) => operator.startsWith('<'))
+      ? [UNKNOWN]
+      : valueOf(this.variables, OUTPUT);
     this.#visit(...redirects);
     const assignments = [...prefix, ...args].filter((node) => node.type === 'Assignment');
     const outer = assignments.map(({ name }) => [name, valueOf(this.variables, name)] as const);
+    const words = args.filter((node) => node.type === 'Word');
     if (name === undefined || DECLARATIONS.has(name.value)) {
       if (name?.value === 'local') this.#shadowed = new Map([...outer, ...this.#shadowed]);
-      this.#visit(...args.filter(({ type }) => type === 'Word'));
+      for (const word of words) this.#visit(word);
       for (const assignment of assignments) this.#assign(assignment);
-      return;
+      return undefined;
     }
-    const commands = expandWords(this, [name, ...args.filter((node) => node.type === 'Word')]).map(toWords);
+    const commands = expandWords(this, [name, ...words]).map(toWords);
     for (const assignment of assignments) this.#assign(assignment);
     this.#place = this.#placeOf(pos);
-    this.variables.set(OUTPUT, toValue(commands.flatMap((words) => predictOutput(this, words, input))));
-    const hasOwnInput = redirects.some(({ operator }) => operator.startsWith('<'));
+    this.variables.set(OUTPUT, toValue(commands.flatMap((each) => predictOutput(this, each, input))));
     const external: (readonly string[])[] = [];
-    this.#branch([...Map.groupBy(commands, ([program = '']) => program)], ([program, group]) => {
-      const operands = group.map((words) => words.slice(1));
+    this.#state.branch([...Map.groupBy(commands, ([program = '']) => program)], ([program, group]) => {
+      const operands = group.map((each) => each.slice(1));
       if (program === '' || PLAIN_BUILTINS.has(program) || this.#callFunction(program, operands)) return;
-      if (!this.#runBuiltin(program, operands, hasOwnInput ? [UNKNOWN] : input)) external.push(...group);
+      if (!this.#runBuiltin(program, operands, input)) external.push(...group);
     });
-    this.#start(external);
+    this.#start(external, input);
     for (const [variable, value] of outer) this.variables.set(variable, value);
+    if (!this.#decides || dependsOnRunTime(words)) return undefined;
+    return agree(commands.map((each) => predictOutcome(this, each)));
   }
 
   #assign({ name, value, append, index }: Assignment): void {
@@ -262,9 +322,9 @@ class Shell implements ExpansionScope {
     this.variables.set(name, concatenate(parts, isList ? WORD_BREAK : ''));
   }
 
-  #start(commands: readonly (readonly string[])[]): void {
-    const isCertain = this.#isCertain && !this.#mayHaveEnded && this.#jumps.length === 0;
-    this.#tracer.start(commands, { variables: this.variables, place: this.#place, isCertain });
+  #start(commands: readonly (readonly string[])[], input: Value): void {
+    const { variables, isCertain } = this.#state;
+    this.#tracer.start(commands, { variables, place: this.#place, isCertain, input });
   }
 
   /** @returns false if there is no such function */
@@ -272,14 +332,14 @@ class Shell implements ExpansionScope {
     const called = this.#functions.get(name);
     if (called === undefined) return false;
     if (!this.#tracer.mayEnter(`${called.script.path ?? ''} ${name}`)) return true;
-    const outer = [this.#shadowed, this.#loops, this.#isCertain] as const;
+    const outer = [this.#shadowed, this.#loops, this.#state.isUnconditional] as const;
     this.#shadowed = new Map([['@', valueOf(this.variables, '@')]]);
     this.#loops = 0;
-    this.#isCertain &&= this.#jumps.length === 0;
+    this.#state.isUnconditional &&= this.#state.jumps.length === 0;
     this.variables.set('@', toValue(operands.map(fromWords)));
     this.#enter(called, called.script, () => this.#visit(called.body));
     for (const [variable, value] of this.#shadowed) this.variables.set(variable, value);
-    [this.#shadowed, this.#loops, this.#isCertain] = outer;
+    [this.#shadowed, this.#loops, this.#state.isUnconditional] = outer;
     return true;
   }
 
@@ -290,34 +350,36 @@ class Shell implements ExpansionScope {
     const firsts = toValue(plain.map(([word = '']) => word));
     switch (name) {
       case 'exec':
-        this.#start(options[0] === '-a' ? operands.map((words) => words.slice(2)) : plain);
-        this.#mayHaveEnded ||= options.length > 0;
+        this.#start(options[0] === '-a' ? operands.map((words) => words.slice(2)) : plain, input);
+        this.#state.mayHaveEnded ||= options.length > 0;
+        this.#state.hasEnded ||= this.#decides && plain.every((words) => words.length > 0);
         break;
       case 'builtin':
       case 'command':
         if (/^-p?[vV]/.test(options[0] ?? '')) break;
-        this.#branch(plain, ([program = '', ...rest]) => {
+        this.#state.branch(plain, ([program = '', ...rest]) => {
           if (!PLAIN_BUILTINS.has(program) && !this.#runBuiltin(program, [rest], input))
-            this.#start([[program, ...rest]]);
+            this.#start([[program, ...rest]], input);
         });
         break;
       case 'exit':
-        this.#mayHaveEnded ||= !/^[1-9]/.test(options[0] ?? '');
+        this.#state.mayHaveEnded ||= !/^[1-9]/.test(options[0] ?? '');
+        this.#state.hasEnded ||= this.#decides;
         break;
       case 'break':
       case 'continue':
       case 'return':
-        this.#jumps = [mergeVariables([this.variables, ...this.#jumps])];
+        this.#state.jump();
         break;
       case 'eval':
-        this.#branch(operands, (words) => this.run({ text: words.join(' ') }));
+        this.#state.branch(operands, (words) => this.run({ text: words.join(' ') }));
         break;
       case 'trap':
         if (options.length > 1 && options[0] !== '-') this.#followLater(firsts);
         break;
       case '.':
       case 'source':
-        this.#branch(firsts, (file) => this.#source(file));
+        this.#state.branch(firsts, (file) => this.#source(file));
         break;
       case 'cd':
       case 'pushd':
@@ -350,11 +412,12 @@ class Shell implements ExpansionScope {
     return true;
   }
 
-  /** Follows the handler of a signal, which leaves the current state as it is. */
+  /** Follows the handler of a signal, which sees the variables of a later time. */
   #followLater(handlers: Value): void {
-    const mayHaveEnded = this.#mayHaveEnded;
-    this.#branch([...handlers, ''], (text) => this.run({ text }));
-    this.#mayHaveEnded = mayHaveEnded;
+    const [mayHaveEnded, decides] = [this.#state.mayHaveEnded, this.#decides];
+    this.#decides = false;
+    this.#state.branch([...handlers, ''], (text) => this.run({ text }));
+    [this.#state.mayHaveEnded, this.#decides] = [mayHaveEnded, decides];
   }
 
   #source(name: string): void {
@@ -362,7 +425,7 @@ class Shell implements ExpansionScope {
       this.#tracer.warn(this.#place, 'the name of a sourced script is known only at run time');
     const outer = valueOf(this.variables, 'BASH_SOURCE');
     const inPath = searchPath(this, name, (node) => node?.kind === 'file');
-    this.#branch(inPath.length > 0 ? inPath : locate(this, name), (file) => {
+    this.#state.branch(inPath.length > 0 ? inPath : locate(this, name), (file) => {
       this.variables.set('BASH_SOURCE', [file.called]);
       this.run({ text: this.#tracer.readScript(file) ?? '', path: file.path });
     });

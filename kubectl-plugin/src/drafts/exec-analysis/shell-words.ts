@@ -20,6 +20,8 @@ export interface ExpansionScope extends Scope {
   readonly variables: Map<string, Value>;
   /** Follows the commands within a node, and returns their output. */
   substitute(node: SyntaxNode): Value;
+  /** Counts a level of nesting. */
+  nest<Result>(follow: () => Result): Result;
 }
 
 /** Expands the words of a command, with word splitting and globs. Read the result with `toWords`. */
@@ -66,7 +68,7 @@ function expandPart(scope: ExpansionScope, part: WordPart): Value {
     case 'SimpleExpansion':
       return readParameter(scope, part.text.slice(1));
     case 'ParameterExpansion':
-      return expandParameter(scope, part);
+      return scope.nest(() => expandParameter(scope, part));
     case 'CommandExpansion':
       return scope.substitute(part);
     default:

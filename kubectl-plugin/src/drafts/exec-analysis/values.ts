@@ -36,7 +36,15 @@ export function toValue(texts: Iterable<string>): Value {
 
 /** All combinations. If there are too many, later values become unknown, because a command starts with its program. */
 export function concatenate(values: readonly Value[], separator = ''): Value {
-  const [first = [''], ...rest] = values;
+  // Joining the certain values first keeps a command with many words linear.
+  const runs: (readonly string[])[] = [];
+  for (const value of values) {
+    const last = runs.at(-1);
+    const joined = value.length === 1 && last?.length === 1 ? `${last[0]}${separator}${value[0]}` : undefined;
+    if (joined === undefined || joined.length > MAX_CHARACTERS / 2) runs.push(value);
+    else runs[runs.length - 1] = [joined];
+  }
+  const [first = [''], ...rest] = runs;
   return rest.reduce((heads, value) => {
     const tails = heads.length * value.length > MAX_ALTERNATIVES ? [UNKNOWN] : value;
     return toValue(heads.flatMap((head) => tails.map((tail) => head + separator + tail)));

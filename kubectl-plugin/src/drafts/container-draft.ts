@@ -1,0 +1,110 @@
+import { basename } from 'node:path/posix';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { PodTemplate } from '../base/kube-types.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { listExecutables } from '../image/executables.ts';
+import { resolvePath } from '../image/file-tree.ts';
+import type { ImageReader } from '../image/image-reader.ts';
+import { type ContainerView, isOnVolume, readContainerView } from './exec-analysis/container-view.ts';
+import { findStarts, type Start, type Starts } from './exec-analysis/find-starts.ts';
+import { formatGap, type Gap } from './exec-analysis/gap.ts';
+import { containersOf, type WorkloadContainer } from './manifest-workloads.ts';
+
+const MULTI_CALL = new Set(['busybox', 'toybox']);
+/** Istio's injector replaces this image. */
+const PLACEHOLDER_IMAGE = 'auto';
+
+/** What a draft allows: what the container starts, a list of the whole image, or `imageFiles: All`. */
+export type Extent = 'starts' | 'all' | 'image-files';
+
+/** A container's files, and what it starts. */
+export interface Analysis extends Starts {
+  readonly view: ContainerView;
+}
+
+export interface ContainerDraft {
+  /** The paths to allow, each with its source. */
+  readonly paths: ReadonlyMap<ExecutablePath, string>;
+  /** Where it may lack programs. */
+  readonly gaps: readonly Gap[];
+  /** The gaps, and what else its reader has to know. */
+  readonly warnings: readonly string[];
+}
+
+/** @throws PluginError if the image cannot be read, or a script is nested too deeply */
+export async function analyzeContainer(reader: ImageReader, source: WorkloadContainer): Promise<Analysis> {
+  const remedy =
+    'if admission sets the image, pass a running pod instead: kubectl get pod NAME -o yaml | kubectl runtime-enforcer … -f -';
+  if (source.image === '') throw new PluginError('it has no image', remedy);
+  const view = await readContainerView(reader, source).catch((cause: unknown) => {
+    if (source.image !== PLACEHOLDER_IMAGE) throw cause;
+    throw new PluginError(`its image ${quote(source.image)} is a placeholder`, remedy, { cause });
+  });
+  return analyze(view);
+}
+
+export function analyze(view: ContainerView): Analysis {
+  return { view, ...findStarts(view) };
+}
+
+/** Drafts what each container of a pod starts. Throws a PluginError as {@link analyzeContainer} does. */
+export async function draftTemplate(
+  template: PodTemplate,
+  reader: ImageReader,
+): Promise<ReadonlyMap<string, ContainerDraft>> {
+  const drafts = new Map<string, ContainerDraft>();
+  for (const source of containersOf(template))
+    drafts.set(source.name, draftContainer(await analyzeContainer(reader, source), 'starts'));
+  return drafts;
+}
+
+export function draftContainer({ view, starts, failures, gaps }: Analysis, extent: Extent): ContainerDraft {
+  const hasImageFiles = extent === 'image-files';
+  const rest = extent === 'all' ? listExecutables(view.root).filter((path) => !isOnVolume(view, path)) : [];
+  const listed = starts.filter(({ mount, change }) => !hasImageFiles || (mount ?? change) !== undefined);
+  const open = gaps.filter((gap) => !isClosed(gap, extent === 'starts' ? {} : { imageFiles: 'All' }, view));
+  const notes = listed.flatMap(({ path, change }) => {
+    if (MULTI_CALL.has(basename(path)))
+      return `allowing ${path} allows all of its commands, including its shell`;
+    if (!hasImageFiles || change?.fileState !== 'Modified') return [];
+    return `${change.place}: it changes ${path}, which then needs an entry and fails under drift: Deny; make this change when you build the image`;
+  });
+  return {
+    paths: new Map([
+      ...rest.map((path) => [path, 'image'] as const),
+      ...listed.map((start) => [start.path, describeSources(start)] as const),
+    ]),
+    gaps: [...failures, ...open],
+    warnings: [...failures.map(formatGap), ...open.map(formatGap), ...notes],
+  };
+}
+
+/** Whether rules allow the programs beyond a gap, whichever they are. */
+export function isClosed({ closedBy }: Gap, rules: Partial<ExecutableRules>, view: ContainerView): boolean {
+  const isUnchecked = rules.otherMountNamespaces === 'unchecked';
+  if (closedBy === 'otherMountNamespaces') return isUnchecked;
+  if (closedBy === 'foreignRoot') return isUnchecked || rules.foreignRoot === 'Allow';
+  return closedBy === 'imageFiles' && rules.imageFiles === 'All' && !hasProgramsOnVolumes(view);
+}
+
+function hasProgramsOnVolumes({ root, mounts }: ContainerView): boolean {
+  return mounts.some(({ path }) => {
+    const { node } = resolvePath(root, path);
+    return node?.kind === 'directory' ? listExecutables(node).length > 0 : node?.hasExecuteBit === true;
+  });
+}
+
+/** Such as `entrypoint, /start.sh:4 (changed at /start.sh:2)`. */
+export function describeSources({ sources, mount, change }: Start): string {
+  const verb = change?.fileState === 'Created' ? 'created' : 'changed';
+  const note = mount ? ' (on a volume)' : change ? ` (${verb} at ${change.place})` : '';
+  return `${sources.join('; ')}${note}`;
+}
+
+/** An error of one container, as one line. Rethrows what is not a PluginError. */
+export function describeFailure(error: unknown): string {
+  if (!(error instanceof PluginError)) throw error;
+  return error.remedy === undefined ? error.message : `${error.message}; ${error.remedy}`;
+}

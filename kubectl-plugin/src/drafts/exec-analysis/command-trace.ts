@@ -1,0 +1,293 @@
+import { basename } from 'node:path/posix';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { PluginError } from '../../base/plugin-error.ts';
+import { type Directory, isUnknown } from '../../image/file-tree.ts';
+import type { ContainerView } from './container-view.ts';
+import type { Effect, Invocation } from './effect.ts';
+import type { Change, Workspace } from './file-changes.ts';
+import { type FoundFile, listCandidates, locate, type Scope, searchPath } from './file-search.ts';
+import type { Gap } from './gap.ts';
+import { findKnownEffects, guessEffects, isOpenEnded } from './program-effects.ts';
+import { SHELLS, WRITERS } from './program-names.ts';
+import { traceShellScript } from './shell-script.ts';
+import type { Caller, Tracer } from './tracer.ts';
+import { UNKNOWN, valueOf } from './values.ts';
+import { findMount } from './volumes.ts';
+
+/** For one command of a container. `nesting` counts blocks and substitutions, through all calls. */
+const LIMITS = { stepsWithRepeats: 50_000, steps: 200_000, depth: 32, nesting: 200 };
+/** A script that drops privileges runs itself once more. */
+const MAX_RECURSION = 2;
+const SHELL_SCRIPT = /^#![ \t]*\S*\/(?:env[ \t]+)?[a-z]{0,2}sh\b/;
+
+/** How a command comes to execute a file. */
+export interface Exec extends Pick<Caller, 'place' | 'isCertain'> {
+  readonly change: Change | undefined;
+  /** It only stands in the first line of scripts. */
+  readonly isInterpreter: boolean;
+}
+
+interface Call extends Caller {
+  /** The command is only named in the arguments of an unknown program. */
+  readonly isGuess?: boolean;
+  /** The command interprets a script whose arguments are already accounted for. */
+  readonly isExplained?: boolean;
+}
+
+/** Follows one command of a container. */
+export class CommandTrace implements Tracer {
+  readonly root: Directory;
+  readonly branches: Tracer['branches'];
+  /** By path: the first certain exec, or else the first. */
+  readonly execs = new Map<string, Exec>();
+  readonly gaps: Gap[] = [];
+  /** The paths that are started and that the image lacks. */
+  readonly absent = new Set<string>();
+  /** Why the command itself cannot start. */
+  failure: Gap | undefined;
+  readonly #view: ContainerView;
+  readonly #origin: string;
+  readonly #command: readonly string[];
+  readonly #files: Workspace;
+  /** The shell scripts that are being followed. */
+  readonly #stack: string[] = [];
+  readonly #entered = new Set<string>();
+  readonly #counts = { depth: 0, nesting: 0, steps: 0 };
+
+  /** @param origin a key of the view's commands */
+  constructor(view: ContainerView, origin: string, files: Workspace, branches: Tracer['branches']) {
+    [this.#view, this.#origin, this.#files] = [view, origin, files];
+    this.#command = view.commands.get(origin) ?? [];
+    this.root = files.root;
+    this.branches = branches;
+  }
+
+  /** @throws PluginError if a script is nested too deeply */
+  run(): this {
+    if ((this.#command[0] ?? '') === '')
+      this.failure = { place: this.#origin, message: 'neither the image nor the container has a command' };
+    this.start([this.#command], { variables: this.#view.variables, place: '', isCertain: true });
+    if (this.#counts.steps > LIMITS.stepsWithRepeats)
+      this.warn('', 'its scripts are too complex to follow completely');
+    return this;
+  }
+
+  warn(place: string, message: string): void {
+    this.gaps.push({ place: place || this.#origin, message });
+  }
+
+  write(scope: Scope, file: string, place: string): void {
+    this.#files.write(scope, file, place || this.#origin);
+  }
+
+  takeStep(): boolean {
+    return ++this.#counts.steps <= LIMITS.steps;
+  }
+
+  nest<Result>(file: string, follow: () => Result): Result {
+    if (++this.#counts.nesting > LIMITS.nesting)
+      throw new PluginError(
+        escapeUnprintable(
+          `${file || this.#origin}: the script is nested more than ${LIMITS.nesting} levels deep`,
+        ),
+        'learn the policy of this container, or write it by hand',
+      );
+    const result = follow();
+    this.#counts.nesting--;
+    return result;
+  }
+
+  mayEnter(name: string): boolean {
+    const isNew = !this.#entered.has(name);
+    this.#entered.add(name);
+    return isNew || this.#counts.steps <= LIMITS.stepsWithRepeats;
+  }
+
+  readScript({ path, node }: FoundFile): string | undefined {
+    const creation = node === undefined ? this.#files.creationOf(path, 'exact') : undefined;
+    if (creation) this.warn(path, `it is created at ${creation.place}, so what it starts is not known`);
+    if (isUnknown(node))
+      this.warn(
+        path,
+        findMount(this.#view.mounts, path)?.whyUnknown ??
+          'it is on a volume whose content is not in the manifests',
+      );
+    if (node?.kind !== 'file') return undefined;
+    if (node.readText === undefined) this.warn(path, 'the script was not read, because of its size or name');
+    return node.readText?.();
+  }
+
+  start(commands: readonly (readonly string[])[], call: Call): void {
+    const names = new Set(commands.map(([name = '']) => name).filter((name) => /^[^-]/.test(name)));
+    const files = new Map(Array.from(names, (name) => [name, this.#search(name, call)]));
+    const paths = new Set([...files.values()].flat().map(({ path }) => path));
+    for (const [name, found] of files)
+      if (found.length === 0)
+        this.#noteMissing(name, { ...call, isCertain: call.isCertain && paths.size === 0 });
+    for (const words of commands) {
+      // However a script reaches `exec "$@"`, the container's arguments are what it is meant to run.
+      const isArguments =
+        call.isGuess !== true &&
+        words.every((word, index) => word === this.#command.at(index - words.length));
+      const isCertain = (call.isCertain && paths.size === 1) || isArguments;
+      for (const file of files.get(words[0] ?? '') ?? []) {
+        this.#record(file, { place: call.place, isCertain, isInterpreter: false });
+        this.#follow(file, words.slice(1), {
+          ...call,
+          isCertain: isCertain && (commands.length === 1 || isArguments),
+        });
+      }
+    }
+  }
+
+  #scopeOf({ variables }: Caller): Scope {
+    return { root: this.root, variables };
+  }
+
+  /** A file that the image lacks is found too, if an earlier command may have created it. */
+  #search(name: string, call: Call): readonly FoundFile[] {
+    const found = searchPath(this.#scopeOf(call), name);
+    if (found.length > 0) return found;
+    const reach = name.includes('/') && call.isCertain && call.place !== '' ? 'below' : 'exact';
+    const created = listCandidates(this.#scopeOf(call), name).filter(
+      ({ path, node }) => node === undefined && this.#files.creationOf(path, reach) !== undefined,
+    );
+    for (const { path } of created)
+      this.#files.mention(this.#scopeOf(call), [path], this.#files.creationOf(path, reach)?.place ?? '');
+    return created;
+  }
+
+  #record({ path, node }: FoundFile, exec: Omit<Exec, 'change'>): void {
+    const known = this.execs.get(path);
+    const change =
+      known?.change ?? (node ? this.#files.changeOf(path) : this.#files.creationOf(path, 'exact'));
+    const isBetter =
+      known === undefined ||
+      (!exec.isInterpreter && (known.isInterpreter || (exec.isCertain && !known.isCertain)));
+    this.execs.set(path, { ...(isBetter ? exec : known), change });
+    if (change?.fileState === 'Created') this.absent.add(path);
+  }
+
+  #noteMissing(name: string, call: Call): void {
+    const { variables, place, isCertain } = call;
+    const isRelative = name.includes('/') && !name.startsWith('/');
+    const candidates = listCandidates(this.#scopeOf(call), name);
+    const isOwnCommand = this.#counts.depth === 0;
+    if (name.includes('/') || isOwnCommand)
+      for (const { path } of locate(this.#scopeOf(call), name)) this.absent.add(path);
+    const problem = candidates.some(({ node }) => node?.kind === 'file')
+      ? 'has no execute bit'
+      : 'is not an executable of the image';
+    const gap = {
+      place: place || this.#origin,
+      message: `${quote(name)} ${problem}`,
+      paths: candidates.map(({ path }) => path),
+    };
+    if (name.includes(UNKNOWN) || (isRelative && valueOf(variables, 'PWD').includes(UNKNOWN)))
+      this.warn(place, 'the name of a program is known only at run time');
+    else if (isOwnCommand) this.failure = gap;
+    else if (isCertain) this.gaps.push(gap);
+  }
+
+  /** Finds what a running file executes in turn. */
+  #follow(file: FoundFile, args: readonly string[], call: Call): void {
+    const { node, called } = file;
+    if (this.#counts.depth === LIMITS.depth) this.warn(call.place, 'the calls are nested too deeply');
+    if (this.#counts.depth === LIMITS.depth || !this.takeStep()) return;
+    this.#counts.depth++;
+    const isProgram = node?.kind === 'file' && (node.format === 'program' || node.format === 'library');
+    const text = isProgram ? undefined : this.readScript(file);
+    const input = call.input?.flatMap((lines) => lines.split('\n')) ?? [UNKNOWN];
+    const invocation = { ...this.#scopeOf(call), file, name: basename(called), args, input };
+    const isExplained = this.#followArguments(invocation, text, call);
+    if (text !== undefined) this.#followInterpreter(invocation, text, { ...call, isExplained });
+    this.#counts.depth--;
+  }
+
+  /** @returns whether the arguments are accounted for */
+  #followArguments(invocation: Invocation, script: string | undefined, call: Call): boolean {
+    const { name, args, file } = invocation;
+    const place = call.place || this.#origin;
+    if (name === 'busybox' && args[0] !== name)
+      return this.#followArguments({ ...invocation, name: args[0] ?? '', args: args.slice(1) }, script, call);
+    if (SHELLS.has(name)) {
+      this.#followShell(args, call);
+      return true;
+    }
+    const known =
+      findKnownEffects(invocation) ?? findKnownEffects({ ...invocation, name: basename(file.path) });
+    // A shell script is followed, whatever its name. Another script gets its guesses from its interpreter.
+    const guesses =
+      known === undefined && (script === undefined || (isOpenEnded(name) && !SHELL_SCRIPT.test(script)));
+    for (const effect of known ?? (guesses ? guessEffects(invocation) : [])) this.#apply(effect, call);
+    this.#files.apply(invocation, place);
+    if (WRITERS.has(name) || (known === undefined && !SHELL_SCRIPT.test(script ?? '')))
+      this.#files.mention(invocation, args.includes('--') ? args.slice(0, args.indexOf('--')) : args, place);
+    return known !== undefined || guesses;
+  }
+
+  #apply(effect: Effect, call: Call): void {
+    const place = effect.place ?? call.place;
+    if (!('words' in effect)) {
+      this.gaps.push({ ...effect, place: place || this.#origin });
+      return;
+    }
+    const { words, certainty, variables = [] } = effect;
+    if (certainty === 'guess' && call.isExplained === true) return;
+    this.start([words], {
+      ...call,
+      place,
+      variables: new Map([...call.variables, ...variables]),
+      isCertain: call.isCertain && certainty === 'certain',
+      isGuess: call.isGuess === true || certainty === 'guess',
+    });
+  }
+
+  #followInterpreter({ file, args }: Invocation, text: string, call: Call): void {
+    const [, interpreter, option = ''] = /^#![ \t]*(\S+)(.*)/.exec(text) ?? [];
+    const words = [...(option.trim() === '' ? [] : [option.trim()]), file.called, ...args];
+    const inner = { ...call, place: `${file.path}:1` };
+    // The kernel refuses a file without `#!`. dash and `execvp` then start the shell.
+    if (interpreter === undefined && this.#counts.depth === 1)
+      this.warn(file.path, 'it has no "#!" line, so a container runtime cannot start it');
+    for (const found of locate(this.#scopeOf(call), interpreter ?? '/bin/sh')) {
+      if (found.node === undefined) {
+        this.warn(file.path, `its interpreter ${quote(interpreter ?? '/bin/sh')} is not in the image`);
+        continue;
+      }
+      const isInterpreter = interpreter !== undefined;
+      this.#record(found, { place: inner.place, isCertain: call.isCertain && isInterpreter, isInterpreter });
+      this.#follow(found, words, inner);
+    }
+  }
+
+  #followShell(args: readonly string[], call: Call): void {
+    const at = args.findIndex(
+      (word, index) => !/^[-+]/.test(word) && !/^[-+][a-z]*o$/i.test(args[index - 1] ?? ''),
+    );
+    const [operand = '', ...rest] = args.slice(at);
+    if (at < 0) this.warn(call.place, 'a shell reads its commands from standard input');
+    else if (args.slice(0, at).some((option) => /^-[a-zA-Z]+$/.test(option) && option.includes('c')))
+      traceShellScript({ text: operand }, rest, call, this);
+    else if (operand.includes(UNKNOWN))
+      this.warn(call.place, 'the name of a script is known only at run time');
+    else {
+      const scope = this.#scopeOf(call);
+      const here = locate(scope, operand).filter(
+        ({ path, node }) => node ?? this.#files.creationOf(path, 'exact'),
+      );
+      const files = here.length > 0 ? here : searchPath(scope, operand, (node) => node?.kind === 'file');
+      if (files.length === 0 && call.isCertain)
+        this.warn(call.place, `the script ${quote(operand)} is not in the image`);
+      for (const file of files) {
+        const { path, called } = file;
+        if (this.#stack.filter((each) => each === path).length === MAX_RECURSION || !this.mayEnter(path))
+          continue;
+        this.#stack.push(path);
+        traceShellScript({ text: this.readScript(file) ?? '', path }, [called, ...rest], call, this);
+        this.#stack.pop();
+      }
+    }
+  }
+}

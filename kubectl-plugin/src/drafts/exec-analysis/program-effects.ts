@@ -1,0 +1,99 @@
+import { basename } from 'node:path/posix';
+import { type Directory, walk } from '../../image/file-tree.ts';
+import { findNamedProgram, guessFromArguments, guessFromConfiguration } from './argument-guesses.ts';
+import type { Effect, Invocation, Launch } from './effect.ts';
+import { expandGlob, readFiles } from './file-search.ts';
+import { findLaunches } from './launchers.ts';
+import { findPackageScripts, PACKAGE_MANAGERS } from './package-scripts.ts';
+import { COMMAND_RUNNERS, MACHINE_LAUNCHERS, PASSIVE, SUPERVISORS } from './program-names.ts';
+import { findScriptCalls } from './script-calls.ts';
+
+const DEFAULT_CONFIGURATIONS = ['/etc/supervisord.conf', '/etc/supervisor/supervisord.conf'];
+const AWK_STRING = /"((?:[^"\\\n]|\\.)*)"/g;
+const AWK_COMMAND = /\bsystem\s*\(|\|&?\s*getline\b|\bprintf?\b[^;{}\n|]{0,1000}\|(?!\|)/;
+
+const nativeArchives = new WeakMap<Directory, readonly string[]>();
+
+/** What a program starts, by its name and arguments. Undefined if the name is not known. Not for shells. */
+export function findKnownEffects(invocation: Invocation): readonly Effect[] | undefined {
+  const { name } = invocation;
+  if (PACKAGE_MANAGERS.has(name)) return findPackageScripts(invocation);
+  if (/^[gmn]?awk$/.test(name)) return findAwkCommands(invocation);
+  if (name === 'java') return findNativeArchives(invocation);
+  return findLaunches(invocation) ?? findScriptCalls(invocation) ?? (PASSIVE.has(name) ? [] : undefined);
+}
+
+/** What a program may start whose command line is not known. */
+export function guessEffects(invocation: Invocation): readonly Effect[] {
+  const { name, args, file } = invocation;
+  const values = args.map((word) => word.replace(/^-[\w.-]+=/, '')).filter((word) => /^[^-]/.test(word));
+  const files = name === 'supervisord' && values.length === 0 ? DEFAULT_CONFIGURATIONS : values;
+  const guesses = guessFromArguments(invocation);
+  // The files among the arguments of a wrapper are those of the program that it starts.
+  const configured = guesses.length > 0 ? [] : guessFromConfiguration(invocation, files);
+  const ending = (message: string): Effect => ({ place: file.path, message, closedBy: 'imageFiles' });
+  if (SUPERVISORS.has(name)) {
+    const services = values
+      .flatMap((directory) => expandGlob(invocation, `${directory}/*/run`))
+      .map((path): Launch => ({ words: [path], certainty: 'guess' }));
+    return [
+      ...guesses,
+      ...configured,
+      ...services,
+      ending('it is a supervisor; compare the draft with its configuration'),
+    ];
+  }
+  if (MACHINE_LAUNCHERS.has(name))
+    return [ending('it starts a virtual machine, whose programs are not known')];
+  if (COMMAND_RUNNERS.has(name))
+    return [...guesses, { message: `${name} runs commands in a shell`, closedBy: 'imageFiles' }];
+  const [first] = configured;
+  if (first === undefined) return guesses;
+  return [...configured, ending(`it may start programs of its configuration, as in ${first.place ?? ''}`)];
+}
+
+export function isOpenEnded(name: string): boolean {
+  return SUPERVISORS.has(name) || MACHINE_LAUNCHERS.has(name) || COMMAND_RUNNERS.has(name);
+}
+
+/** awk is not parsed: if it runs any command, each of its strings may be one. */
+function findAwkCommands(invocation: Invocation): readonly Effect[] {
+  const { args, name } = invocation;
+  const file = args.includes('-f') ? args[args.indexOf('-f') + 1] : undefined;
+  const programs = file === undefined ? args : readFiles(invocation, file).map(({ text }) => text);
+  const gap = (message: string): Effect => ({ message, closedBy: 'imageFiles' });
+  if (file !== undefined && programs.length === 0) return [gap(`the program of ${name} was not read`)];
+  const running = programs.filter((text) => AWK_COMMAND.test(text.replaceAll(AWK_STRING, '""')));
+  if (running.length === 0) return [];
+  const commands = running
+    .flatMap((text) => Array.from(text.matchAll(AWK_STRING), ([, string = '']) => string))
+    .map((string) => string.replaceAll(/\\(["\\])/g, '$1'))
+    .filter((string) => findNamedProgram(invocation, string.trim().split(/\s/)[0] ?? ''));
+  return [
+    ...[':', ...commands].map((text): Launch => ({ words: ['/bin/sh', '-c', text], certainty: 'possible' })),
+    gap(`${name} runs commands, which it may compose at run time`),
+  ];
+}
+
+/** The loaders of bundled libraries, such as JNA's, inspect the system with its programs. */
+function findNativeArchives({ root }: Invocation): readonly Effect[] {
+  const archives =
+    nativeArchives.get(root) ??
+    walk(root)
+      .filter(([, node]) => node.kind === 'file' && node.hasNativeCode === true)
+      .map(([path]) => path)
+      .toArray()
+      .sort();
+  nativeArchives.set(root, archives);
+  const [place, ...others] = archives;
+  if (place === undefined) return [];
+  const more =
+    others.length > 0
+      ? ` (also ${others
+          .slice(0, 3)
+          .map((path) => basename(path))
+          .join(', ')})`
+      : '';
+  const message = `it bundles native libraries${more}; to load them, Java may start jspawnhelper, ldconfig or uname`;
+  return [{ place, message, closedBy: 'imageFiles' }];
+}

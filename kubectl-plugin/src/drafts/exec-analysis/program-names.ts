@@ -1,0 +1,34 @@
+const names = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
+
+export const SHELLS = names('ash bash dash ksh mksh sh zsh');
+
+/** They change the files that their operands name. */
+export const MODIFIERS = names('chgrp chmod chown patchelf setcap setfacl setfattr strip touch truncate');
+
+/** They may create the files and fill the directories that their operands name. */
+export const WRITERS = names('curl dd git gunzip rsync scp tar tee unxz unzip wget');
+
+/** Their arguments are data, or commands for another machine. */
+export const PASSIVE = names(`
+  [ adduser apk apt apt-get basename cat cksum cmp cp cut date df diff dirname dpkg du echo egrep envsubst expr fgrep
+  file getcap getent grep groups gzip head id install jq killall kubectl ldd ln logger ls md5sum mkdir mktemp mv pgrep
+  pidof pip pip3 pkill printf ps readlink realpath rm rmdir sed sha1sum sha256sum sha512sum sort ssh stat tail test tr
+  uniq update-alternatives useradd usermod wc which zip
+`)
+  .union(MODIFIERS)
+  .union(WRITERS);
+
+export const SUPERVISORS = names(`
+  circusd cron crond execlineb forego foreman goreman honcho incrond inetd monit my_init openrc overmind pm2
+  pm2-runtime runit runit-init runsv runsvdir s6-linux-init s6-overlay-suexec s6-supervise s6-svscan sshd supercronic
+  supervisord systemd xinetd
+`);
+
+/** They choose the binary of a virtual machine, which has helper programs of its own. */
+export const MACHINE_LAUNCHERS = names('dyn_erl erl erlexec escript jsvc run_erl');
+
+/** They give commands to a shell. */
+export const COMMAND_RUNNERS = names('entr inotifyd make parallel script sg task watch');
+
+/** Programs whose names are far more often the subcommand of another program. */
+export const SUBCOMMANDS = names('info init install link login service sync test top unlink users');

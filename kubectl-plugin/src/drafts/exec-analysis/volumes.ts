@@ -1,0 +1,158 @@
+import { basename, dirname, join } from 'node:path/posix';
+import type { V1ConfigMap, V1ConfigMapProjection, V1Volume, V1VolumeMount } from '@kubernetes/client-node';
+import { listOf, numberOf, textOf, textsOf, type Unchecked } from '../../base/kube-types.ts';
+import { PluginError } from '../../base/plugin-error.ts';
+import {
+  createDirectory,
+  type Directory,
+  ensureDirectory,
+  type FileNode,
+  isAtOrBelow,
+  overlay,
+  resolvePath,
+} from '../../image/file-tree.ts';
+import type { Image, ImageReader } from '../../image/image-reader.ts';
+import type { ContainerSource } from './container-source.ts';
+import { UNKNOWN } from './values.ts';
+
+const UNKNOWN_VOLUME: Directory = { kind: 'directory', entries: new Map(), isOpaque: true, isUnknown: true };
+const DEFAULT_MODE = 0o644;
+const EXECUTE_BITS = 0o111;
+
+export interface Mount {
+  /** With symbolic links resolved. */
+  readonly path: string;
+  /** The container cannot write the volume, through this mount or another. */
+  readonly isReadOnly: boolean;
+  /** For an image volume that cannot be read. */
+  readonly whyUnknown?: string;
+}
+
+/** The images of a container's image volumes by reference, or why one cannot be read. */
+export type VolumeImages = ReadonlyMap<string, Image | PluginError>;
+
+/** The innermost mount that holds a path. `mounts` has the outer ones first. */
+export function findMount(mounts: readonly Mount[], path: string): Mount | undefined {
+  return mounts.findLast((mount) => isAtOrBelow(path, mount.path));
+}
+
+export async function readVolumeImages(reader: ImageReader, source: ContainerSource): Promise<VolumeImages> {
+  const images = new Map<string, Image | PluginError>();
+  for (const mount of listOf(source.container.volumeMounts)) {
+    const reference = textOf(volumeOf(mount, source).image?.reference);
+    if (reference === '') continue;
+    try {
+      images.set(reference, await reader.read(reference));
+    } catch (error) {
+      if (!(error instanceof PluginError)) throw error;
+      images.set(reference, error);
+    }
+  }
+  return images;
+}
+
+/**
+ * Mounts the volumes of a container, and those of its image. containerd fills the latter with the image's files.
+ *
+ * @param expand replaces `$(NAME)` in a `subPathExpr`
+ */
+export function mountVolumes(
+  image: Image,
+  source: ContainerSource,
+  images: VolumeImages,
+  expand: (text: string) => string,
+): { readonly root: Directory; readonly mounts: readonly Mount[] } {
+  const all = listOf(source.container.volumeMounts);
+  const ofPod = all.map((mount) => {
+    const volume = volumeOf(mount, source);
+    const found = images.get(textOf(volume.image?.reference));
+    const content =
+      found instanceof PluginError ? UNKNOWN_VOLUME : (found?.root ?? contentOf(volume, source));
+    const subPath = textOf(mount.subPath) || expand(textOf(mount.subPathExpr));
+    return {
+      path: textOf(mount.mountPath),
+      node: subPath.includes(UNKNOWN)
+        ? UNKNOWN_VOLUME
+        : (resolvePath(content, subPath).node ?? UNKNOWN_VOLUME),
+      isReadOnly:
+        isAlwaysReadOnly(volume) || all.every((each) => each.name !== mount.name || each.readOnly === true),
+      ...(found instanceof PluginError && {
+        whyUnknown: `it is on a volume that was not read: ${found.message}`,
+      }),
+    };
+  });
+  const ofImage = image.volumes.map((path) => ({
+    path,
+    node: resolvePath(image.root, path).node ?? createDirectory(),
+    isReadOnly: false,
+  }));
+  const byPath = new Map([...ofImage, ...ofPod].map((mount) => [join('/', mount.path, '/'), mount]));
+  let { root } = image;
+  const mounts: Mount[] = [];
+  for (const [wanted, { node, ...mount }] of [...byPath].sort(
+    ([one], [other]) => one.length - other.length,
+  )) {
+    const { path } = resolvePath(root, wanted);
+    const layer = createDirectory();
+    const mounted: FileNode = node.kind === 'directory' ? { ...node, isOpaque: true } : node;
+    ensureDirectory(layer, dirname(path)).entries.set(basename(path), mounted);
+    root = overlay(root, layer);
+    mounts.push({ ...mount, path });
+  }
+  return { root, mounts };
+}
+
+function volumeOf({ name }: Unchecked<V1VolumeMount>, { podSpec }: ContainerSource): Unchecked<V1Volume> {
+  return listOf(podSpec.volumes).find((each) => each.name === name) ?? {};
+}
+
+function isAlwaysReadOnly(volume: Unchecked<V1Volume>): boolean {
+  const { configMap, secret, projected, downwardAPI, image, persistentVolumeClaim, csi, nfs } = volume;
+  return (
+    [configMap, secret, projected, downwardAPI, image].some(Boolean) ||
+    [persistentVolumeClaim, csi, nfs].some((each) => each?.readOnly === true)
+  );
+}
+
+/** The files of the ConfigMaps that are among the manifests. Any other source makes the rest unknown. */
+function contentOf(
+  { configMap, projected }: Unchecked<V1Volume>,
+  { configMaps }: ContainerSource,
+): Directory {
+  const sources = projected ? listOf(projected.sources).map((each) => each.configMap) : [configMap];
+  const defaultMode = numberOf((projected ?? configMap)?.defaultMode) ?? DEFAULT_MODE;
+  const content = createDirectory();
+  let isComplete = true;
+  for (const projection of sources) {
+    const object = configMaps.get(textOf(projection?.name));
+    if (projection && object) addFiles(content, object, projection, defaultMode);
+    else isComplete = false;
+  }
+  return isComplete ? content : { ...content, isUnknown: true };
+}
+
+function addFiles(
+  content: Directory,
+  { data, binaryData }: Unchecked<V1ConfigMap>,
+  { items }: Unchecked<V1ConfigMapProjection>,
+  defaultMode: number,
+): void {
+  const decoded = textsOf(binaryData)
+    .entries()
+    .map(([key, base64]) => [key, Buffer.from(base64, 'base64').toString()] as const);
+  const texts = new Map([...decoded, ...textsOf(data)]);
+  const selected =
+    listOf(items).length > 0
+      ? listOf(items)
+      : Array.from(texts.keys(), (key) => ({ key, path: key, mode: undefined }));
+  for (const { key, path, mode } of selected) {
+    const text = texts.get(textOf(key));
+    if (text === undefined) continue;
+    ensureDirectory(content, dirname(textOf(path))).entries.set(basename(textOf(path)), {
+      kind: 'file',
+      format: text.startsWith('#!') ? 'script' : text.startsWith('\x7fELF') ? 'program' : 'unknown',
+      hasExecuteBit: ((numberOf(mode) ?? defaultMode) & EXECUTE_BITS) !== 0,
+      readText: () => text,
+    });
+  }
+}

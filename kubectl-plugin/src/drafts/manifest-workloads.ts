@@ -1,0 +1,144 @@
+import type { V1ConfigMap, V1PodTemplateSpec } from '@kubernetes/client-node';
+import { shortName } from '@runtime-enforcer/api/learning/promotion';
+import {
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  POLICY_LABEL,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { SHORT_KINDS } from '@runtime-enforcer/api/resources/workload';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { labelsOf, listOf, type PodTemplate, textOf, unchecked } from '../base/kube-types.ts';
+import type { Manifest } from '../base/manifest-files.ts';
+import { toImageReference } from '../image/reference.ts';
+import type { ContainerSource } from './exec-analysis/container-source.ts';
+
+const PREFIXES: ReadonlyMap<string, string> = new Map(Object.entries(SHORT_KINDS));
+const CONTAINER_LISTS = ['initContainers', 'containers', 'ephemeralContainers'] as const;
+
+export interface WorkloadContainer extends ContainerSource {
+  readonly name: string;
+  readonly image: string;
+  readonly isInit: boolean;
+}
+
+/** A pod, or one pod template of an object of any kind. */
+export interface ManifestWorkload extends Manifest {
+  /** Names the template too, if the object has several. */
+  readonly title: string;
+  /** Of the pods. */
+  readonly labels: ReadonlyMap<string, string>;
+  readonly containers: readonly WorkloadContainer[];
+}
+
+export interface FoundTemplate {
+  /** Such as `spec.jobTargetRef.template`. */
+  readonly field: string;
+  readonly template: PodTemplate;
+}
+
+/** One of Kubernetes' own workloads is found even if it has no containers. */
+export function findWorkloads(manifests: readonly Manifest[]): readonly ManifestWorkload[] {
+  const allConfigMaps = manifests.filter(({ kind }) => kind === 'ConfigMap');
+  const configMapsByNamespace = new Map<string, ContainerSource['configMaps']>();
+  return manifests.flatMap((manifest) => {
+    const templates = templatesOf(manifest);
+    if (templates.length === 0) return [];
+    const configMaps =
+      configMapsByNamespace.get(manifest.namespace) ??
+      new Map(
+        allConfigMaps
+          .filter(({ namespace }) => mayShareNamespace(namespace, manifest.namespace))
+          .map(({ name, data }) => [name, unchecked<V1ConfigMap>(data)]),
+      );
+    configMapsByNamespace.set(manifest.namespace, configMaps);
+    return templates.map(({ field, template }) => ({
+      ...manifest,
+      title: templates.length === 1 ? titleOf(manifest) : `${titleOf(manifest)} ${field}`,
+      labels: labelsOf(template),
+      containers: containersOf(template, configMaps),
+    }));
+  });
+}
+
+/** The objects without a pod template that may start pods nevertheless. Kubernetes' own kinds do not. */
+export function findPassedOver(manifests: readonly Manifest[]): readonly Manifest[] {
+  const isKnown = ({ group, kind }: Manifest) =>
+    (kind !== '' && (!group.includes('.') || group.endsWith('.k8s.io'))) ||
+    kind === WORKLOAD_POLICY_KIND ||
+    kind === CLUSTER_WORKLOAD_POLICY_KIND;
+  return manifests.filter((manifest) => !isKnown(manifest) && templatesOf(manifest).length === 0);
+}
+
+function templatesOf({ kind, group, data }: Manifest): readonly FoundTemplate[] {
+  if (kind === 'Pod' && group === '') return [{ field: '', template: unchecked<V1PodTemplateSpec>(data) }];
+  const templates = findTemplates(data);
+  const isBuiltIn = PREFIXES.has(kind) && (group === 'apps' || group === 'batch');
+  return templates.length === 0 && isBuiltIn ? [{ field: '', template: {} }] : templates;
+}
+
+/** The pod templates at any depth of an object, outside its status. */
+export function findTemplates(object: unknown, field = ''): readonly FoundTemplate[] {
+  if (typeof object !== 'object' || object === null) return [];
+  return Object.entries(object).flatMap(([key, value]: [string, unknown]) => {
+    if (field === '' && (key === 'status' || key === 'metadata')) return [];
+    const inner = Array.isArray(object) ? `${field}[${key}]` : [field, key].filter(Boolean).join('.');
+    const template = unchecked<V1PodTemplateSpec>(value);
+    return isTemplate(key, template) ? [{ field: inner, template }] : findTemplates(value, inner);
+  });
+}
+
+/** The rules of policy engines have the shape of a pod too, with patterns for images. */
+function isTemplate(key: string, { spec }: PodTemplate): boolean {
+  return listOf(spec?.containers).some(
+    ({ image }) => /template(?:spec)?$/i.test(key) || toImageReference(textOf(image)) !== undefined,
+  );
+}
+
+export function containersOf(
+  podOrTemplate: PodTemplate,
+  configMaps: ContainerSource['configMaps'] = new Map(),
+): readonly WorkloadContainer[] {
+  const podSpec = podOrTemplate.spec ?? {};
+  return CONTAINER_LISTS.flatMap((list) =>
+    listOf(podSpec[list]).map((container) => ({
+      name: textOf(container.name),
+      image: textOf(container.image),
+      isInit: list === 'initContainers',
+      container,
+      podSpec,
+      configMaps,
+    })),
+  );
+}
+
+/** Why a policy cannot have an entry for a container of this name, with the remedy. */
+export function describeInvalidName(name: string): string | undefined {
+  if (name === '')
+    return 'a container has no name, which leaves the choice to admission; name it in the manifest';
+  return isDnsLabel(name) ? undefined : `the container name ${quote(name)} is not a DNS label`;
+}
+
+/** An object without a namespace can be applied to any. */
+export function mayShareNamespace(one: string, other: string): boolean {
+  return one === other || one === '' || other === '';
+}
+
+export function titleOf({ kind, name, namespace }: Manifest): string {
+  return `${kind || 'Document'} ${namespace === '' ? name : `${namespace}/${name}`}`.trimEnd();
+}
+
+/** Empty if the pods name no policy. */
+export function labelOf({ labels }: ManifestWorkload): string {
+  return labels.get(POLICY_LABEL) ?? '';
+}
+
+/** The name that learning gives to the workload's proposal. */
+export function proposalNameOf({ kind, name }: Pick<Manifest, 'kind' | 'name'>): string {
+  return `${PREFIXES.get(kind) ?? kind.toLowerCase()}-${name}`;
+}
+
+/** The name that promotion gives to the workload's policy. */
+export function defaultPolicyName(workload: Pick<Manifest, 'kind' | 'name'>): string {
+  return shortName(proposalNameOf(workload));
+}

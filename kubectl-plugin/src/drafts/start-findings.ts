@@ -1,0 +1,107 @@
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { type AttemptFacts, decidePath, isCovered } from '@runtime-enforcer/api/policy/matcher';
+import { GROUP } from '@runtime-enforcer/api/resources/api-names';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { toPolicyPath } from '../image/executables.ts';
+import { isAtOrBelow } from '../image/file-tree.ts';
+import { type Analysis, isClosed } from './container-draft.ts';
+import type { Start } from './exec-analysis/find-starts.ts';
+import { formatGap, type Gap } from './exec-analysis/gap.ts';
+import type { Finding } from './findings.ts';
+import { type ManifestPolicy, nameOf } from './manifest-policies.ts';
+
+/** Policy annotation: lines of `CONTAINER: PLACE`, for the gaps of a draft that somebody has reviewed. */
+export const GAPS_ANNOTATION = `${GROUP}/acknowledged-gaps`;
+
+/** A container, and the policies that apply to it. */
+export interface Subject {
+  readonly container: string;
+  readonly policies: readonly ManifestPolicy[];
+  /** The values of `--ignore`. */
+  readonly ignored: readonly string[];
+}
+
+type Verdict = Pick<Finding, 'status' | 'message' | 'path' | 'place'>;
+
+/** Whether every policy allows what the container's entrypoint, probes and hooks start. */
+export function checkStarts(
+  subject: Subject,
+  { starts, failures, gaps, view }: Analysis,
+): readonly Finding[] {
+  const { container, policies } = subject;
+  const isOpen = (gap: Gap) =>
+    policies.some(({ spec }) => !isClosed(gap, rulesOf(spec, container)?.executables ?? {}, view));
+  const verdicts: readonly Verdict[] = [
+    ...failures.map(
+      (gap) => judgeIgnored(subject, gap) ?? { status: 'failed' as const, message: formatGap(gap) },
+    ),
+    ...starts.map((start) => judgeStart(subject, start)),
+    ...gaps.filter(isOpen).map((gap) => judgeIgnored(subject, gap) ?? judgeGap(subject, gap)),
+  ];
+  return verdicts.map(({ status, ...rest }) => ({ check: 'start', status, container, ...rest }));
+}
+
+function judgeStart({ container, policies }: Subject, start: Start): Verdict {
+  const { path, sources, isCertain, isInterpreter, mount, change } = start;
+  const objections = (fileState: NonNullable<AttemptFacts['fileState']>) =>
+    policies.flatMap((policy) => {
+      const facts: AttemptFacts = {
+        fileState,
+        loadedAs: isInterpreter ? 'Interpreter' : 'Program',
+        readOnlyVolume: mount?.isReadOnly === true,
+      };
+      const decision = decidePath(policy.spec, container, path, facts);
+      return decision.outcome === 'violation' ? [{ policy, reason: decision.reason }] : [];
+    });
+  const found = objections(mount ? 'Volume' : (change?.fileState ?? 'Image'));
+  const from = `(${sources.join('; ')})`;
+  if (found.length === 0) return { path, status: 'ok', message: `is allowed ${from}` };
+  // A command such as `chown` may not copy the file after all.
+  const isOnlyChanged = change?.fileState === 'Modified' && objections('Image').length === 0;
+  const problem = found.some(({ reason }) => reason === 'Denied') ? 'denied' : 'not allowed';
+  const by = policies.length > 1 ? ` by ${found.map(({ policy }) => nameOf(policy)).join(' and ')}` : '';
+  const because = change
+    ? `; ${change.place} ${change.fileState === 'Created' ? 'creates' : 'changes'} it`
+    : '';
+  return {
+    path,
+    status: isCertain && !isOnlyChanged ? 'failed' : 'warning',
+    message: `${isCertain ? `is started and ${problem}` : `may be started and is ${problem}`}${by} ${from}${because}`,
+  };
+}
+
+/** A missing program that the runtime mounts. Ignoring a directory of `PATH` must not hide every mistyped name. */
+function judgeIgnored({ container, policies, ignored }: Subject, { paths = [] }: Gap): Verdict | undefined {
+  const isListed = (path: string) => {
+    const entry = toPolicyPath(path);
+    return entry && policies.some(({ spec }) => isCovered(rulesOf(spec, container)?.executables, entry));
+  };
+  const path = paths.find((candidate) =>
+    ignored.some(
+      (each) =>
+        candidate === each || (isAtOrBelow(candidate, each) && (paths.length === 1 || isListed(candidate))),
+    ),
+  );
+  return path === undefined ? undefined : { path, status: 'skipped', message: 'is ignored' };
+}
+
+function judgeGap({ container, policies }: Subject, gap: Gap): Verdict {
+  const { place } = gap;
+  const wanted = [place, place.replace(/:\d+$/, '')].map((each) =>
+    escapeUnprintable(toGapEntry(container, each)),
+  );
+  const isAcknowledged = policies.some(({ metadata }) =>
+    metadata.annotations
+      .get(GAPS_ANNOTATION)
+      ?.split('\n')
+      .some((line) => wanted.includes(line.trim())),
+  );
+  return isAcknowledged
+    ? { place, status: 'skipped', message: `${formatGap(gap)} (acknowledged)` }
+    : { place, status: 'warning', message: formatGap(gap) };
+}
+
+/** A line of {@link GAPS_ANNOTATION}. */
+export function toGapEntry(container: string, place: string): string {
+  return `${container}: ${place}`.trim();
+}
