@@ -9,24 +9,24 @@ import { EXIT_OK } from '../base/exit-code.ts';
 import { named } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { policyFromLists } from '../drafts/ready-lists.ts';
+import { policyFromPresets } from '../drafts/presets.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { namespaceOf, policiesFromFile } from './policy-file.ts';
 
-/** `policy create`: validates all policies of a file, or copies ready lists, then creates them. */
+/** `policy create`: validates all policies of a file, or copies presets, then creates them. */
 export const createPolicies: RunCommand = async ({ terminal, flags, connect }, _operands, options) => {
   const file = options.text('filename');
-  const lists = options.texts('from');
+  const presets = options.texts('from');
   const names = { name: options.text('name'), container: options.text('container') };
-  if (file === undefined && lists.length === 0)
-    throw new UsageError('policy create needs --filename FILE or --from LIST', 'use -f - for standard input');
-  if (file !== undefined && (lists[0] ?? names.name ?? names.container) !== undefined)
+  if (file === undefined && presets.length === 0)
+    throw new UsageError('policy create needs --filename FILE or --from PRESET', 'use -f - for standard input');
+  if (file !== undefined && (presets[0] ?? names.name ?? names.container) !== undefined)
     throw new UsageError('--filename cannot be combined with --from, --name or --container');
   const format = parseOutputFormat(options.text('output') ?? 'name', ['name', 'json', 'yaml']);
   const dryRun = dryRunOf(options);
   const policies =
     file === undefined
-      ? [{ policy: policyFromLists(lists, names, terminal), writtenNamespace: '' }]
+      ? [{ policy: policyFromPresets(presets, names, terminal), writtenNamespace: '' }]
       : await policiesFromFile(file, terminal);
   const connection = await connect({ dryRun: dryRun === 'server' });
   const placed = policies.map((each) => objectIn(each.policy, namespaceOf(each, flags, connection)));

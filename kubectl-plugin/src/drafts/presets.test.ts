@@ -4,11 +4,11 @@ import { GROUP } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { POLICIES } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
-import { READY_LISTS } from './ready-lists.ts';
+import { PRESETS } from './presets.ts';
 
 const PAGE = readFileSync(join(import.meta.dirname, '../../../docs/reference/drafts.md'), 'utf8');
 
-it.each(READY_LISTS)('creates and documents $name', async ({ name, container, allowed, source, version }) => {
+it.each(PRESETS)('creates and documents $name', async ({ name, container, allowed, source, version }) => {
   const cluster = createFakeCluster();
   await cluster.run(`policy create --from ${name}`);
   expect(cluster.get(POLICIES, name)).toMatchObject({
@@ -21,7 +21,7 @@ it.each(READY_LISTS)('creates and documents $name', async ({ name, container, al
 it.each([
   ['--from fluent-bit --from istio-proxy --name web -o yaml', /name: web.* fluent-bit:.* istio-proxy:/s],
   ['--from fluent-bit -c logs -o yaml', / logs:/],
-  ['--from nginx', /unknown list "nginx"; expected one of cloud-sql-proxy, /],
+  ['--from nginx', /unknown preset "nginx"; expected one of cloud-sql-proxy, /],
   ['--from istio-proxy --from istio-ztunnel', /the same container/],
   ['--from fluent-bit -f a.yaml', /cannot be combined/],
 ])('policy create %s', async (flags, expected) => {

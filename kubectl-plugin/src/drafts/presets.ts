@@ -5,7 +5,7 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 
 /** The programs that a public Dockerfile installs and starts. */
-interface ReadyList {
+interface Preset {
   readonly name: string;
   readonly container: string;
   readonly allowed: readonly string[];
@@ -18,7 +18,7 @@ interface ReadyList {
 const ISTIO = 'https://github.com/istio/istio/blob/eed52ebb66ad';
 const ISTIO_VERSION = '1.31, commit eed52ebb66ad';
 
-export const READY_LISTS: readonly ReadyList[] = [
+export const PRESETS: readonly Preset[] = [
   {
     name: 'cloud-sql-proxy',
     container: 'cloud-sql-proxy',
@@ -73,19 +73,19 @@ export const READY_LISTS: readonly ReadyList[] = [
   },
 ];
 
-/** A policy in monitor mode with a container for each list, and an annotation with its source. Throws a UsageError. */
-export function policyFromLists(
+/** A policy in monitor mode with a container for each preset, and an annotation with its source. Throws a UsageError. */
+export function policyFromPresets(
   names: readonly string[],
   { name = names[0], container }: Readonly<Record<'name' | 'container', string | undefined>>,
   { note }: Pick<Terminal, 'note'>,
 ): WorkloadPolicy {
-  const lists = names.map(findList);
+  const presets = names.map(findPreset);
   const rules = new Map(
-    lists.map((list) => [container ?? list.container, { executables: { allowed: list.allowed } }]),
+    presets.map((preset) => [container ?? preset.container, { executables: { allowed: preset.allowed } }]),
   );
-  if (rules.size < lists.length) throw new UsageError('two of the lists would apply to the same container');
-  const annotations = lists.map(
-    (list) => [`${GROUP}/list-${list.name}`, `${list.source} (${list.version})`] as const,
+  if (rules.size < presets.length) throw new UsageError('two of the presets would apply to the same container');
+  const annotations = presets.map(
+    (preset) => [`${GROUP}/list-${preset.name}`, `${preset.source} (${preset.version})`] as const,
   );
   const parsed = parseWorkloadPolicy({
     apiVersion: API_VERSION,
@@ -94,15 +94,15 @@ export function policyFromLists(
     spec: { mode: 'monitor', rulesByContainer: Object.fromEntries(rules) },
   });
   if (!parsed.ok) throw new UsageError(parsed.errors.map(formatFieldError).join('; '));
-  for (const list of lists)
-    if (list.notCovered) note(`warning: the list ${list.name} does not cover ${list.notCovered}`);
+  for (const preset of presets)
+    if (preset.notCovered) note(`warning: the preset ${preset.name} does not cover ${preset.notCovered}`);
   return parsed.value;
 }
 
-function findList(name: string): ReadyList {
-  const list = READY_LISTS.find((each) => each.name === name);
-  if (list !== undefined) return list;
+function findPreset(name: string): Preset {
+  const preset = PRESETS.find((each) => each.name === name);
+  if (preset !== undefined) return preset;
   throw new UsageError(
-    `unknown list ${quote(name)}; expected one of ${READY_LISTS.map((each) => each.name).join(', ')}`,
+    `unknown preset ${quote(name)}; expected one of ${PRESETS.map((each) => each.name).join(', ')}`,
   );
 }
