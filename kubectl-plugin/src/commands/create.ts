@@ -19,7 +19,10 @@ export const createPolicies: RunCommand = async ({ terminal, flags, connect }, _
   const presets = options.texts('from');
   const names = { name: options.text('name'), container: options.text('container') };
   if (file === undefined && presets.length === 0)
-    throw new UsageError('policy create needs --filename FILE or --from PRESET', 'use -f - for standard input');
+    throw new UsageError(
+      'policy create needs --filename FILE or --from PRESET',
+      'use -f - for standard input',
+    );
   if (file !== undefined && (presets[0] ?? names.name ?? names.container) !== undefined)
     throw new UsageError('--filename cannot be combined with --from, --name or --container');
   const format = parseOutputFormat(options.text('output') ?? 'name', ['name', 'json', 'yaml']);

@@ -86,7 +86,12 @@ export function isClosed({ closedBy }: Gap, rules: Partial<ExecutableRules>, vie
   const isUnchecked = rules.otherMountNamespaces === 'unchecked';
   if (closedBy === 'otherMountNamespaces') return isUnchecked;
   if (closedBy === 'foreignRoot') return isUnchecked || rules.foreignRoot === 'Allow';
-  return closedBy === 'imageFiles' && rules.imageFiles === 'All' && !hasProgramsOnVolumes(view);
+  if (closedBy !== 'imageFiles' || hasProgramsOnVolumes(view)) return false;
+  const allowed = new Set(rules.allowed);
+  return (
+    rules.imageFiles === 'All' ||
+    (allowed.size > 0 && listExecutables(view.root).every((path) => allowed.has(path)))
+  );
 }
 
 function hasProgramsOnVolumes({ root, mounts }: ContainerView): boolean {

@@ -83,7 +83,8 @@ export function policyFromPresets(
   const rules = new Map(
     presets.map((preset) => [container ?? preset.container, { executables: { allowed: preset.allowed } }]),
   );
-  if (rules.size < presets.length) throw new UsageError('two of the presets would apply to the same container');
+  if (rules.size < presets.length)
+    throw new UsageError('two of the presets would apply to the same container');
   const annotations = presets.map(
     (preset) => [`${GROUP}/list-${preset.name}`, `${preset.source} (${preset.version})`] as const,
   );

@@ -108,7 +108,7 @@ async function checkWorkload(
       findings.push({ check: 'image', status: 'failed', container, message: describeFailure(error) });
     }
     for (const rules of policies.flatMap((policy) => writtenRulesOf(policy, container)))
-      users.set(rules, [...(users.get(rules) ?? []), analysis]);
+      if (users.get(rules)?.push(analysis) === undefined) users.set(rules, [analysis]);
   }
   return findings;
 }

@@ -28,7 +28,7 @@ const ELF = { headerBytes: 52, executable: 2, sharedObject: 3 };
 const SHELL_INPUT = /\/\.?[^./]+$|\.(?:\w*sh|env|conf|cfg|rc|inc|lib)$/;
 /** Code and configuration that may name programs. */
 const APPLICATION_SOURCE = /\.(?:py|[cm]?js|awk|ini|toml|ya?ml)$|\/package\.json$/;
-const NATIVE_ENTRY = /(?:linux|native)[\w/.+-]*$/i;
+const NATIVE_ENTRY = /(?:[Ll]inux|native)[\w/.+-]*\.so[^a-z]?$/;
 const MAX_ENTRY_BYTES = 256;
 const DEPENDENCY = /\/(?:node_modules|lib\/python[\d.]*)\//;
 /** Most files share this node, so that each costs only its name. */
@@ -111,11 +111,13 @@ async function readMember(
   if (header.type === 'directory') return DATA_FILE;
   const isRegular = header.type === 'file' || header.type === 'contiguous-file';
   const hasExecuteBit = isRegular && (header.mode & EXECUTE_BITS) !== 0;
-  if (isRegular && !hasExecuteBit && /\.[jw]ar$/.test(path))
-    return (await hasNativeEntry(content)) ? { ...DATA_FILE, hasNativeCode: true } : DATA_FILE;
   const mayBeScript =
     isRegular && !DEPENDENCY.test(path) && (SHELL_INPUT.test(path) || APPLICATION_SOURCE.test(path));
-  const start = await readStart(content, hasExecuteBit || mayBeScript ? MAX_SCRIPT_BYTES : 0);
+  const marks: { hasNativeCode?: true } = {};
+  const bytes = /\.[jw]ar$/.test(path)
+    ? findNativeEntry(content, () => (marks.hasNativeCode = true))
+    : content;
+  const start = await readStart(bytes, hasExecuteBit || mayBeScript ? MAX_SCRIPT_BYTES : 0);
   const format = formatOf(path, start);
   // A launcher script can have an archive appended.
   const textBytes = start.includes(0) ? start.indexOf(0) : start.length;
@@ -127,19 +129,20 @@ async function readMember(
       format,
       hasExecuteBit,
       readText: storeText(start.subarray(0, textBytes), scratch),
+      ...marks,
     };
-  return hasExecuteBit ? { kind: 'file', format, hasExecuteBit } : DATA_FILE;
+  return hasExecuteBit || marks.hasNativeCode ? { kind: 'file', format, hasExecuteBit, ...marks } : DATA_FILE;
 }
 
-/** A zip archive does not compress the names of its entries, nor the archives that it nests. */
-async function hasNativeEntry(archive: Bytes): Promise<boolean> {
-  let isFound = false;
-  for await (const chunk of archive)
-    for (let at = chunk.indexOf('.so'); at >= 0 && !isFound; at = chunk.indexOf('.so', at + 1))
-      isFound =
-        !/[a-z]/.test(chunk.toString('latin1', at + 3, at + 4)) &&
-        NATIVE_ENTRY.test(chunk.toString('latin1', Math.max(0, at - MAX_ENTRY_BYTES), at));
-  return isFound;
+/** Passes a zip archive on. It does not compress the names of its entries, nor the archives that it nests. */
+async function* findNativeEntry(archive: Bytes, onFound: () => void): AsyncGenerator<Buffer> {
+  for await (const chunk of archive) {
+    for (let at = chunk.indexOf('.so'); at >= 0; at = chunk.indexOf('.so', at + 1)) {
+      const name = chunk.toString('latin1', Math.max(0, at - MAX_ENTRY_BYTES), at + 4);
+      if (NATIVE_ENTRY.test(name)) onFound();
+    }
+    yield chunk;
+  }
 }
 
 function storeText(text: Buffer, scratch: ScratchFile): () => string {

@@ -1,5 +1,5 @@
 import { basename, dirname } from 'node:path/posix';
-import type { FileNode } from '../../image/file-tree.ts';
+import { type Directory, type FileNode, walk } from '../../image/file-tree.ts';
 import type { Effect, Invocation, Launch } from './effect.ts';
 import { expandGlob, type FoundFile, readFiles, type Scope, searchPath } from './file-search.ts';
 import { SUBCOMMANDS } from './program-names.ts';
@@ -7,6 +7,9 @@ import { SUBCOMMANDS } from './program-names.ts';
 const MAX_CONFIGURATION_FILES = 256;
 const COMMAND_SETTING = /^[\s-]*(?:command|cmd|exec\w*|run)\s*[=:]/i;
 const INCLUDE_SETTING = /^\s*(?:include\w*|files)\b/i;
+
+/** For each tree, the programs in directories named `bin` by their names. */
+const binaries = new WeakMap<Directory, ReadonlyMap<string, readonly string[]>>();
 
 /** Mounted files often have an execute bit although they are data. */
 function isStartable(node: FileNode | undefined): boolean {
@@ -34,7 +37,12 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
     const [first = '', ...more] = value.trim().split(/\s+/);
     const isPath = first.includes('/');
     const found = findNamedProgram(invocation, first);
-    if (found === undefined) continue;
+    if (found === undefined) {
+      const followsVerb = /^(?:exec|run)$/.test(args[index - 1] ?? '');
+      for (const path of followsVerb ? findByName(invocation.root, argument) : [])
+        effects.push({ words: [path, ...rest], certainty: 'guess' });
+      continue;
+    }
     if (more.length > 0) {
       const message = `${name} gets a command as one argument, and may run it in a shell`;
       effects.push({ words: [first, ...more], certainty: 'guess' }, { message, closedBy: 'imageFiles' });
@@ -47,6 +55,22 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
     }
   }
   return effects;
+}
+
+/** Tools such as `poetry run` and `bundle exec` add a directory of their own to `PATH`. */
+function findByName(root: Directory, name: string): readonly string[] {
+  const index =
+    binaries.get(root) ??
+    Map.groupBy(
+      walk(root)
+        .filter(
+          ([path, node]) => /\/\.?bin\/[^/]+$/.test(path) && (node.kind === 'symlink' || isStartable(node)),
+        )
+        .map(([path]) => path),
+      (path) => basename(path),
+    );
+  binaries.set(root, index);
+  return index.get(name) ?? [];
 }
 
 /** As in `psql -U postgres`. */

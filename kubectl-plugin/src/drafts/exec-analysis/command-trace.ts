@@ -9,7 +9,7 @@ import type { Change, Workspace } from './file-changes.ts';
 import { type FoundFile, listCandidates, locate, type Scope, searchPath } from './file-search.ts';
 import type { Gap } from './gap.ts';
 import { findKnownEffects, guessEffects, isOpenEnded } from './program-effects.ts';
-import { SHELLS, WRITERS } from './program-names.ts';
+import { SHELLS } from './program-names.ts';
 import { traceShellScript } from './shell-script.ts';
 import type { Caller, Tracer } from './tracer.ts';
 import { UNKNOWN, valueOf } from './values.ts';
@@ -105,7 +105,7 @@ export class CommandTrace implements Tracer {
   }
 
   readScript({ path, node }: FoundFile): string | undefined {
-    const creation = node === undefined ? this.#files.creationOf(path, 'exact') : undefined;
+    const creation = node === undefined ? this.#files.creationOf(path) : undefined;
     if (creation) this.warn(path, `it is created at ${creation.place}, so what it starts is not known`);
     if (isUnknown(node))
       this.warn(
@@ -148,11 +148,17 @@ export class CommandTrace implements Tracer {
   /** A file that the image lacks is found too, if an earlier command may have created it. */
   #search(name: string, call: Call): readonly FoundFile[] {
     const found = searchPath(this.#scopeOf(call), name);
-    if (found.length > 0) return found;
-    const reach = name.includes('/') && call.isCertain && call.place !== '' ? 'below' : 'exact';
-    const created = listCandidates(this.#scopeOf(call), name).filter(
-      ({ path, node }) => node === undefined && this.#files.creationOf(path, reach) !== undefined,
+    // A link may have replaced what the image has, in a branch that does not run.
+    const original = searchPath({ root: this.#view.root, variables: call.variables }, name).filter(
+      ({ path, node }) => !isUnknown(node) && found.every((file) => file.path !== path),
     );
+    if (found.length > 0) return [...this.#files.withReplaced(found), ...original];
+    const reach = name.includes('/') && call.isCertain && this.#counts.depth > 0 ? 'near' : 'written';
+    // An archive that is unpacked into a directory of `PATH` does not explain every missing name.
+    const created = listCandidates(this.#scopeOf(call), name)
+      .filter(({ path, node }) => node === undefined && this.#files.creationOf(path, reach) !== undefined)
+      .filter(({ path }) => name.includes('/') || call.isCertain || this.#files.isMentioned(path))
+      .slice(0, name.includes('/') ? undefined : 1);
     for (const { path } of created)
       this.#files.mention(this.#scopeOf(call), [path], this.#files.creationOf(path, reach)?.place ?? '');
     return created;
@@ -160,8 +166,7 @@ export class CommandTrace implements Tracer {
 
   #record({ path, node }: FoundFile, exec: Omit<Exec, 'change'>): void {
     const known = this.execs.get(path);
-    const change =
-      known?.change ?? (node ? this.#files.changeOf(path) : this.#files.creationOf(path, 'exact'));
+    const change = known?.change ?? (node ? this.#files.changeOf(path) : this.#files.creationOf(path));
     const isBetter =
       known === undefined ||
       (!exec.isInterpreter && (known.isInterpreter || (exec.isCertain && !known.isCertain)));
@@ -222,7 +227,7 @@ export class CommandTrace implements Tracer {
       known === undefined && (script === undefined || (isOpenEnded(name) && !SHELL_SCRIPT.test(script)));
     for (const effect of known ?? (guesses ? guessEffects(invocation) : [])) this.#apply(effect, call);
     this.#files.apply(invocation, place);
-    if (WRITERS.has(name) || (known === undefined && !SHELL_SCRIPT.test(script ?? '')))
+    if (known === undefined && !SHELL_SCRIPT.test(script ?? ''))
       this.#files.mention(invocation, args.includes('--') ? args.slice(0, args.indexOf('--')) : args, place);
     return known !== undefined || guesses;
   }
@@ -274,13 +279,11 @@ export class CommandTrace implements Tracer {
       this.warn(call.place, 'the name of a script is known only at run time');
     else {
       const scope = this.#scopeOf(call);
-      const here = locate(scope, operand).filter(
-        ({ path, node }) => node ?? this.#files.creationOf(path, 'exact'),
-      );
+      const here = locate(scope, operand).filter(({ path, node }) => node ?? this.#files.creationOf(path));
       const files = here.length > 0 ? here : searchPath(scope, operand, (node) => node?.kind === 'file');
       if (files.length === 0 && call.isCertain)
         this.warn(call.place, `the script ${quote(operand)} is not in the image`);
-      for (const file of files) {
+      for (const file of this.#files.withReplaced(files)) {
         const { path, called } = file;
         if (this.#stack.filter((each) => each === path).length === MAX_RECURSION || !this.mayEnter(path))
           continue;

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { findExampleStarts, programs } from '../../testing/container-starts.ts';
+import { findExampleStarts, programs, summarize } from '../../testing/container-starts.ts';
 import { formatGap } from './gap.ts';
 
 const FILES = {
-  ...programs('chgrp chmod chown cp curl fetch install ln mkdir mv sed setcap tar'),
+  ...programs('chgrp chmod chown cp curl fetch install ln mkdir mv rsync sed setcap tar wget'),
   'opt/plain.sh': '\n',
 };
 
@@ -23,6 +23,9 @@ it.each([
   ['cp -a -t /srv /opt/v1\n/srv/v1/tool', '/srv/v1/tool Created 2'],
   ['mv /opt/v1/tool /usr/local/bin/x\nx', '/usr/local/bin/x Created 2'],
   ['cp /usr/bin/a /opt/now/tool\n/opt/v1/tool', '/opt/v1/tool Modified 2'],
+  ['rsync -a /opt/v1/ /srv\n/srv/tool', '/srv/tool Created 2'],
+  ['curl -o /opt/v1/tool https://example.invalid\n/opt/v1/tool', '/opt/v1/tool Modified 2'],
+  ['chown -R "$UNSET" /opt\n/opt/v1/tool', '/opt/v1/tool Modified 2'],
   ['chgrp --recursive 0 /opt\n/opt/now/tool', '/opt/v1/tool Modified 2'],
   ['find /opt/v1 -exec chown 1 {} +\n/opt/now/tool', '/opt/v1/tool Modified 2'],
   ['find /opt/v1 | xargs chmod g=u\n/opt/now/tool', '/opt/v1/tool Modified 2'],
@@ -50,6 +53,8 @@ it.each([
 it.each([
   ['curl -o /tmp/x https://example.invalid\n/tmp/x', '/tmp/x'],
   ['fetch --to=/usr/local/bin/x\nx', '/usr/local/bin/x'],
+  ['a | tar -x -C /srv && /srv/x', '/srv/x'],
+  ['wget -P /srv https://example.invalid/x\nb && /srv/x', '/srv/x'],
   ['a > /tmp/x\n/tmp/x', '/tmp/x'],
   ['tar -xf /a.tar -C /srv\n/srv/bin/x', '/srv/bin/x'],
 ])('drafts what %j creates, and warns about its content', async (script, path) => {
@@ -65,4 +70,12 @@ it('gives probes the files of the entrypoint, but not every path below its argum
   expect(await findChanges('a --root /opt', probe('/opt/ok'))).toEqual([
     'livenessProbe: "/opt/ok" is not an executable of the image',
   ]);
+});
+
+it.each([
+  ['if a; then cp /hooks/1.sh /tmp/x; else cp /opt/other.sh /tmp/x; fi; /tmp/x', '/tmp/x a b c cp?'],
+  ['a && ln -sfn /usr/bin/c /usr/bin/b; b', 'a b? c? ln?'],
+])('follows every file that %j may leave at a path', async (script, expected) => {
+  const files = { ...FILES, 'opt/other.sh': '#!/bin/sh\nc', 'opt/start': `#!/bin/sh\n${script}` };
+  expect(summarize(await findExampleStarts({}, files))).toBe(expected);
 });

@@ -1,18 +1,22 @@
-import { basename, dirname } from 'node:path/posix';
+import { basename, dirname, join } from 'node:path/posix';
 import {
   childOf,
   createDirectory,
   type Directory,
   type FileNode,
+  isExecutable,
   isUnknown,
   overlay,
+  type RegularFile,
   resolvePath,
 } from '../../image/file-tree.ts';
 import type { Invocation } from './effect.ts';
-import { locate, type Scope } from './file-search.ts';
-import { MODIFIERS } from './program-names.ts';
+import { type FoundFile, locate, type Scope } from './file-search.ts';
+import { MODIFIERS, WRITERS } from './program-names.ts';
 
 const VALUED = /^(?:-[gmoStT]|--(?:group|mode|owner|suffix|target-directory))$/;
+/** Further copies have an unknown content, so that a script cannot multiply the tree. */
+const MAX_COPIES = 256;
 
 /** Why a file is no longer the image's. */
 export interface Change {
@@ -30,12 +34,15 @@ export class Workspace {
   readonly #own = new WeakSet<Directory>();
   /** Places by path. A path with a final slash includes all that is below it. */
   readonly #changes = new Map<string, string>();
-  /** Places by the paths that a program of unknown effect was given. */
+  /** Places by the paths that a program of unknown effect was given. Likewise with a final slash. */
   readonly #mentions = new Map<string, string>();
+  /** The files that copies have replaced. The copy may be in a branch that does not run. */
+  readonly #replaced = new Map<string, readonly RegularFile[]>();
+  #copies = 0;
 
   constructor(image: Directory) {
     this.#image = image;
-    this.root = this.#copy(image);
+    this.root = this.#toOwn(image);
   }
 
   changeOf(path: string): Change | undefined {
@@ -45,18 +52,35 @@ export class Workspace {
     return { fileState: resolvePath(this.#image, path).node === undefined ? 'Created' : 'Modified', place };
   }
 
-  /** The earlier command that may have created a missing file. With `below`, one that only named a parent counts. */
-  creationOf(path: string, reach: 'exact' | 'below'): Change | undefined {
-    const keys = reach === 'below' ? [path, ...ancestorsOf(path)] : [path];
+  /** The earlier command that may have created a missing file. With `near`, any that only named a parent counts. */
+  creationOf(path: string, reach: 'written' | 'near' = 'written'): Change | undefined {
+    const parents = ancestorsOf(path);
+    const keys = [path, ...parents.map((parent) => `${parent}/`), ...(reach === 'near' ? parents : [])];
     const place = keys.map((key) => this.#mentions.get(key)).find((each) => each !== undefined);
     return place === undefined ? undefined : { fileState: 'Created', place };
   }
 
-  /** Notes that a command may create these files, or fill these directories. */
+  isMentioned(path: string): boolean {
+    return this.#mentions.has(path);
+  }
+
+  /** Adds the earlier contents of each file. */
+  withReplaced(files: readonly FoundFile[]): readonly FoundFile[] {
+    return files.flatMap((file) => [
+      file,
+      ...(this.#replaced.get(file.path) ?? []).map((node) => ({ ...file, node })),
+    ]);
+  }
+
+  /** Notes that a command may create these files. A word may be an option with a value. */
   mention(scope: Scope, words: readonly string[], place: string): void {
-    for (const word of words.map((each) => each.replace(/^[\w.-]+=|^-[a-zA-Z](?=\/)/, '')))
-      for (const { path } of /^[^-]/.test(word) ? locate(scope, word) : [])
-        if (!this.#mentions.has(path)) this.#mentions.set(path, place);
+    for (const { path } of locateAll(scope, words))
+      if (!this.#mentions.has(path)) this.#mentions.set(path, place);
+  }
+
+  #fill(scope: Scope, words: readonly string[], place: string): void {
+    this.mention(scope, words, place);
+    for (const { path } of locateAll(scope, words)) this.#mentions.set(`${path}/`, place);
   }
 
   /** Notes a write to a file, or a change of its metadata. Both copy it to the container's layer. */
@@ -69,19 +93,25 @@ export class Workspace {
   /** Applies a command that copies, links or changes files. Other commands have no effect. */
   apply(invocation: Invocation, place: string): void {
     const { name, args } = invocation;
-    const operands = args.filter((word) => /^[^-]/.test(word));
+    const operands = args.filter((word) => !word.startsWith('-'));
     const has = (pattern: RegExp) => args.some((word) => pattern.test(word));
     if (name === 'mkdir' || (name === 'install' && has(/^-\w*d/))) {
       for (const { path, node } of operands.flatMap((word) => locate(invocation, word)))
         if (node === undefined) this.#put(path, createDirectory());
-    } else if (['cp', 'install', 'ln', 'mv'].includes(name)) this.#transfer(invocation, place);
-    else if (MODIFIERS.has(name) || (name === 'sed' && has(/^-[a-zA-Z]*i|^--in-place/))) {
+    } else if (['cp', 'install', 'ln', 'mv', 'rsync'].includes(name)) this.#transfer(invocation, place);
+    else if (WRITERS.has(name)) {
+      const isArchiver = name === 'tar' || name === 'unzip';
+      this.#fill(invocation, isArchiver ? [...args, '.'] : args, place);
+      if (!/^(?:curl|tee|wget)$/.test(name)) return;
+      for (const { path, node } of locateAll(invocation, args))
+        if (isExecutable(node)) this.#changes.set(path, place);
+    } else if (MODIFIERS.has(name) || (name === 'sed' && has(/^-[a-zA-Z]*i|^--in-place/))) {
       const isRecursive = has(/^-[a-zA-Z]*R|^--recursive$/);
       const addsExecuteBit =
         name === 'chmod' && /[+=][rwst]*x|^[0-7]*[1357][0-7]{0,2}$/.test(operands[0] ?? '');
       // The first operand is an owner, a mode or capabilities.
-      const hasSetting = /^(?:ch|setcap)/.test(name) && !has(/^--reference|^-[rwx]+$/);
-      for (const word of operands.slice(hasSetting ? 1 : 0)) {
+      const hasSetting = /^(?:ch|setcap)/.test(name) && operands.length > 1 && !has(/^--reference|^-[rwx]+$/);
+      for (const word of operands.slice(hasSetting ? 1 : 0).filter(Boolean)) {
         this.write(invocation, word, place);
         for (const { path, node } of locate(invocation, word)) {
           if (node?.kind === 'file' && addsExecuteBit) this.#put(path, { ...node, hasExecuteBit: true });
@@ -94,8 +124,9 @@ export class Workspace {
   #transfer(invocation: Invocation, place: string): void {
     const { name, args } = invocation;
     const isValue = (index: number) => VALUED.test(args[index - 1] ?? '') && args[index - 1] !== '-T';
-    const sources = args.filter((word, index) => /^[^-]/.test(word) && !isValue(index));
-    const directory = args.includes('-t') ? `${args[args.indexOf('-t') + 1] ?? ''}/` : undefined;
+    const sources = args.filter((word, index) => /^[^-]/.test(word) && (name === 'rsync' || !isValue(index)));
+    const directory =
+      name !== 'rsync' && args.includes('-t') ? `${args[args.indexOf('-t') + 1] ?? ''}/` : undefined;
     const destination = directory ?? sources.pop() ?? '';
     const isSymbolic = name === 'ln' && args.some((word) => /^-[a-z]*s|^--symbolic$/.test(word));
     const replaces = args.some((word) => (name === 'ln' ? /^-[a-z]*[nT]/ : /^-[a-zA-Z]*T/).test(word));
@@ -103,26 +134,33 @@ export class Workspace {
       const isInto =
         !replaces && (sources.length > 1 || destination.endsWith('/') || this.#isDirectory(resolved));
       for (const source of sources) {
-        const wanted = isInto ? `${resolved}/${basename(source)}` : called;
-        // A link, and a file that is moved or installed, replaces a link of that name.
+        const isContent = name === 'rsync' && source.endsWith('/');
+        const wanted = isInto && !isContent ? `${resolved}/${basename(source)}` : called;
+        // Only `cp` writes through a link of that name.
         const parent = resolvePath(this.root, dirname(wanted)).path;
-        const { path } = resolvePath(
-          name === 'cp' ? this.root : createDirectory(),
-          `${parent}/${basename(wanted)}`,
-        );
-        const node = locate(invocation, source)[0]?.node;
+        const path = name === 'cp' ? resolvePath(this.root, wanted).path : join(parent, basename(wanted));
         if (isSymbolic) this.#put(path, { kind: 'symlink', target: source });
-        else if (node === undefined || isUnknown(node)) this.write(invocation, path, place);
-        else {
-          this.#put(
-            path,
-            name === 'install' && node.kind === 'file' ? { ...node, hasExecuteBit: true } : node,
-          );
-          const copied =
-            node.kind === 'file' ? [path] : node.entries.keys().map((each) => `${path}/${each}/`);
-          for (const key of copied) this.#changes.set(key, place);
-        }
+        else this.#copyTo(path, invocation, source, place);
       }
+    }
+  }
+
+  #copyTo(path: string, invocation: Invocation, source: string, place: string): void {
+    const [found] = locate(invocation, source);
+    const node = found?.node?.kind === 'directory' ? resolvePath(this.#image, found.path).node : found?.node;
+    const existing = resolvePath(this.root, path).node;
+    if (node === undefined || isUnknown(node) || ++this.#copies > MAX_COPIES) {
+      this.write(invocation, path, place);
+      if (existing === undefined) this.#fill(invocation, [path], place);
+    } else if (node.kind === 'directory') {
+      const lower = existing?.kind === 'directory' ? existing : createDirectory();
+      this.#put(path, overlay(lower, { kind: 'directory', entries: node.entries }));
+      for (const name of node.entries.keys()) this.#changes.set(join(path, name, '/'), place);
+    } else {
+      if (existing?.kind === 'file')
+        this.#replaced.set(path, [...(this.#replaced.get(path) ?? []), existing]);
+      this.#put(path, invocation.name === 'install' ? { ...node, hasExecuteBit: true } : node);
+      this.#changes.set(path, place);
     }
   }
 
@@ -136,7 +174,6 @@ export class Workspace {
     );
   }
 
-  /** A directory is merged into an existing one. */
   #put(path: string, node: FileNode): void {
     const names = path.split('/').filter((name) => name !== '');
     const last = names.pop();
@@ -144,33 +181,24 @@ export class Workspace {
     for (const name of names) {
       const child = childOf(directory, name);
       const next = child?.kind === 'directory' ? child : createDirectory();
-      directory.entries.set(name, (directory = this.#own.has(next) ? next : this.#copy(next)));
+      directory.entries.set(name, (directory = this.#own.has(next) ? next : this.#toOwn(next)));
     }
-    if (last === undefined) return;
-    const existing = directory.entries.get(last);
-    if (node.kind !== 'directory') directory.entries.set(last, node);
-    else {
-      const lower = existing?.kind === 'directory' ? existing : createDirectory();
-      directory.entries.set(last, overlay(lower, this.#snapshot(node)));
-    }
+    if (last !== undefined) directory.entries.set(last, node);
+    else if (node.kind === 'directory')
+      for (const [name, each] of node.entries) directory.entries.set(name, each);
   }
 
-  /** A tree that later changes leave alone, so that a directory can be copied into itself. */
-  #snapshot(directory: Directory): Directory {
-    const entries = directory.entries
-      .entries()
-      .map(
-        ([name, node]) =>
-          [name, node.kind === 'directory' && this.#own.has(node) ? this.#snapshot(node) : node] as const,
-      );
-    return { kind: 'directory', entries: new Map(entries) };
-  }
-
-  #copy(directory: Directory): Directory {
+  #toOwn(directory: Directory): Directory {
     const copy = { ...directory, entries: new Map(directory.entries) };
     this.#own.add(copy);
     return copy;
   }
+}
+
+function locateAll(scope: Scope, words: readonly string[]): readonly FoundFile[] {
+  return words
+    .map((word) => word.replace(/^[\w.-]+=|^-[a-zA-Z](?=\/)/, ''))
+    .flatMap((word) => (/^[^-]/.test(word) ? locate(scope, word) : []));
 }
 
 /** Without the root. */

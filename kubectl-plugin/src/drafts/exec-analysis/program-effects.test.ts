@@ -33,6 +33,7 @@ describe('a complete draft', () => {
     ['spy -f --port 80 /opt/now/tool', '/opt/v1/tool? spy'],
     ['spy vault -- "$@"', 'a spy'],
     ['spy --hook=/hooks/1.sh --before /usr/bin/c a', '/hooks/1.sh? a? b? c? spy'],
+    ['spy run lint --all', '/srv/api/node_modules/.bin/lint? spy'],
     ['bundle exec c', 'bundle c?'],
     ['python3 -m tracer run c', 'c? python3'],
     ['python3 /hooks/1.sh', 'python3'],
@@ -82,8 +83,8 @@ describe('a gap', () => {
     await expectStarts(script, expected, gap);
   });
 
-  it('names the Java archive that bundles a native library', async () => {
-    const files = { 'opt/all.jar': 'PK\0org/sqlite/native/Linux/x86_64/libsqlitejdbc.soPK' };
+  it.each(['', '#!/bin/sh\n'])('names the Java archive that bundles a native library', async (launcher) => {
+    const files = { 'opt/all.jar': `${launcher}PK\0org/sqlite/native/Linux/x86_64/libsqlitejdbc.soPK` };
     await expectStarts('java -jar /opt/all.jar', 'java', '/opt/all.jar: it bundles native libraries', files);
   });
 });

@@ -6,14 +6,14 @@ export const SHELLS = names('ash bash dash ksh mksh sh zsh');
 export const MODIFIERS = names('chgrp chmod chown patchelf setcap setfacl setfattr strip touch truncate');
 
 /** They may create the files and fill the directories that their operands name. */
-export const WRITERS = names('curl dd git gunzip rsync scp tar tee unxz unzip wget');
+export const WRITERS = names('curl dd git gunzip scp tar tee unxz unzip wget');
 
 /** Their arguments are data, or commands for another machine. */
 export const PASSIVE = names(`
-  [ adduser apk apt apt-get basename cat cksum cmp cp cut date df diff dirname dpkg du echo egrep envsubst expr fgrep
-  file getcap getent grep groups gzip head id install jq killall kubectl ldd ln logger ls md5sum mkdir mktemp mv pgrep
-  pidof pip pip3 pkill printf ps readlink realpath rm rmdir sed sha1sum sha256sum sha512sum sort ssh stat tail test tr
-  uniq update-alternatives useradd usermod wc which zip
+  [ adduser apk apt apt-get basename bzip2 cat cksum cmp cp cut date df diff dirname dpkg du echo egrep envsubst expr fgrep
+  file getcap getent grep gpg groups gzip head id install jq killall kubectl ldd ln logger ls md5sum mkdir mktemp mv objdump openssl pgrep
+  pidof pip pip3 pkill printf ps readelf readlink realpath rm rmdir rsync sed sha1sum sha256sum sha512sum sort ssh stat tail test tr
+  uniq update-alternatives useradd usermod wc which xz zip zstd
 `)
   .union(MODIFIERS)
   .union(WRITERS);

@@ -1,6 +1,5 @@
 import {
   type AndOr,
-  type Assignment,
   type Command,
   type Elif,
   forEachChild,
@@ -21,32 +20,17 @@ import {
   selectItems,
 } from './conditions.ts';
 import { locate, searchPath } from './file-search.ts';
+import { assign, changeVariables, DECLARATIONS, PLAIN_BUILTINS, withoutOptions } from './shell-builtins.ts';
 import { ShellState } from './shell-state.ts';
 import { expandText, expandWords, type ExpansionScope } from './shell-words.ts';
 import type { Caller, Tracer } from './tracer.ts';
-import {
-  concatenate,
-  fromWords,
-  toValue,
-  toWords,
-  UNKNOWN,
-  type Value,
-  valueOf,
-  WORD_BREAK,
-} from './values.ts';
+import { fromWords, toValue, toWords, UNKNOWN, type Value, valueOf } from './values.ts';
 
 /** A pseudo-variable: what the last command printed. */
 const OUTPUT = '>';
 const MAX_CALLS = 64;
 /** The usual loop that resolves the symbolic links to a script. */
 const LINK_LOOP = /^\[\[? -[hL] "?\$\{?(\w+)\}?"? \]/;
-const DECLARATIONS = new Set(['declare', 'export', 'local', 'readonly', 'typeset']);
-/** Built into dash, ash or bash, and without effect on what a script starts. */
-const PLAIN_BUILTINS = new Set(
-  ': [ alias bg caller compgen disown echo false fg getopts hash jobs kill let popd printf pwd shopt test times true type ulimit umask unalias wait'.split(
-    ' ',
-  ),
-);
 
 export interface ShellScript {
   readonly text: string;
@@ -296,11 +280,11 @@ class Shell implements ExpansionScope {
     if (name === undefined || DECLARATIONS.has(name.value)) {
       if (name?.value === 'local') this.#shadowed = new Map([...outer, ...this.#shadowed]);
       for (const word of words) this.#visit(word);
-      for (const assignment of assignments) this.#assign(assignment);
+      for (const assignment of assignments) assign(this, assignment);
       return undefined;
     }
     const commands = expandWords(this, [name, ...words]).map(toWords);
-    for (const assignment of assignments) this.#assign(assignment);
+    for (const assignment of assignments) assign(this, assignment);
     this.#place = this.#placeOf(pos);
     this.variables.set(OUTPUT, toValue(commands.flatMap((each) => predictOutput(this, each, input))));
     const external: (readonly string[])[] = [];
@@ -313,13 +297,6 @@ class Shell implements ExpansionScope {
     for (const [variable, value] of outer) this.variables.set(variable, value);
     if (!this.#decides || dependsOnRunTime(words)) return undefined;
     return agree(commands.map((each) => predictOutcome(this, each)));
-  }
-
-  #assign({ name, value, append, index }: Assignment): void {
-    const isList = value.type === 'ArrayValue' || index !== undefined;
-    const given = value.type === 'ArrayValue' ? expandWords(this, value.elements) : expandText(this, value);
-    const parts = append || index ? [valueOf(this.variables, name), given] : [given];
-    this.variables.set(name, concatenate(parts, isList ? WORD_BREAK : ''));
   }
 
   #start(commands: readonly (readonly string[])[], input: Value): void {
@@ -381,33 +358,8 @@ class Shell implements ExpansionScope {
       case 'source':
         this.#state.branch(firsts, (file) => this.#source(file));
         break;
-      case 'cd':
-      case 'pushd':
-        this.variables.set(
-          'PWD',
-          toValue(firsts.flatMap((directory) => predictOutput(this, ['realpath', directory], []))).map(
-            (path) => path || UNKNOWN,
-          ),
-        );
-        break;
-      case 'set':
-        if (options.includes('--') || !/^[-+]/.test(options[0] ?? '-'))
-          this.variables.set('@', toValue(plain.map(fromWords)));
-        break;
-      case 'shift':
-        this.#shift(Number(options[0] ?? 1));
-        break;
-      case 'mapfile':
-      case 'read':
-      case 'readarray':
-        for (const variable of plain.flat())
-          this.variables.set(variable, toValue(input.flatMap((text) => text.split('\n'))));
-        break;
-      case 'unset':
-        for (const variable of plain.flat()) this.variables.set(variable, ['']);
-        break;
       default:
-        return false;
+        return changeVariables(this, { name, operands, input, isInLoop: this.#loops > 0 });
     }
     return true;
   }
@@ -431,28 +383,14 @@ class Shell implements ExpansionScope {
     });
     this.variables.set('BASH_SOURCE', outer);
   }
-
-  #shift(count: number): void {
-    const isAnyCount = this.#loops > 0 || Number.isNaN(count);
-    const rests = valueOf(this.variables, '@')
-      .values()
-      .map(toWords)
-      .flatMap((words) =>
-        isAnyCount ? words.keys().map((index) => words.slice(index)) : [words.slice(count)],
-      );
-    this.variables.set('@', toValue(rests.map(fromWords)));
-  }
 }
 
 /** Whether a command is run for its effect and not as a condition. */
 function isAction(node: SyntaxNode): boolean {
   return (
     node.type === 'Command' &&
-    /^(?:cd|chmod|chown|cp|echo|export|ln|mkdir|mv|rm|sleep|touch|\.?\/.*)$/.test(node.name?.value ?? '')
+    /^(?:cd|chmod|chown|cp|curl|echo|export|install|ln|mkdir|mv|rm|sleep|tar|touch|unzip|wget|\.?\/.*)$/.test(
+      node.name?.value ?? '',
+    )
   );
-}
-
-function withoutOptions(words: readonly string[]): readonly string[] {
-  const at = words.findIndex((word) => word === '--' || !word.startsWith('-'));
-  return at < 0 ? [] : words.slice(words[at] === '--' ? at + 1 : at);
 }
