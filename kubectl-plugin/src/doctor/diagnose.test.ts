@@ -1,87 +1,23 @@
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { createAuthority } from '@runtime-enforcer/certs/authority';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describe, expect, it } from 'vitest';
 import { WORKLOADS } from '../cluster/workloads.ts';
+import {
+  caBundle,
+  certificateEnd,
+  crd,
+  findings,
+  healthy,
+  known,
+  METRICS,
+  metrics,
+  node,
+  pod,
+  webhook,
+} from '../testing/doctor-facts.ts';
 import { runtimeLines } from './agent-checks.ts';
-import { diagnose } from './diagnose.ts';
 import { type ClusterFacts, itemsOf, type Known } from './facts.ts';
-
-const NOW = new Date('2026-06-01T00:00:00Z');
-const DAY_MS = 86_400_000;
-
-const known = <T>(value: T): Known<T> => ({ ok: true, value });
-const READY = { conditions: [{ type: 'Ready', status: 'True' }] };
-
-const pod = (name: string, node: string, status: object = READY): KubeObject => ({
-  metadata: { name, namespace: 'runtime-enforcer' },
-  spec: { nodeName: node },
-  status,
-});
-const node = (name: string, runtime = 'containerd://2.2.1'): KubeObject => ({
-  metadata: { name },
-  status: { nodeInfo: { containerRuntimeVersion: runtime } },
-});
-const crd = (plural: string): KubeObject => ({
-  metadata: { name: `${plural}.runtimeenforcer.kubewarden.io` },
-  spec: { names: { plural }, versions: [{ name: 'v1alpha1', served: true }] },
-  status: { conditions: [{ type: 'Established', status: 'True' }] },
-});
-async function caBundle(daysLeft: number): Promise<string> {
-  const life = { now: new Date(NOW.getTime() - DAY_MS), validForMs: (daysLeft + 1) * DAY_MS };
-  const { certificate } = await createAuthority({ commonName: 'ca', ...life });
-  return Buffer.from(certificate).toString('base64');
-}
-const webhook = (ca: string, more: object = {}): KubeObject => ({
-  metadata: { name: 'hooks' },
-  webhooks: [{ name: 'a.b.c', clientConfig: { caBundle: ca }, ...more }],
-});
-
-const METRICS = [
-  'runtime_enforcer_attachment_info{kind="lsm",programs="1",adopted="no",kernel="6.12"} 1',
-  'runtime_enforcer_degraded 0',
-  'runtime_enforcer_recursion_misses_total 0',
-  'runtime_enforcer_override_info{override="none"} 1',
-  'runtime_enforcer_role{role="owner"} 1',
-  'runtime_enforcer_nri_connected 1',
-  'runtime_enforcer_attached 1',
-  'runtime_enforcer_program_called 1',
-].join('\n');
-
-const certificateEnd = (daysLeft: number) =>
-  `runtime_enforcer_certificate_end_timestamp_seconds{certificate="grpc"} ${(NOW.getTime() + daysLeft * DAY_MS) / 1_000}`;
-
-async function healthy(): Promise<ClusterFacts> {
-  const ca = await caBundle(300);
-  return {
-    nowMs: NOW.getTime(),
-    customResources: known([crd('workloadpolicies'), crd('workloadpolicyproposals')]),
-    webhooks: known([webhook(ca, { reinvocationPolicy: 'Never' }), webhook(ca)]),
-    admissionPolicies: known([{ metadata: { name: 'pod-policy' } }]),
-    agents: known([pod('agent-1', 'n1')]),
-    controllers: known([pod('controller-1', 'n1')]),
-    nodes: known([node('n1')]),
-    agentMetrics: new Map([['runtime-enforcer/agent-1', known(METRICS)]]),
-    pendingPods: known([]),
-    csiNodes: known([]),
-    creationFailures: known([]),
-    privilegedNamespaces: known([]),
-    webhookFailure: known(undefined),
-    secrets: known([]),
-    policies: known([]),
-    unreadablePolicies: new Map(),
-    proposals: known([]),
-    pods: known([]),
-    podObjects: known([]),
-    workloads: known([]),
-  };
-}
-
-const findings = async (change: Partial<ClusterFacts>) => diagnose({ ...(await healthy()), ...change });
-const metrics = (from: string, to: string): Partial<ClusterFacts> => ({
-  agentMetrics: new Map([['runtime-enforcer/agent-1', known(METRICS.replace(from, to))]]),
-});
 
 describe('diagnose', () => {
   it('finds nothing in a healthy cluster', async () => {

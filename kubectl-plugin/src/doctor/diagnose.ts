@@ -1,4 +1,5 @@
 import { checkAgentMetrics, checkAgents, checkRuntimes } from './agent-checks.ts';
+import { checkClusterPolicies } from './cluster-policy-checks.ts';
 import type { ClusterFacts, Finding, Severity } from './facts.ts';
 import { checkImages } from './image-checks.ts';
 import {
@@ -32,6 +33,7 @@ const CHECKS: readonly ((facts: ClusterFacts) => readonly Finding[])[] = [
   checkPods,
   checkRequiredPlugins,
   checkReadable,
+  checkClusterPolicies,
   checkPolicies,
   checkProposals,
   checkLearning,

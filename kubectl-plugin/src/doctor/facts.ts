@@ -38,6 +38,7 @@ export interface ClusterFacts {
   readonly policies: Known<readonly WorkloadPolicy[]>;
   /** Parse errors by `namespace/name`. */
   readonly unreadablePolicies: ReadonlyMap<string, string>;
+  readonly clusterPolicies: Known<readonly KubeObject[]>;
   readonly proposals: Known<readonly KubeObject[]>;
   readonly pods: Known<readonly PodProtection[]>;
   /** The pods with a policy label. */

@@ -5,6 +5,7 @@ import {
   WORKLOAD_POLICY_PROPOSAL_KIND,
   POLICY_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -60,10 +61,10 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
     list(SECRETS, PRODUCT_SELECTOR),
   ]);
   const agents = mapKnown(components, ({ agent }) => agent);
-  const [policyObjects, proposals, workloads, containerEvents] = await Promise.all([
+  const [clusterPolicies, policyObjects, proposals, workloads, containerEvents] = await Promise.all([
+    known(listObjects(client, CLUSTER_WORKLOAD_POLICIES, undefined).catch(ignoreMissingKind)),
     known(listObjects(client, POLICIES, undefined).catch(ignoreMissingKind)),
     known(listObjects(client, PROPOSALS, undefined).catch(ignoreMissingKind)),
-
     known(listWorkloads(client)),
     findContainerEvents(client, undefined),
   ]);
@@ -99,6 +100,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
     secrets,
     policies: mapKnown(policyObjects, () => [...policies.values()]),
     unreadablePolicies: new Map([...errors].map(([key, { message }]) => [key, message])),
+    clusterPolicies,
     proposals,
     pods: mapKnown(podObjects, (pods) =>
       podProtections({ pods, policies, agentNodes, productNamespaces, containerEvents }),

@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import {
+  CLUSTER_WORKLOAD_POLICY_PLURAL,
   VERSION,
   WORKLOAD_POLICY_PLURAL,
   WORKLOAD_POLICY_PROPOSAL_PLURAL,
@@ -17,21 +18,31 @@ import {
   type WebhookConfiguration,
 } from './facts.ts';
 
-/** Checks that both CRDs are established and serve this API version. */
+/** Checks that the CRDs are established and serve this API version. */
 export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
   const { customResources } = facts;
   if (!customResources.ok) return [];
-  return [WORKLOAD_POLICY_PLURAL, WORKLOAD_POLICY_PROPOSAL_PLURAL].flatMap((plural): readonly Finding[] => {
-    const crd = customResources.value.find((each) => each.spec?.names.plural === plural);
-    const repair = installCommand(facts);
-    const base = { check: 'custom-resources', severity: 'error', subject: plural, repair } as const;
-    if (crd === undefined) return [{ ...base, message: 'the custom resource is not installed' }];
-    const isServed = crd.spec?.versions.some(({ name, served }) => name === VERSION && served);
-    if (!isServed) return [{ ...base, message: `version ${VERSION} is not served` }];
-    if (activeCondition(crd, 'Established') !== undefined) return [];
-    const message = 'the CustomResourceDefinition is not established';
-    return [{ ...base, message, repair: `kubectl describe crd ${crd.metadata.name}` }];
-  });
+  // A release without allPods has no cluster policies either.
+  const hasAllPods = customResources.value.some(
+    ({ spec }) =>
+      spec?.versions[0]?.schema?.openAPIV3Schema?.properties?.['spec']?.properties?.['binding']?.properties?.[
+        'allPods'
+      ] !== undefined,
+  );
+  const plurals = [WORKLOAD_POLICY_PLURAL, WORKLOAD_POLICY_PROPOSAL_PLURAL];
+  return [...plurals, ...(hasAllPods ? [CLUSTER_WORKLOAD_POLICY_PLURAL] : [])].flatMap(
+    (plural): readonly Finding[] => {
+      const crd = customResources.value.find((each) => each.spec?.names.plural === plural);
+      const repair = installCommand(facts);
+      const base = { check: 'custom-resources', severity: 'error', subject: plural, repair } as const;
+      if (crd === undefined) return [{ ...base, message: 'the custom resource is not installed' }];
+      const isServed = crd.spec?.versions.some(({ name, served }) => name === VERSION && served);
+      if (!isServed) return [{ ...base, message: `version ${VERSION} is not served` }];
+      if (activeCondition(crd, 'Established') !== undefined) return [];
+      const message = 'the CustomResourceDefinition is not established';
+      return [{ ...base, message, repair: `kubectl describe crd ${crd.metadata.name}` }];
+    },
+  );
 }
 
 export function checkControllers(facts: ClusterFacts): readonly Finding[] {

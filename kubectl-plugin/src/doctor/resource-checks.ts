@@ -5,6 +5,7 @@ import {
   pluginRequirement,
   REQUIRED_PLUGINS_ANNOTATION,
 } from '@runtime-enforcer/api/platform/required-plugins';
+import { isImplicit, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { workloadFromPod, workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
@@ -17,6 +18,8 @@ import { describeCoverage, describeGaps } from '../cluster/proposal-findings.ts'
 import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload, type Problem } from './facts.ts';
 
 const SHOWN_NODES = 3;
+/** More workloads with one cause are one finding. A cluster policy applies to all pods of a failed node. */
+const MAX_LISTED_WORKLOADS = 5;
 
 /** Finds pods with a policy label that are not enforced. */
 export function checkPods(facts: ClusterFacts): readonly Finding[] {
@@ -27,16 +30,20 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
       ? [{ ...pod, why: pod.enforcement.why }]
       : [],
   );
-  const alike = Map.groupBy(wrong, ({ namespace, workloadKind, workloadName, policyName, why }) =>
-    JSON.stringify([namespace, workloadKind, workloadName, policyName, why]),
-  );
-  return [...alike.values()].flatMap((group): readonly Finding[] => {
-    const [pod] = group;
-    if (pod === undefined) return [];
-    const { policyName, why } = pod;
-    const subject = podsSubject(pod, group.length);
-    const message = `policy "${policyName}" is not enforced: ${why}`;
-    return [{ check: 'unbound-pods', severity: 'error', subject, message, repair: repairOf(pod, facts) }];
+  return [...Map.groupBy(wrong, ({ why }) => why).values()].flatMap((ofCause) => {
+    const alike = Map.groupBy(ofCause, ({ namespace, workloadKind, workloadName, policyName }) =>
+      JSON.stringify([namespace, workloadKind, workloadName, policyName]),
+    );
+    const isSummary = alike.size > MAX_LISTED_WORKLOADS;
+    return (isSummary ? [ofCause] : [...alike.values()]).flatMap((group): readonly Finding[] => {
+      const [pod] = group;
+      if (pod === undefined) return [];
+      const subject = isSummary
+        ? `${group.length} pods of ${alike.size} workloads, such as ${podsSubject(pod, 1)}`
+        : podsSubject(pod, group.length);
+      const message = `policy "${pod.policyName}" is not enforced: ${pod.why}`;
+      return [{ check: 'unbound-pods', severity: 'error', subject, message, repair: repairOf(pod, facts) }];
+    });
   });
 }
 
@@ -125,7 +132,12 @@ function isActiveAndUnowned(job: KubeObject): boolean {
 }
 
 /** Finds failed and unused policies. */
-export function checkPolicies({ policies, pods, workloads }: ClusterFacts): readonly Finding[] {
+export function checkPolicies({
+  policies,
+  clusterPolicies,
+  pods,
+  workloads,
+}: ClusterFacts): readonly Finding[] {
   const used = pods.ok && workloads.ok ? namedPolicies(pods.value, workloads.value) : undefined;
   return itemsOf(policies).flatMap((policy): readonly Finding[] => {
     const { metadata, spec, status } = policy;
@@ -137,12 +149,14 @@ export function checkPolicies({ policies, pods, workloads }: ClusterFacts): read
       .map(([node, { code, message = '' }]) => `${node}: ${code} ${message}`.trim())
       .join('; ');
     const findings: Finding[] = [];
-    if (status?.phase === 'Failed') {
+    // `checkClusterPolicies` reports the failures of managed policies together.
+    const hasManager = itemsOf(clusterPolicies).some((each) => each.metadata.name === managerOf(policy));
+    if (status?.phase === 'Failed' && !hasManager) {
       const message = `the policy failed to load on some nodes (${where})`;
       findings.push({ check: 'policies', severity: 'error', subject, message, repair: show });
     }
     const superseded = status?.conditions.find(
-      (each) => each.type === 'NamespaceDefault' && each.status === 'False',
+      (each) => ['NamespaceDefault', 'AllPods'].includes(each.type) && each.status === 'False',
     );
     if (superseded !== undefined)
       findings.push({
@@ -152,7 +166,7 @@ export function checkPolicies({ policies, pods, workloads }: ClusterFacts): read
         message: superseded.message,
         repair: show,
       });
-    const bindsItself = spec.binding.autoBind || spec.binding.namespaceDefault === true;
+    const bindsItself = spec.binding.autoBind || isImplicit(policy);
     if (used?.has(`${namespace}/${name}`) === false && !bindsItself) {
       findings.push({
         check: 'unused-policies',

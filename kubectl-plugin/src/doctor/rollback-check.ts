@@ -1,8 +1,8 @@
-import { GROUP, VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL, GROUP, VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { recordOf } from '../base/kube-types.ts';
+import { labelsOf, recordOf } from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import { listObjects } from '../cluster/objects.ts';
 import type { Finding } from './facts.ts';
@@ -34,7 +34,10 @@ export async function checkRollback(client: ApiClient, fields: readonly NewField
   const kinds = [...Map.groupBy(fields, ({ plural }) => plural)].map(async ([plural, ofKind]) => {
     const resource = { group: GROUP, version: VERSION, plural };
     const objects = await listObjects(client, resource, undefined).catch(ignoreMissingKind);
-    return objects.flatMap((object) => findNewFields(object, ofKind) ?? []);
+    // A managed policy is deleted with its cluster policy.
+    return objects
+      .filter((object) => !labelsOf(object).has(CLUSTER_POLICY_LABEL))
+      .flatMap((object) => findNewFields(object, ofKind) ?? []);
   });
   return (await Promise.all(kinds)).flat();
 }

@@ -146,6 +146,10 @@ describe('a deleted component', () => {
       `deployment -n ${NAMESPACE} -l app.kubernetes.io/component=controller`,
       'controller: no controller pods found',
     ],
+    [
+      'crd clusterworkloadpolicies.runtimeenforcer.kubewarden.io',
+      'clusterworkloadpolicies: the custom resource is not installed',
+    ],
     [`daemonset -n ${NAMESPACE} -l app.kubernetes.io/component=agent`, 'agent: no agent pods found'],
     [
       'mutatingwebhookconfiguration -l app.kubernetes.io/name=runtime-enforcer',

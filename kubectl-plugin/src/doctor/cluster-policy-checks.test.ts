@@ -1,0 +1,87 @@
+import { API_VERSION, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { expect, it } from 'vitest';
+import { policyOf } from '../cluster/objects.ts';
+import { findings, known } from '../testing/doctor-facts.ts';
+
+const FAILED = { namespace: 'shop', code: 'Failed', message: 'node n1: too many paths' };
+
+const clusterPolicy = (status?: object, mode = 'protect'): KubeObject => ({
+  apiVersion: API_VERSION,
+  kind: 'ClusterWorkloadPolicy',
+  metadata: { name: 'images' },
+  spec: { mode, executables: { imageFiles: 'All' } },
+  ...(status && { status: { observedGeneration: 1, ...status } }),
+});
+const forAllPods = (labels: Record<string, string>, status: object) =>
+  policyOf({
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { namespace: 'shop', name: 'all', labels },
+    spec: { mode: 'protect', binding: { allPods: true }, defaultRules: {} },
+    status,
+  });
+
+it.each<[KubeObject, string | undefined]>([
+  [clusterPolicy({ phase: 'Ready', selectedNamespaces: 2, overriddenNamespaces: 1 }), undefined],
+  [clusterPolicy({ phase: 'Ready' }), 'note it selects no namespace'],
+  [clusterPolicy({ selectedNamespaces: 1, overriddenNamespaces: 1 }), 'note other cluster policies override'],
+  [clusterPolicy(), 'warning no controller has applied it'],
+  [clusterPolicy({}, 'audit'), 'error spec.mode'],
+])('judges the cluster policy %j', async (policy, expected) => {
+  const found = await findings({ clusterPolicies: known([policy]) });
+  expect(found.map(({ severity, message }) => `${severity} ${message}`)).toEqual(
+    expected === undefined ? [] : [expect.stringContaining(expected)],
+  );
+});
+
+it('reports a failed managed policy once, for its cluster policy if that is visible', async () => {
+  const policies = known([forAllPods({ [CLUSTER_POLICY_LABEL]: 'images' }, { phase: 'Failed' })]);
+  const status = {
+    phase: 'Failed',
+    selectedNamespaces: 1,
+    failedNamespaces: 1,
+    namespacesWithIssues: [FAILED],
+  };
+  expect(await findings({ policies, clusterPolicies: known([clusterPolicy(status)]) })).toMatchObject([
+    {
+      subject: 'ClusterWorkloadPolicy images',
+      message: 'it has failed in 1 namespace (shop: node n1: too many paths)',
+    },
+  ]);
+  expect(await findings({ policies, clusterPolicies: { ok: false, why: 'forbidden' } })).toMatchObject([
+    { subject: 'WorkloadPolicy shop/all', severity: 'error' },
+  ]);
+});
+
+it('never advises deleting a policy for all pods, and reports one that is superseded', async () => {
+  expect(await findings({ policies: known([forAllPods({}, {})]) })).toEqual([]);
+  const condition = {
+    type: 'AllPods',
+    status: 'False',
+    reason: 'Superseded',
+    message: 'an older one applies',
+  };
+  const conditions = [{ ...condition, lastTransitionTime: '2026-01-01T00:00:00Z' }];
+  expect(await findings({ policies: known([forAllPods({}, { conditions })]) })).toMatchObject([
+    { severity: 'warning', message: condition.message },
+  ]);
+});
+
+it('reports many workloads that are not enforced for one cause once', async () => {
+  const pods = Array.from({ length: 6 }, (_, index) => ({
+    namespace: `team-${index}`,
+    podName: 'web',
+    nodeName: 'n2',
+    workloadKind: 'Pod',
+    workloadName: 'web',
+    policyName: 'all',
+    policy: forAllPods({}, {}),
+    mode: undefined,
+    enforcement: { state: 'notEnforced', why: 'no agent is ready on the node' } as const,
+  }));
+  expect(await findings({ pods: known(pods) })).toMatchObject([
+    { subject: '6 pods of 6 workloads, such as Pod team-0/web' },
+  ]);
+  expect(await findings({ pods: known(pods.slice(1)) })).toHaveLength(5);
+});
