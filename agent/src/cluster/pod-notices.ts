@@ -4,7 +4,7 @@ import {
   containerFieldPath,
 } from '@runtime-enforcer/api/resources/container-event';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
+import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
@@ -135,7 +135,7 @@ export function createPodNotices(parts: {
       const what = `${quote(executablePath)} in container ${shownName(containerName)}`;
       const by = `is not allowed by policy ${shownName(policyName)}`;
       const pod = { namespace, name, uid: podUid(containerId) ?? '' };
-      const cause = describeFileViolation(violation);
+      const cause = describeRemedy(violation);
       const end = cause === undefined ? '.' : `. Cause: ${cause}.`;
       if (action === 'protect') note(pod, 'ExecutableDenied', `${what} ${by} and was denied${end}`);
       else note(pod, 'ExecutableNotAllowed', `${what} ${by}; it was not denied${end}`);

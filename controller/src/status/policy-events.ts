@@ -1,4 +1,5 @@
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
 import type { StatusOutcome } from '@runtime-enforcer/api/status/merge-status';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -35,10 +36,11 @@ export function recordPolicyEvents(
   if (first !== undefined) {
     const verb = first.action === 'protect' ? 'was denied' : 'is not allowed';
     const more = firsts.size > 1 ? `, and ${firsts.size - 1} more new violations` : '';
+    const cause = describeRemedy(first);
     record(
       'Warning',
       'PolicyViolation',
-      `${first.executablePath || 'an executable'} ${verb} in container ${first.containerName} of pod ${first.podName}${more}`,
+      `${first.executablePath || 'an executable'} ${verb} in container ${first.containerName} of pod ${first.podName}${cause === undefined ? '' : ` (${cause})`}${more}`,
     );
   }
   if (status.phase !== undefined && status.phase !== before.phase) {

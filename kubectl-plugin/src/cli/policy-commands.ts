@@ -26,6 +26,18 @@ const PATTERN: OptionSpec = {
   help: 'treat the executables as patterns with * or a final /**',
 };
 
+const LIBRARY: OptionSpec = {
+  flags: '--library',
+  help: 'treat the executables as entries of allowedLibraries',
+};
+const ADDITIONS: readonly OptionSpec[] = [
+  { flags: '--add-container', help: 'add the container to the policy if it is missing' },
+  {
+    flags: '--reason <text>',
+    help: 'for a managed policy: the reason of the exception in its cluster policy',
+  },
+];
+
 export const POLICY_COMMANDS: CommandSpec = {
   name: 'policy',
   summary: 'View and change policies',
@@ -94,14 +106,23 @@ export const POLICY_COMMANDS: CommandSpec = {
     {
       name: 'allow',
       summary: 'Add executables to the allow-list of a container',
-      details: 'Paths must be absolute, with all symbolic links resolved. Existing entries are kept.',
+      details:
+        'Paths must be absolute, with all symbolic links resolved. Existing entries are kept. The container "*" stands for defaultRules. For a managed policy, it adds an exception to the cluster policy.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowablePaths' }],
       options: [
-        { flags: '--from-violations', help: 'allow the executables of all active violations' },
+        {
+          flags: '--from-violations',
+          help: 'make the narrowest change that resolves the active violations, or those of the given executables',
+        },
+        {
+          flags: '--allow-drift',
+          help: 'with --from-violations: also allow programs that were changed or created',
+        },
         { flags: '--image <image>', help: 'with --from-violations: only the violations of this image' },
         PATTERN,
+        LIBRARY,
         { flags: '--foreign-root', help: 'allow all host files (dangerous)' },
-        { flags: '--add-container', help: 'add the container to the policy if it is missing' },
+        ...ADDITIONS,
         DRY_RUN,
         ...WAIT,
       ],
@@ -116,9 +137,38 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'deny',
       summary: 'Remove executables from the allow-list of a container',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowedPaths' }],
-      options: [PATTERN, { flags: '--foreign-root', help: 'stop allowing host files' }, DRY_RUN, ...WAIT],
+      options: [
+        PATTERN,
+        LIBRARY,
+        { flags: '--foreign-root', help: 'stop allowing host files' },
+        DRY_RUN,
+        ...WAIT,
+      ],
       examples: [['policy deny deploy-web nginx /bin/sh', 'Remove the shell']],
       load: async () => (await import('../commands/policy-executables.ts')).denyExecutables,
+    },
+    {
+      name: 'set',
+      summary: 'Change the settings of a container',
+      details:
+        'A setting is NAME=VALUE, LIST+=ENTRY or LIST-=ENTRY, for any field of executables and for extendsDefault. The container "*" stands for defaultRules.',
+      operands: [
+        POLICY,
+        { name: 'CONTAINER', completes: 'policyContainers' },
+        { name: 'SETTING', repeated: true },
+      ],
+      options: [...ADDITIONS, DRY_RUN, ...WAIT],
+      examples: [
+        [
+          'policy set deploy-web app drift=Deny memoryFiles=Allow',
+          'Deny changed files, and allow memory files',
+        ],
+        [
+          "policy set namespace-default '*' 'denied+=/usr/bin/apt*'",
+          'Forbid a package manager in all containers',
+        ],
+      ],
+      load: async () => (await import('../commands/policy-settings.ts')).setSettings,
     },
     {
       name: 'ack',

@@ -3,8 +3,11 @@ import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   parseWorkloadPolicyProposal,
+  proposalStatus,
   type WorkloadPolicyProposal,
 } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { workloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { parseWith, tolerant, type Check } from '@runtime-enforcer/api/schema/validators';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -113,13 +116,13 @@ export async function updateObject(
   }
 }
 
-/** Parses a policy. A status that this version cannot parse is omitted. */
+/** Parses a policy. Its status may be a newer version's; one that cannot be read at all is omitted. */
 export function policyOf(object: KubeObject): WorkloadPolicy {
-  return readable(object, parseWorkloadPolicy);
+  return readable(object, parseWorkloadPolicy, workloadPolicyStatus);
 }
 
 export function proposalOf(object: KubeObject): WorkloadPolicyProposal {
-  return readable(object, parseWorkloadPolicyProposal);
+  return readable(object, parseWorkloadPolicyProposal, proposalStatus);
 }
 
 export async function getPolicy({ client, namespace }: Connection, name: string): Promise<WorkloadPolicy> {
@@ -145,12 +148,14 @@ export function isMissingKind(error: unknown): boolean {
   return error instanceof ApiError && error.code === 404 && !error.serverMessage.includes('"');
 }
 
-function readable<T>(object: KubeObject, parse: (input: unknown) => Parsed<T>): T {
-  const whole = parse(object);
-  if (whole.ok) return whole.value;
-  const onlyStatus = whole.errors.every(({ segments }) => segments[0] === 'status');
-  const parsed = onlyStatus ? parse({ ...object, status: undefined }) : whole;
-  if (parsed.ok) return parsed.value;
+function readable<T extends { readonly status?: unknown }>(
+  object: KubeObject,
+  parse: (input: unknown) => Parsed<T>,
+  statusCheck: Check<NonNullable<T['status']>>,
+): T {
+  const parsed = parse({ ...object, status: undefined });
+  const status = parseWith(tolerant(statusCheck), object['status']);
+  if (parsed.ok) return status.ok ? { ...parsed.value, status: status.value } : parsed.value;
   const [first] = parsed.errors;
   const { kind = 'object', metadata } = object;
   throw new PluginError(

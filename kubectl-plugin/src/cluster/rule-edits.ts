@@ -8,17 +8,21 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '@runtime-enforcer/api/resources/limits';
 import { PATTERN_LIMITS, findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { isBroad } from '@runtime-enforcer/api/paths/pattern-suggestion';
+import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import {
   type ChangedRules,
   type RulesRefusal,
   writtenRules,
   OTHER_CONTAINERS,
-  type RuleEntries,
+  allowEntries,
+  denyEntries,
+  setExtendsDefault,
 } from '@runtime-enforcer/api/policy/rule-changes';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { recordAt, fieldOf } from '../base/json-field.ts';
+import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
+import { shellWord } from '../output/shell-word.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
 /** A change of one container's rules. */
@@ -40,13 +44,14 @@ export function editRules(
   before: RulesByContainer,
   edits: readonly RuleEdit[],
 ): EditedObject {
-  const defaults = parseWith(containerRules, fieldOf(object, 'spec', 'defaultRules'));
+  const { spec } = uncheckedPolicy(object);
+  const defaults = parseWith(containerRules, spec?.defaultRules);
   let rules = writtenRules({
     rulesByContainer: before,
     ...(defaults.ok && { defaultRules: defaults.value }),
   });
   const changed = new Map<string, readonly string[]>();
-  const stored = { ...recordAt(object, 'spec', 'rulesByContainer') };
+  const stored = { ...recordOf(spec?.rulesByContainer) };
   for (const { container, apply } of edits) {
     const result = apply(rules);
     if (!result.ok) throw refusalError(result.refusal, object.metadata.name, container);
@@ -58,7 +63,7 @@ export function editRules(
   const { [OTHER_CONTAINERS]: defaultRules, ...rulesByContainer } = stored;
   const edited = { rulesByContainer, ...(defaultRules !== undefined && { defaultRules }) };
   return {
-    object: { ...object, spec: { ...recordAt(object, 'spec'), ...edited } },
+    object: { ...object, spec: { ...recordOf(spec), ...edited } },
     rules,
     changed,
   };
@@ -77,7 +82,10 @@ function refusalError(refusal: RulesRefusal, policy: string, container: string):
         'check its name, or add it with: policy allow --add-container',
       );
     case 'tooManyContainers':
-      return new PluginError(`policy ${quote(policy)} has reached the limit of ${MAX_CONTAINERS} containers`);
+      return new PluginError(
+        `policy ${quote(policy)} has reached the limit of ${MAX_CONTAINERS} containers`,
+        "change its default rules instead, with the container name '*'",
+      );
     case 'tooManyPaths':
       return new PluginError(`container ${quote(container)} would exceed ${MAX_PATHS_PER_CONTAINER} paths`);
     case 'tooManyPatterns':
@@ -88,32 +96,45 @@ function refusalError(refusal: RulesRefusal, policy: string, container: string):
   }
 }
 
-export type Verb = 'allow' | 'deny';
-
-export interface ContainerEntries extends RuleEntries {
+/** `allow` adds settings, `deny` removes them, `extend` and `detach` set `extendsDefault`. */
+export interface RuleChange {
+  readonly verb: 'allow' | 'deny' | 'extend' | 'detach';
   readonly container: string;
+  readonly settings: Settings;
+}
+
+/** @param missing the action for a container that has no rules */
+export function toRuleEdit({ verb, container, settings }: RuleChange, missing: 'refuse' | 'add'): RuleEdit {
+  return {
+    container,
+    apply(rules) {
+      if (verb === 'allow') return allowEntries(rules, container, { settings }, missing);
+      return verb === 'deny'
+        ? denyEntries(rules, container, { settings })
+        : setExtendsDefault(rules, container, verb);
+    },
+  };
 }
 
 /** Warns of entries that allow too much, and of removed paths that the edited `rules` still allow. */
-export function* entryWarnings(
-  verb: Verb,
-  entries: readonly ContainerEntries[],
+export function* changeWarnings(
+  { verb, container, settings }: RuleChange,
   rules: RulesByContainer,
 ): Generator<string> {
-  for (const { container, paths = [], patterns = [] } of entries) {
-    if (verb === 'allow') {
-      const added = withExecutables(undefined, { allowed: paths, allowedPatterns: patterns });
-      yield* pathWarnings({ rulesByContainer: new Map([[container, added]]) });
-      for (const pattern of patterns.filter(isBroad)) yield `${pattern} allows nearly every program`;
-      continue;
-    }
-    const { allowedPatterns, imageFiles } =
-      (rules.get(container) ?? rules.get(OTHER_CONTAINERS))?.executables ?? {};
-    for (const path of paths) {
-      if (imageFiles === 'All') yield `imageFiles: All still allows ${path} if it is a file of the image`;
-      const pattern = findPattern(allowedPatterns, lookedUpInVolume(path).path);
-      if (pattern !== undefined)
-        yield `the pattern ${pattern} still allows ${path}; remove it with --pattern`;
-    }
+  if (verb === 'allow') {
+    const { allowed = [], allowedPatterns = [] } = settings;
+    yield* pathWarnings({
+      rulesByContainer: new Map([[container, withExecutables(undefined, { allowed, allowedPatterns })]]),
+    });
+    yield* describeRisks(settings);
+    return;
+  }
+  const { allowedPatterns, imageFiles } =
+    (rules.get(container) ?? rules.get(OTHER_CONTAINERS))?.executables ?? {};
+  for (const path of settings.allowed ?? []) {
+    if (imageFiles === 'All')
+      yield `imageFiles: All still allows ${path} if it is a file of the image; forbid it with: policy set POLICY CONTAINER ${shellWord(`denied+=${path}`)}`;
+    const pattern = findPattern(allowedPatterns, lookedUpInVolume(path).path);
+    if (pattern !== undefined) yield `the pattern ${pattern} still allows ${path}; remove it with --pattern`;
   }
 }

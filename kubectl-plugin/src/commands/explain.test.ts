@@ -69,7 +69,10 @@ describe('explain', () => {
     const cluster = clusterWith('node-1');
     const denied = await cluster.run(`explain web-0 /bin/sh -c ${container}`);
     const [, printed = ''] = /^To allow it: kubectl runtime-enforcer (.*)$/m.exec(denied.stderr) ?? [];
-    expect(await cluster.run(printed)).toMatchObject({ code: 0, stderr: '' });
+    expect(await cluster.run(printed)).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/^warning: \/bin\/sh starts .*\n$/) as string,
+    });
     expect((await cluster.run(`explain web-0 /bin/sh -c ${container}`)).stdout).toContain('is allowed.');
   });
 });

@@ -1,33 +1,36 @@
-import { findNamespaceDefault, rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { type ExplainedOutcome, explainExec } from '@runtime-enforcer/api/policy/explain';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
+import { describeRemedy, findRemedy } from '@runtime-enforcer/api/policy/remedy';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { reportError } from '../base/error-text.ts';
+import { parseExecutableArgument } from '../base/executable-argument.ts';
+import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
+import { labelsOf, type Pod } from '../base/kube-types.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
   findObject,
   getObject,
+  ignoreForbidden,
+  listObjects,
   PODS,
   POLICIES,
   policyOf,
-  ignoreForbidden,
-  listObjects,
 } from '../cluster/objects.ts';
-import { isWithin, volumeMounts } from '../cluster/pod-volumes.ts';
-import { findContainerEvents, findAgents, parsePolicies } from '../cluster/protection-facts.ts';
+import { uncheckedReason } from '../cluster/pod-protection.ts';
+import { kernelPaths, mountOf } from '../cluster/pod-volumes.ts';
+import { findAgents, findContainerEvents, parsePolicies } from '../cluster/protection-facts.ts';
+import { remedyCommand } from '../cluster/violation-remedies.ts';
 import { containerNames } from '../cluster/workloads.ts';
-import type { RunCommand } from '../cluster/command-context.ts';
-import { parseExecutableArgument } from '../base/executable-argument.ts';
-import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
-import { labelsOf, listAt, textAt, textsAt } from '../base/json-field.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { shellWord } from '../output/shell-word.ts';
-import { PluginError, UsageError } from '../base/plugin-error.ts';
-import { uncheckedReason, isProductPod } from '../cluster/pod-protection.ts';
 
+/** Files that a violation names, and no list can. */
+const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 const VERDICTS = {
@@ -37,7 +40,7 @@ const VERDICTS = {
   reported: 'The exec succeeds and is reported as a violation.',
   unenforced:
     'No agent is ready on the node: the exec succeeds, unless the BPF program of a previous agent is still attached.',
-  unbound: 'The pod is not bound to any policy.',
+  unbound: 'The pod is not bound to any policy of its own.',
 } as const satisfies Record<ExplainedOutcome, string>;
 
 /** `explain POD PATH`: explains the decision for an exec. Exit code 3 for a violation. */
@@ -46,41 +49,35 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const podName = podOperand.replace(/^(pod|pods|po)\//, '');
   if (objectNameError(podName, []) !== undefined) throw new UsageError(`invalid pod name ${quote(podName)}`);
-  const path = parseExecutableArgument(pathText);
+  const given = UNLISTABLE.test(pathText) ? pathText : parseExecutableArgument(pathText);
+  // Unlike /bin, this is a link in practically every image.
+  const path = given.replace(/^\/var\/run\//, '/run/');
   const connection = await connect();
   const { client, namespace } = connection;
   const pod = await getObject(client, PODS, { namespace, name: podName });
   const container = containerOf(pod, options.text('container'), terminal.note);
   const labels = labelsOf(pod);
-  const nodeName = textAt(pod, 'spec', 'nodeName');
-  const [policy, policies, { agentNodes, productNamespaces }, events] = await Promise.all([
-    policyNamed(connection, labels.get(POLICY_LABEL)),
-    listObjects(client, POLICIES, namespace).catch(ignoreForbidden),
+  const nodeName = pod.spec?.nodeName ?? '';
+  const [policies, { agentNodes, productNamespaces }, events] = await Promise.all([
+    readPolicies(connection, labels.get(POLICY_LABEL), terminal.note),
     findAgents(client),
     findContainerEvents(client, namespace),
   ]);
-  if (policies === undefined)
-    terminal.note("warning: you may not list policies, so the namespace's default is not considered");
-  const namespaceDefault = isProductPod(pod, productNamespaces)
-    ? undefined
-    : findNamespaceDefault(parsePolicies(policies ?? []).policies.values());
-  const isOnVolume = volumeMounts(pod['spec']).some(
-    (mount) => mount.container === container && isWithin(path, mount.path),
-  );
-  const fileState = isOnVolume ? 'Volume' : options.flag('changed') ? 'Modified' : 'Image';
-  const explanation = explainExec({
-    namespaceDefault,
-    fileState,
+  const { objections, ...explanation } = explainExec({
     podName,
     labels,
+    isProductPod: isProductPod({ namespace, labels }, productNamespaces),
     nodeName: nodeName === '' ? undefined : nodeName,
     agent: agentNodes === undefined ? 'unknown' : agentNodes.has(nodeName) ? 'ready' : 'none',
     container,
     path,
-    policy,
+    linkedPath: kernelPaths(path)[1],
+    volume: mountOf(pod.spec, container, path),
+    ...(options.flag('changed') && { fileState: 'Modified' }),
+    policies,
     nowMs: context.now().getTime(),
   });
-  const { steps, sameName, nodeIssue } = explanation;
+  const { steps, sameName, nodeIssue, assumption } = explanation;
   // The policy does not decide in a container that the agent cannot check, such as one under gVisor.
   const isUnlisted = explanation.outcome === 'denied' || explanation.outcome === 'reported';
   const unchecked = isUnlisted ? uncheckedReason(pod, container, events) : undefined;
@@ -88,13 +85,25 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
   const isViolation = outcome === 'denied' || outcome === 'reported';
   const exitCode = isViolation ? EXIT_FINDING : EXIT_OK;
   if (isDataFormat(format)) {
-    printData(terminal, format, { pod: podName, container, path, ...explanation, outcome });
+    printData(terminal, format, {
+      pod: podName,
+      container,
+      path,
+      ...explanation,
+      outcome,
+      violates: objections.map(({ policy }) => policy),
+    });
     return exitCode;
   }
   for (const { question, answer } of steps) terminal.write(`${escapeUnprintable(`${question} ${answer}`)}\n`);
   const { green, red, yellow } = terminal.colors;
-  const paint = outcome === 'allowed' || outcome === 'unrestricted' ? green : yellow;
-  const verdict = unchecked === undefined ? VERDICTS[outcome] : `The exec is not checked. ${unchecked}`;
+  const paint =
+    (outcome === 'allowed' && assumption === undefined) || outcome === 'unrestricted' ? green : yellow;
+  const decided =
+    assumption === undefined
+      ? VERDICTS[outcome]
+      : `It depends on the file: the exec passes if ${assumption}.`;
+  const verdict = unchecked === undefined ? decided : `The exec is not checked. ${unchecked}`;
   terminal.write(`\n${(outcome === 'denied' ? red : paint)(escapeUnprintable(verdict))}\n`);
   if (nodeIssue !== undefined) {
     terminal.note(`The node may still enforce an older version of the policy (${nodeIssue.code}).`);
@@ -103,26 +112,42 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
     const listed = sameName.map(escapeUnprintable).join(', ');
     terminal.note(`The allow-list contains ${listed}. The kernel resolves symbolic links; see realpath.`);
   }
-  const deciding = explanation.namespaceDefault === undefined ? policy : namespaceDefault;
-  if (!isViolation || typeof deciding !== 'object') return exitCode;
-  const rules = rulesOf(deciding.spec, container);
-  if (fileState === 'Modified' && rules?.executables.drift === 'Deny') {
-    terminal.note(`Cause: ${describeFileViolation({ fileState, reason: 'Changed' }) ?? ''}.`);
-  } else if (sameName.length === 0) {
-    const allow = `policy allow ${deciding.metadata.name} ${container} ${shellWord(path)}`;
-    const flags = `-n ${namespace}${rules === undefined ? ' --add-container' : ''}`;
-    terminal.note(escapeUnprintable(`To allow it: kubectl runtime-enforcer ${allow} ${flags}`));
+  for (const { policy: name, exec } of isViolation && sameName.length === 0 ? objections : []) {
+    const policy = policies.find(({ metadata }) => metadata.name === name);
+    if (policy === undefined) continue;
+    const cause = describeRemedy(exec, policy.spec);
+    if (cause !== undefined) terminal.note(escapeUnprintable(`Cause in policy ${name}: ${cause}.`));
+    const remedy = findRemedy(policy.spec, exec);
+    if (remedy.kind === 'change')
+      terminal.note(escapeUnprintable(`To allow it: ${remedyCommand(policy, container, remedy.settings)}`));
   }
   return exitCode;
 };
 
-async function policyNamed({ client, namespace }: Connection, name: string | undefined) {
-  if (name === undefined || objectNameError(name, []) !== undefined) return 'missing';
-  const object = await findObject(client, POLICIES, { namespace, name });
-  return object === undefined ? 'missing' : policyOf(object);
+/** The policies of the namespace, or only the named one for a user who may not list them. */
+async function readPolicies(
+  { client, namespace }: Connection,
+  named: string | undefined,
+  note: (line: string) => void,
+): Promise<readonly WorkloadPolicy[]> {
+  const objects = await listObjects(client, POLICIES, namespace).catch(ignoreForbidden);
+  if (objects !== undefined) {
+    const { policies, errors } = parsePolicies(objects);
+    for (const [key, error] of errors) {
+      if (key === `${namespace}/${named ?? ''}`) throw error;
+      note(`${reportError(error).text}\nwarning: that policy is not considered`);
+    }
+    return [...policies.values()];
+  }
+  note(
+    "warning: you may not list policies, so the namespace's default and policies for all pods are not considered",
+  );
+  if (named === undefined || objectNameError(named, []) !== undefined) return [];
+  const object = await findObject(client, POLICIES, { namespace, name: named });
+  return object === undefined ? [] : [policyOf(object)];
 }
 
-function containerOf(pod: KubeObject, wanted: string | undefined, note: (line: string) => void): string {
+function containerOf(pod: Pod, wanted: string | undefined, note: (line: string) => void): string {
   const names = containerNames(pod);
   if (wanted !== undefined) {
     if (names.includes(wanted)) return wanted;
@@ -131,8 +156,8 @@ function containerOf(pod: KubeObject, wanted: string | undefined, note: (line: s
       `valid containers: ${names.map(escapeUnprintable).join(', ')}`,
     );
   }
-  const annotated = textsAt(pod, 'metadata', 'annotations').get(DEFAULT_CONTAINER);
-  const main = listAt(pod, 'spec', 'containers').map((each) => textAt(each, 'name'));
+  const annotated = pod.metadata.annotations?.[DEFAULT_CONTAINER];
+  const main = pod.spec?.containers.map(({ name }) => name) ?? [];
   const chosen = main.find((name) => name === annotated) ?? main[0];
   if (chosen === undefined) throw new PluginError(`pod ${quote(pod.metadata.name)} has no containers`);
   if (names.length > 1) {

@@ -2,7 +2,7 @@ import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { POLICIES } from '../cluster/objects.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
-import { listAt, recordAt } from '../base/json-field.ts';
+import { uncheckedPolicy } from '../base/kube-types.ts';
 
 const violation = (id: number, executablePath: string) => ({
   id,
@@ -35,7 +35,7 @@ describe('policy allow --from-violations', () => {
       'Successfully updated executables for WorkloadPolicy "web" in namespace "shop".\n' +
         'app: added /usr/bin/ps, /bin/sh\n',
     );
-    expect(stderr).toMatch(/^\/bin\/sh starts any program that it is given \(https:.*\)\n$/);
+    expect(stderr).toMatch(/^warning: \/bin\/sh starts any program that it is given \(https:.*\)\n$/);
     expect(code).toBe(0);
   });
 
@@ -46,7 +46,7 @@ describe('policy allow --from-violations', () => {
     const { stdout } = await cluster.run('policy allow web --from-violations');
     expect(stdout).toContain('app: added /usr/bin/ps\n');
     const written = cluster.get(POLICIES, 'web');
-    expect(listAt(written, 'spec', 'rulesByContainer', 'app', 'executables', 'allowed')).toEqual([
+    expect(uncheckedPolicy(written).spec?.rulesByContainer?.['app']?.executables?.allowed).toEqual([
       '/app/server',
       '/usr/bin/ps',
     ]);
@@ -57,7 +57,10 @@ describe('patterns, host files, images and modes', () => {
   function createCluster(...violations: readonly object[]) {
     const cluster = createFakeCluster();
     cluster.put(POLICIES, { ...policy(), status: { violations } });
-    return { cluster, app: () => recordAt(cluster.get(POLICIES, 'web'), 'spec', 'rulesByContainer', 'app') };
+    return {
+      cluster,
+      app: () => uncheckedPolicy(cluster.get(POLICIES, 'web')).spec?.rulesByContainer?.['app'],
+    };
   }
 
   it('allows only the violations of --image', async () => {
@@ -110,6 +113,6 @@ describe('patterns, host files, images and modes', () => {
       'container "app" stays in "protect" mode',
     );
     await cluster.run('policy monitor web --container app');
-    expect(app()['mode']).toBeUndefined();
+    expect(app()?.mode).toBeUndefined();
   });
 });

@@ -1,158 +1,149 @@
-import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
-import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { generatedPattern } from '@runtime-enforcer/api/paths/generated-name';
+import { decidePath } from '@runtime-enforcer/api/policy/matcher';
+import { listablePath, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { describeRemedy, findRemedy } from '@runtime-enforcer/api/policy/remedy';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
 import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { allowEntries, denyEntries, HOST_FILES } from '@runtime-enforcer/api/policy/rule-changes';
-import {
-  isHostFile,
-  type ViolationReason,
-  type ViolationRecord,
-} from '@runtime-enforcer/api/resources/violation';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { getObject, POLICIES, policyOf, updateObject } from '../cluster/objects.ts';
-import { policyName } from '../cluster/resource-names.ts';
-import {
-  type EditedObject,
-  editRules,
-  type RuleEdit,
-  type ContainerEntries,
-  entryWarnings,
-  type Verb,
-} from '../cluster/rule-edits.ts';
-import { type CommandOptions, dryRunOf, type RunCommand } from '../cluster/command-context.ts';
 import { parseExecutableArgument, parsePatternArgument } from '../base/executable-argument.ts';
-import { EXIT_OK } from '../base/exit-code.ts';
-import { named } from '../output/named.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
-import { dangerNotes } from '../cluster/proposal-findings.ts';
-import { waitInForce } from './wait-in-force.ts';
+import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
+import { policyStatusOf } from '../cluster/policy-status.ts';
+import type { RuleChange } from '../cluster/rule-edits.ts';
+import { planRemedies, remedyCommand } from '../cluster/violation-remedies.ts';
+import { parseSetting } from './policy-settings.ts';
+import { updateRules } from './rule-update.ts';
 
-/** Violations that an allow-list entry can resolve. */
-const LISTABLE: ReadonlySet<ViolationReason> = new Set(['Unlisted', 'UnlistedContainer', 'NoPolicy']);
-
-interface Request {
-  readonly entries: readonly ContainerEntries[];
-  /** The violations that stay, each with the reason. */
-  readonly unresolved: readonly string[];
-}
-
-/** `policy allow`: appends entries to the allow-list of a container. */
-export const allowExecutables: RunCommand = async (...given) => await changeExecutables('allow', ...given);
-
-/** `policy deny`: removes entries from the allow-list of a container. */
-export const denyExecutables: RunCommand = async (...given) => await changeExecutables('deny', ...given);
-
-async function changeExecutables(
-  verb: Verb,
-  ...[context, [operand = '', container, ...paths], options]: Parameters<RunCommand>
-): ReturnType<RunCommand> {
-  const { terminal, connect } = context;
-  const dryRun = dryRunOf(options);
-  const name = policyName(operand);
-  const fromViolations = options.flag('from-violations');
-  const given = fromViolations ? undefined : readOperands(verb, container, paths, options);
-  if (fromViolations && (paths.length > 0 || options.flag('pattern')))
-    throw new UsageError('specify either paths or --from-violations');
-  const connection = await connect({ dryRun: dryRun === 'server' });
-  const place = { namespace: connection.namespace, name };
-  const title = named('WorkloadPolicy', place);
-
-  const current = await getObject(connection.client, POLICIES, place);
-  // Computed once, so that a retry after a conflict never allows a path that is not printed.
-  const request = given ?? readViolations(policyOf(current), container, options);
-  const missing = options.flag('add-container') ? 'add' : 'refuse';
-  const edits = request.entries.map((entries): RuleEdit => ({
-    container: entries.container,
-    apply: (rules) =>
-      (verb === 'allow' ? allowEntries : denyEntries)(rules, entries.container, entries, missing),
-  }));
-  const edit = (object: KubeObject): EditedObject =>
-    editRules(object, policyOf(object).spec.rulesByContainer, edits);
-
-  const plan = edit(current);
-  const warnings = [...request.unresolved, ...entryWarnings(verb, request.entries, plan.rules)];
-  for (const warning of warnings) terminal.note(escapeUnprintable(`warning: ${warning}`));
-  if (plan.changed.size === 0) {
-    terminal.write(
-      warnings.length === 0 ? `No changes required for ${title}.\n` : `${title} is unchanged.\n`,
-    );
-    await waitInForce(context, connection, place, options);
-    return EXIT_OK;
-  }
-  if (dryRun !== 'client') {
-    await updateObject(connection, POLICIES, place, (latest) => {
-      const { changed, object } = edit(latest);
-      return changed.size === 0 ? undefined : object;
+/** `policy allow`: appends entries to the allow-list of a container, or applies the remedies of violations. */
+export const allowExecutables: RunCommand = async (context, [operand = '', container, ...paths], options) => {
+  if (!options.flag('from-violations')) {
+    const change = readOperands('allow', container, paths, options);
+    return await updateRules(context, options, {
+      operand,
+      verb: 'allow',
+      request: (before) => ({
+        changes: [change],
+        review: (after) => reviewAllowed(before, after, change),
+      }),
     });
   }
-  terminal.write(
-    dryRun === 'none'
-      ? `Successfully updated executables for ${title}.\n`
-      : `Would ${verb} executables for ${title}.\n`,
-  );
-  for (const [containerName, added] of plan.changed) {
-    const shown =
-      dryRun === 'none'
-        ? `added ${added.join(', ')}`
-        : formatEntries(plan.rules.get(containerName)?.executables);
-    if (dryRun !== 'none' || fromViolations)
-      terminal.write(`${escapeUnprintable(`${containerName}: ${shown}`)}\n`);
-    if (fromViolations) for (const note of added.flatMap(dangerNotes)) terminal.note(note);
-  }
-  if (dryRun === 'none') await waitInForce(context, connection, place, options);
-  return EXIT_OK;
-}
+  if (options.flag('pattern') || options.flag('library'))
+    throw new UsageError('--from-violations chooses the list itself; remove --pattern and --library');
+  return await updateRules(context, options, {
+    operand,
+    verb: 'allow',
+    request(policy, object) {
+      const active = policyStatusOf(object).violations.filter(
+        ({ containerName, executablePath }) =>
+          [undefined, OTHER_CONTAINERS, containerName].includes(container) &&
+          (paths.length === 0 || paths.includes(executablePath)),
+      );
+      const violations = ofImage(active, options.text('image'));
+      const { changes, unresolved, advice } = planRemedies(policy, violations, container, (flag) =>
+        options.flag(flag),
+      );
+      for (const line of advice) context.terminal.note(escapeUnprintable(line));
+      if (active.length === 0) return { changes, unchanged: 'no active violation matches' };
+      return {
+        changes,
+        warnings: unresolved,
+        ...(unresolved.length > 0 && { unchanged: 'no violation was resolved' }),
+      };
+    },
+  });
+};
+
+/** `policy deny`: removes entries from the allow-list of a container. */
+export const denyExecutables: RunCommand = async (context, [operand = '', container, ...paths], options) => {
+  const changes = [readOperands('deny', container, paths, options)];
+  return await updateRules(context, options, { operand, verb: 'deny', request: () => ({ changes }) });
+};
 
 function readOperands(
-  verb: Verb,
+  verb: 'allow' | 'deny',
   container: string | undefined,
   texts: readonly string[],
   options: CommandOptions,
-): Request {
+): RuleChange {
   const hostFiles = options.flag('foreign-root');
   if (options.text('image') !== undefined) throw new UsageError('--image requires --from-violations');
+  if (options.flag('allow-drift')) throw new UsageError('--allow-drift requires --from-violations');
   if (container === undefined || (texts.length === 0 && !hostFiles)) {
     throw new UsageError(
       `policy ${verb} needs a policy, a container and at least one executable`,
       `kubectl runtime-enforcer policy ${verb} POLICY CONTAINER EXECUTABLE...`,
     );
   }
-  const listed = options.flag('pattern')
-    ? { patterns: texts.map(parsePatternArgument) }
-    : { paths: texts.map(parseExecutableArgument) };
-  return { entries: [{ container, hostFiles, ...listed }], unresolved: [] };
+  const listed = options.flag('library')
+    ? parseSetting('allowedLibraries', [...new Set(texts.map(parseExecutableArgument))])
+    : options.flag('pattern')
+      ? { allowedPatterns: texts.map(parsePatternArgument) }
+      : { allowed: texts.map(parseExecutableArgument) };
+  return { verb, container, settings: { ...listed, ...(hostFiles && { foreignRoot: 'Allow' }) } };
 }
 
-function readViolations(
-  { status }: WorkloadPolicy,
-  only: string | undefined,
-  options: CommandOptions,
-): Request {
-  const entries: ContainerEntries[] = [];
-  const unresolved = new Set<string>();
-  const violations = (status?.violations ?? []).filter(
-    ({ containerName }) => (only ?? containerName) === containerName,
+/** Warns of each entry that cannot help, or not at the next start. Throws a PluginError if none can help. */
+function reviewAllowed(
+  before: WorkloadPolicy,
+  after: WorkloadPolicy,
+  { container, settings }: RuleChange,
+): readonly string[] {
+  const { allowed = [], allowedPatterns = [] } = settings;
+  const { rulesByContainer } = before.spec;
+  const isReached = (name: string) =>
+    !rulesByContainer.has(name) || rulesByContainer.get(name)?.extendsDefault === true;
+  // The container can have a file of its own at the path of another mount namespace's file.
+  const own = (before.status?.violations ?? []).filter(
+    ({ containerName, reason }) =>
+      (containerName === container || (container === OTHER_CONTAINERS && isReached(containerName))) &&
+      reason !== 'ForeignMount' &&
+      reason !== 'OtherMountNamespace',
   );
-  for (const violation of ofImage(violations, options.text('image'))) {
-    const { containerName: container, executablePath, reason = 'Unlisted' } = violation;
-    const path = parseExecutablePath(executablePath);
-    const cause = isHostFile(violation) ? undefined : describeFileViolation(violation);
-    if (path.ok && LISTABLE.has(reason)) entries.push({ container, paths: [path.value] });
-    else if (cause !== undefined) unresolved.add(`${container}: ${executablePath}: ${cause}`);
-    else if (!isHostFile(violation))
-      unresolved.add(
-        `${container}: no allow-list can permit ${executablePath || 'further violations'} (${reason})`,
+  const futile = [
+    ...allowed.map((path) => {
+      const decision = decidePath(after.spec, container, path);
+      if (decision.outcome === 'violation' && decision.reason === 'Denied')
+        return whyFutile(after, [{ containerName: container, executablePath: path }]);
+      return whyFutile(
+        after,
+        own.filter((each) => listablePath(each) === path),
       );
-    else if (options.flag('foreign-root')) entries.push({ container, hostFiles: true });
-    else
-      unresolved.add(
-        `${container}: ${executablePath} is a host file; add --foreign-root to allow ${HOST_FILES}`,
-      );
+    }),
+    ...allowedPatterns.map((pattern) =>
+      whyFutile(
+        after,
+        own.filter((each) => findPattern([pattern], listablePath(each) ?? new Uint8Array())),
+      ),
+    ),
+  ];
+  const problems = futile.filter((each) => each !== undefined);
+  const [first] = problems;
+  if (first !== undefined && problems.length === futile.length && settings.foreignRoot === undefined) {
+    const remedy = findRemedy(before.spec, first.exec);
+    const command =
+      remedy.kind === 'change' ? remedyCommand(before, first.exec.containerName, remedy.settings) : undefined;
+    throw new PluginError(escapeUnprintable(first.why), command && escapeUnprintable(command));
   }
-  return { entries, unresolved: [...unresolved] };
+  const generated = allowed.flatMap((path) => {
+    const pattern = generatedPattern(path, { isCreated: false, hasSiblings: false });
+    return pattern === undefined
+      ? []
+      : [`the name ${path} looks generated; the pattern ${pattern} would match the next one too`];
+  });
+  return [...problems.map(({ why }) => why), ...generated];
+}
+
+/** Undefined unless there are execs, and all of them stay violations. */
+function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]) {
+  const [exec] = execs;
+  const remedies = execs.map((each) => findRemedy(after.spec, each));
+  if (exec === undefined || remedies.some(({ kind }) => kind === 'allowed')) return undefined;
+  const cause = describeRemedy(exec, after.spec) ?? 'another rule forbids it';
+  return { why: `listing ${exec.executablePath} does not allow it: ${cause}`, exec };
 }
 
 /** Throws a PluginError if only other images have violations, because the name may be mistyped. */
@@ -167,16 +158,5 @@ function ofImage(
   throw new PluginError(
     `no active violation is from image ${quote(wanted)}`,
     `images with violations: ${[...images].join(', ')}`,
-  );
-}
-
-function formatEntries({
-  allowed = [],
-  allowedPatterns = [],
-  foreignRoot,
-}: Partial<ExecutableRules> = {}): string {
-  return (
-    [...allowed, ...allowedPatterns, ...(foreignRoot === 'Allow' ? [HOST_FILES] : [])].join(', ') ||
-    '(nothing is allowed)'
   );
 }

@@ -5,13 +5,7 @@ import { allowEntries, denyEntries, type RuleEntries } from '@runtime-enforcer/a
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { getObject, proposalOf, PROPOSALS, updateObject } from '../cluster/objects.ts';
 import { proposalName } from '../cluster/resource-names.ts';
-import {
-  type EditedObject,
-  editRules,
-  entryWarnings,
-  type RuleEdit,
-  type Verb,
-} from '../cluster/rule-edits.ts';
+import { type EditedObject, editRules, changeWarnings, type RuleEdit } from '../cluster/rule-edits.ts';
 import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
 import { parseExecutableArgument, parsePatternArgument } from '../base/executable-argument.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
@@ -25,7 +19,7 @@ export const allowInProposal: RunCommand = async (...given) => await changePropo
 export const denyInProposal: RunCommand = async (...given) => await changeProposal('deny', ...given);
 
 async function changeProposal(
-  verb: Verb,
+  verb: 'allow' | 'deny',
   ...[{ terminal, connect }, [operand = '', container = '', ...texts], options]: Parameters<RunCommand>
 ): ReturnType<RunCommand> {
   const dryRun = dryRunOf(options);
@@ -50,7 +44,8 @@ async function changeProposal(
   }
 
   const { changed, rules } = edit(await getObject(connection.client, PROPOSALS, place));
-  for (const warning of entryWarnings(verb, [{ container, ...entries }], rules))
+  const settings = { allowed: entries.paths ?? [], allowedPatterns: entries.patterns ?? [] };
+  for (const warning of changeWarnings({ verb, container, settings }, rules))
     terminal.note(`warning: ${warning}`);
   if (changed.size === 0) {
     terminal.write(`${title} is unchanged.\n`);

@@ -67,9 +67,9 @@ describe('protect-namespace', () => {
     await cluster.run('policy allow namespace-default app /tools/wrapper');
     await cluster.run('policy allow namespace-default * /shared/tool');
     expect((await cluster.run('protect-namespace shop --no-wait')).stdout).toContain('"protect" mode');
-    expect(spec()?.rulesByContainer?.['app']?.executables).toMatchObject({
-      imageFiles: 'All',
-      allowed: ['/start.sh', '/tools/wrapper'],
+    expect(spec()?.rulesByContainer?.['app']).toMatchObject({
+      extendsDefault: true,
+      executables: { allowed: ['/tools/wrapper'] },
     });
     expect(spec()?.defaultRules?.executables?.allowed).toEqual(['/start.sh', '/shared/tool']);
   });

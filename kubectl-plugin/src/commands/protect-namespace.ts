@@ -32,7 +32,8 @@ import { named } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
-import { fileViolationNotes, violationColumns } from './violation-table.ts';
+import { remedyNotes } from '../cluster/violation-remedies.ts';
+import { violationColumns } from './violation-table.ts';
 import { waitUntilInForce } from './wait-in-force.ts';
 
 /** `protect-namespace NAMESPACE`: creates or updates the default policy that allows only the files of the images. */
@@ -162,7 +163,7 @@ function printViolations(
     terminal.write(`\nProtect mode ${spec.mode === 'protect' ? 'denies' : 'would deny'}:\n`);
     const rows = records.map((record) => ({ namespace, policy, record }));
     terminal.write(formatTable(rows, violationColumns(now(), { places: false })));
-    for (const note of fileViolationNotes(records)) terminal.note(note);
+    for (const note of remedyNotes({ metadata, spec }, records)) terminal.note(note);
   }
   terminal.note(`To watch for violations: kubectl runtime-enforcer violations -w -n ${namespace}`);
   if (spec.mode === 'monitor')

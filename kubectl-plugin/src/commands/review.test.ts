@@ -6,7 +6,7 @@ import {
 import { expect, it } from 'vitest';
 import { PODS, PROPOSALS } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
-import { recordAt } from '../base/json-field.ts';
+import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
 const NOW = Date.now();
@@ -60,7 +60,7 @@ function createLearnedCluster() {
   return {
     cluster,
     stored,
-    rules: () => recordAt(stored(), 'spec', 'rulesByContainer', 'app', 'executables'),
+    rules: () => recordOf(uncheckedPolicy(stored()).spec?.rulesByContainer?.['app']?.executables),
   };
 }
 

@@ -13,7 +13,8 @@ import { compareText, counted } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import type { Terminal } from '../base/terminal.ts';
-import { violationColumns, fileViolationNotes } from './violation-table.ts';
+import { remedyNotes } from '../cluster/violation-remedies.ts';
+import { violationColumns } from './violation-table.ts';
 
 export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'name', 'jsonpath']);
@@ -70,7 +71,7 @@ function describePolicy(terminal: Terminal, { metadata, spec, status }: Workload
   const { activeViolationCount = 0, violationCount = 0 } = status ?? {};
   terminal.write(`\n${bold('Violations')} (${activeViolationCount} active, ${violationCount} in total)\n`);
   terminal.write(formatTable(rows, violationColumns(now, { places: false })));
-  for (const note of fileViolationNotes(status?.violations ?? [])) terminal.note(note);
+  for (const note of remedyNotes({ metadata, spec }, status?.violations ?? [])) terminal.note(note);
 }
 
 function describeProposal(terminal: Terminal, { metadata, spec, status }: WorkloadPolicyProposal): void {

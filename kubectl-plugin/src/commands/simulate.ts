@@ -1,35 +1,30 @@
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
-import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { Decision } from '@runtime-enforcer/api/policy/matcher';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import {
   execsOfProposal,
   execsOfViolations,
-  type RecordedExec,
+  type CountedExec,
   simulate,
   type SimulatedExec,
   type Simulation,
 } from '@runtime-enforcer/api/learning/simulation';
-import { decodeText } from '@runtime-enforcer/api/schema/text-file';
-import { VIOLATION_REASONS } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Connection } from '../cluster/connection.ts';
-import { getPolicy, getProposal } from '../cluster/objects.ts';
+import { getObject, getPolicy, getProposal, POLICIES } from '../cluster/objects.ts';
+import { policyStatusOf } from '../cluster/policy-status.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { modeOf, type RunCommand } from '../cluster/command-context.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { readInput } from '../base/input-file.ts';
-import { textAt, fieldOf, recordAt } from '../base/json-field.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
-import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { connectionFor, policiesFromFile } from './policy-file.ts';
+import { readRecording } from './violation-recording.ts';
+import { describeExecutable } from './violation-table.ts';
 
 interface PolicySimulation extends Simulation {
   readonly policy: string;
@@ -94,7 +89,7 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [
 };
 
 function printSimulation(terminal: Terminal, simulation: PolicySimulation, headers: boolean): void {
-  const { execs, mode, violating, passing } = simulation;
+  const { execs, mode } = simulation;
   const { red, yellow } = terminal.colors;
   if (execs.length > 0) {
     const table = formatTable<SimulatedExec>(
@@ -110,7 +105,7 @@ function printSimulation(terminal: Terminal, simulation: PolicySimulation, heade
             return decision.action === 'protect' ? red(text) : yellow(text);
           },
         },
-        { title: 'EXECUTABLE', cell: ({ executablePath }) => executablePath },
+        { title: 'EXECUTABLE', cell: describeExecutable },
       ],
       { headers },
     );
@@ -121,91 +116,38 @@ function printSimulation(terminal: Terminal, simulation: PolicySimulation, heade
   );
   const verb =
     other === undefined ? { protect: 'denied', monitor: 'reported' }[action] : 'denied or reported';
-  terminal.write(
-    `${counted(violating.execs, 'executable')} (${counted(violating.occurrences, 'exec')}) would be ${verb}, ` +
-      `${counted(passing.execs, 'executable')} (${counted(passing.occurrences, 'exec')}) would pass.\n`,
+  const { failing = [], others = [] } = Object.groupBy(execs, ({ decision }) =>
+    decision.outcome === 'violation' ? 'failing' : 'others',
   );
+  terminal.write(`${describeTotal(failing)} would be ${verb}, ${describeTotal(others)} would pass.\n`);
+}
+
+/** Such as "2 executables (5 execs) and 1 library (3 loads)". */
+function describeTotal(execs: readonly SimulatedExec[]): string {
+  const uses = [...Map.groupBy(execs, ({ loadedAs = 'Program' }) => loadedAs)].map(([use, group]) => {
+    const occurrences = group.reduce((sum, each) => sum + each.occurrences, 0);
+    if (use === 'Program') return `${counted(group.length, 'executable')} (${counted(occurrences, 'exec')})`;
+    const files =
+      use === 'Library' && group.length > 1
+        ? `${group.length} libraries`
+        : counted(group.length, use.toLowerCase());
+    return `${files} (${counted(occurrences, 'load')})`;
+  });
+  return uses.join(' and ') || '0 executables (0 execs)';
 }
 
 async function execsOfCluster(
   connection: Connection,
   source: string,
   policy: WorkloadPolicy,
-): Promise<readonly RecordedExec[]> {
+): Promise<readonly CountedExec[]> {
   const { name } = policy.metadata;
   if (source === 'proposal') return execsOfProposal(await getProposal(connection, name));
   // A policy from a file is evaluated on the violations of the cluster's policy with the same name.
-  const { status } = policy.status === undefined ? await getPolicy(connection, name) : policy;
-  return execsOfViolations([
-    ...(status?.violations ?? []),
-    ...(status?.acknowledgedViolations ?? []).map(({ violation }) => violation),
-  ]);
-}
-
-/**
- * Parses the agent's violation output: JSON lines with `containerName`, `executablePath`, and optionally
- * `occurrences` and `reason`. Other lines are skipped. Counts are cumulative, so the last line for each
- * `containerId`, path and `action` wins.
- *
- * @param policy skips the lines of other policies; an empty namespace matches any
- */
-export function readRecording(
-  file: string,
-  content: Buffer,
-  policy?: { readonly namespace: string; readonly name: string },
-  note?: Terminal['note'],
-): readonly RecordedExec[] {
-  const execs = new Map<string, RecordedExec>();
-  const { text, error } = decodeText(content);
-  if (error)
-    throw new PluginError(`${escapeUnprintable(file)}:${error.line}: ${error.message}`, 'save it as UTF-8');
-  for (const [index, line] of text.split('\n').entries()) {
-    if (line.trim() === '') continue;
-    let json: unknown;
-    try {
-      json = JSON.parse(withoutCellQuotes(line.trim()));
-    } catch (cause) {
-      throw new PluginError(
-        `${escapeUnprintable(file)}:${index + 1}: the line is not JSON; expected one object per line`,
-        'set --recorded to a violation file written by the agent, "violations" or "proposal"',
-        { cause },
-      );
-    }
-    const warn = (problem: string): void =>
-      note?.(`warning: ${escapeUnprintable(file)}:${index + 1}: ${problem}`);
-    const containerName = textAt(json, 'containerName').trim();
-    const executablePath = textAt(json, 'executablePath');
-    if (executablePath !== '' && !isDnsLabel(containerName))
-      warn(`containerName ${quote(containerName)} is not a container's name`);
-    if (containerName === '' || executablePath === '' || executablePath.length > 2 * MAX_PATH_TEXT_CHARACTERS)
-      continue;
-    const isOther = (wanted: string | undefined, field: string): boolean =>
-      wanted !== undefined && wanted !== '' && !['', wanted].includes(textAt(json, field));
-    if (isOther(policy?.name, 'policyName') || isOther(policy?.namespace, 'namespace')) continue;
-    const occurrences = fieldOf(json, 'occurrences') === undefined ? 1 : Number(textAt(json, 'occurrences'));
-    const isCount = Number.isSafeInteger(occurrences) && occurrences > 0;
-    if (!isCount) warn('occurrences is not a positive whole number; the line counts once');
-    const reason = VIOLATION_REASONS.find((known) => known === textAt(json, 'reason'));
-    const containerId = textAt(json, 'containerId');
-    const key =
-      containerId === ''
-        ? String(index)
-        : JSON.stringify([containerId, executablePath, textAt(json, 'action')]);
-    execs.set(key, {
-      containerName,
-      executablePath,
-      occurrences: isCount ? occurrences : 1,
-      ...(reason !== undefined && { reason }),
-      ...(fieldOf(json, 'foreignRoot') === true && { foreignRoot: true }),
-      ...toFileFacts(recordAt(json)),
-    });
-  }
-  return [...execs.values()];
-}
-
-/** A spreadsheet saves each line as a CSV cell: in quotes, with the inner quotes doubled. */
-function withoutCellQuotes(line: string): string {
-  return /^"(\{"".*\})"[,;]*$/.exec(line)?.[1]?.replaceAll('""', '"') ?? line;
+  const { violations, acknowledgedViolations } =
+    policy.status ??
+    policyStatusOf(await getObject(connection.client, POLICIES, { namespace: connection.namespace, name }));
+  return execsOfViolations([...violations, ...acknowledgedViolations.map(({ violation }) => violation)]);
 }
 
 function outcomeText(decision: Decision): string {

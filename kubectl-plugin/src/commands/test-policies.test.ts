@@ -59,6 +59,20 @@ describe('test', () => {
     expect(await readFile(report, 'utf8')).toContain('<testsuites tests="4" failures="3">');
   });
 
+  it('fails for a misspelt kind, and reads extensions in any case', async () => {
+    await writeFiles(join(directory, 'misspelt'), {
+      'policy.yaml': JSON.stringify(policy),
+      'template.yaml': `{{- if .Values.on }}\napiVersion: ${API_VERSION}\nkind: WorkloadPolicy\n{{- end }}\n`,
+      'good.YAML': JSON.stringify(policyTest('good')),
+      'case.yaml': JSON.stringify(policyTest('case', { kind: 'Policytest' })),
+      'typo.yaml': JSON.stringify(policyTest('typo', { kind: 'PolicyTset' })),
+    });
+    const { code, stdout } = await createFakeCluster().run(`test ${directory}/misspelt`);
+    expect(stdout).toContain('kind: "PolicyTset" is not known');
+    expect(stdout).toContain('1 passed, 2 failed.\n');
+    expect(code).toBe(3);
+  });
+
   it('skips unrelated files', async () => {
     await writeFiles(join(directory, 'repository'), {
       'ci/.pipeline.yml': '.steps: &steps [build]\njob:\n  steps: *steps\n  token: !vault x\n',

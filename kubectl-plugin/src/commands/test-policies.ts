@@ -1,7 +1,13 @@
 import { readdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
-import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import {
+  API_VERSION,
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  GROUP,
+  WORKLOAD_POLICY_KIND,
+  WORKLOAD_POLICY_PROPOSAL_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
 import { type ResourceDocument, resourceDocuments } from '@runtime-enforcer/api/resources/policy-document';
 import {
   parsePolicyTest,
@@ -14,21 +20,27 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { readInput, unreadable } from '../base/input-file.ts';
-import { textAt } from '../base/json-field.ts';
+import { textOf, unchecked } from '../base/kube-types.ts';
 import { junitReport, type TestSuite } from '../output/junit.ts';
 import { counted } from '../output/named.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { policiesFromFile } from './policy-file.ts';
 
-const YAML = /\.ya?ml$/;
+const YAML = /\.ya?ml$/i;
 const MAX_FILES = 10_000;
-/** Only matching files are parsed. Others may be templates or unrelated YAML. */
-const NAMES_KIND = new RegExp(`\\bkind["']?\\s*:\\s*["']?${POLICY_TEST_KIND}\\b`);
-const [API_GROUP = ''] = API_VERSION.split('/');
+/** Only files that name the kind, in any case, or our API version are parsed. Others may be unrelated YAML. */
+const NAMES_KIND = new RegExp(`\\bkind["']?\\s*:\\s*["']?${POLICY_TEST_KIND}\\b`, 'i');
+const NAMES_GROUP = new RegExp(`\\bapiVersion["']?\\s*:\\s*["']?${GROUP}/`);
+const OTHER_KINDS: readonly string[] = [
+  WORKLOAD_POLICY_KIND,
+  WORKLOAD_POLICY_PROPOSAL_KIND,
+  CLUSTER_WORKLOAD_POLICY_KIND,
+];
 
 /** `test DIR`: runs every PolicyTest below a directory, without a cluster. Exit code 3 when one fails. */
 export const testPolicies: RunCommand = async ({ terminal }, [operand = ''], options) => {
@@ -90,10 +102,12 @@ async function suitesOf(file: string, note: Terminal['note']): Promise<readonly 
   }
   const suites: TestSuite[] = [];
   for (const document of documents) {
-    const [group] = textAt(document.data, 'apiVersion').split('/');
-    const isForeign = group !== '' && group !== API_GROUP;
-    if (textAt(document.data, 'kind') !== POLICY_TEST_KIND || isForeign) continue;
-    const name = textAt(document.data, 'metadata', 'name') || shown;
+    const { apiVersion, kind, metadata } = unchecked<KubeObject>(document.data);
+    const [group] = textOf(apiVersion).split('/');
+    const isTest = textOf(kind).toLowerCase() === POLICY_TEST_KIND.toLowerCase();
+    // An unknown kind of our group is a misspelt test, which its validation reports.
+    if (group === GROUP ? OTHER_KINDS.includes(textOf(kind)) : group !== '' || !isTest) continue;
+    const name = textOf(metadata?.name) || shown;
     const cases = await casesOf(document, file, shown, note).catch((error: unknown) => [notRun(error)]);
     suites.push({ name, file: shown, cases });
   }
@@ -102,9 +116,13 @@ async function suitesOf(file: string, note: Terminal['note']): Promise<readonly 
 
 async function documentsOf(file: string, shown: string): Promise<readonly ResourceDocument[]> {
   const content = await readInput(file);
-  if (!NAMES_KIND.test(decodeText(content).text)) return [];
+  const { text } = decodeText(content);
+  const namesKind = NAMES_KIND.test(text);
+  if (!namesKind && !NAMES_GROUP.test(text)) return [];
   const yaml = readYaml(content);
   if (yaml.ok) return resourceDocuments(yaml.documents);
+  // A template of a policy is no YAML yet.
+  if (!namesKind && !/^\s*execs\s*:/m.test(text)) return [];
   const [error] = yaml.errors;
   const place = error === undefined ? shown : `${shown}:${error.line}:${error.column}`;
   throw new PluginError(`${place}: ${error?.message ?? 'invalid YAML'}`);

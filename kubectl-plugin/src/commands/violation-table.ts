@@ -1,13 +1,11 @@
-import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import type { PolicyViolation } from '@runtime-enforcer/api/status/violation-rows';
 import { formatAge } from '../base/duration.ts';
 import type { Column } from '../output/table.ts';
 
-export interface ViolationRow {
-  readonly namespace: string;
-  readonly policy: string;
-  readonly record: ViolationRecord;
+export interface ViolationRow extends PolicyViolation {
+  /** The records of the same exec in other policies. */
+  readonly others?: readonly PolicyViolation[];
   /** The reason given in the acknowledgement. */
   readonly reason?: string;
 }
@@ -22,28 +20,51 @@ export function violationColumns(
     ...(shown.namespaces === true
       ? [{ title: 'NAMESPACE', cell: (row: ViolationRow) => row.namespace }]
       : []),
-    ...(shown.places ? [{ title: 'POLICY', cell: (row: ViolationRow) => row.policy }] : []),
-    { title: 'ID', cell: ({ record }) => String(record.id) },
+    ...(shown.places
+      ? [
+          {
+            title: 'POLICY',
+            cell: (row: ViolationRow) =>
+              withOthers(row)
+                .map(({ policy }) => policy)
+                .join(),
+          },
+        ]
+      : []),
+    {
+      title: 'ID',
+      cell: (row) =>
+        withOthers(row)
+          .map(({ record }) => record.id)
+          .join(),
+    },
     { title: 'LAST SEEN', cell: ({ record }) => age(record.lastObservedTimestamp) },
     { title: 'FIRST SEEN', wide: true, cell: ({ record }) => age(record.firstObservedTimestamp) },
     { title: 'COUNT', cell: ({ record }) => String(record.occurrences) },
     { title: 'ACTION', cell: ({ record }) => record.action },
     { title: 'POD', cell: ({ record }) => record.podName },
     { title: 'CONTAINER', cell: ({ record }) => record.containerName },
-    { title: 'WHY', wide: true, cell: ({ record }) => record.reason ?? '' },
+    {
+      title: 'WHY',
+      wide: true,
+      cell: ({ record }) =>
+        [record.reason, record.readOnlyVolume === true ? 'ReadOnlyVolume' : record.fileState]
+          .filter(Boolean)
+          .join(),
+    },
     { title: 'ORIGIN', wide: true, cell: ({ record }) => record.origin ?? '' },
     { title: 'PARENT', wide: true, cell: ({ record }) => record.parentName ?? '' },
     { title: 'NODE', wide: true, cell: ({ record }) => record.nodeName },
     ...(shown.reasons === true ? [{ title: 'REASON', cell: ({ reason = '' }: ViolationRow) => reason }] : []),
-    { title: 'EXECUTABLE', cell: ({ record }) => record.executablePath },
+    { title: 'EXECUTABLE', cell: ({ record }) => describeExecutable(record) },
   ];
 }
 
-/** The cause and remedy of each violation by a file that is not from the image. */
-export function fileViolationNotes(records: readonly ViolationRecord[]): readonly string[] {
-  const notes = records.flatMap((record) => {
-    const text = describeFileViolation(record);
-    return text === undefined ? [] : [`${record.containerName}: ${record.executablePath}: ${text}`];
-  });
-  return [...new Set(notes)].map(escapeUnprintable);
+/** The path, followed by how the file was loaded unless it is a program. */
+export function describeExecutable({ executablePath, loadedAs = 'Program' }: RecordedExec): string {
+  return loadedAs === 'Program' ? executablePath : `${executablePath} (${loadedAs.toLowerCase()})`;
+}
+
+function withOthers(row: ViolationRow): readonly PolicyViolation[] {
+  return [row, ...(row.others ?? [])];
 }

@@ -1,15 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import type { Connection } from '../cluster/connection.ts';
-import { getObject, isMissingKind, listObjects, POLICIES, policyOf } from '../cluster/objects.ts';
+import { getObject, isMissingKind, listObjects, POLICIES } from '../cluster/objects.ts';
+import { policyStatusOf } from '../cluster/policy-status.ts';
+import { parsePolicies } from '../cluster/protection-facts.ts';
+import { remedyNotes } from '../cluster/violation-remedies.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
-import { EXIT_OK } from '../base/exit-code.ts';
+import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -40,26 +44,32 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   const connection = await context.connect();
   const namespace = everywhere ? undefined : connection.namespace;
   const wanted: Wanted = { policy, namespace, sinceMs, acknowledged: options.flag('acknowledged') };
-  const rows = (await policiesOf(connection, wanted)).flatMap((object) =>
-    rowsOf(object, wanted, terminal.note),
-  );
-  rows.sort(newestFirst);
+  const objects = await policiesOf(connection, wanted);
+  const read = objects.map((object) => rowsOf(object, wanted, terminal.note));
+  const exitCode = read.includes(undefined) ? EXIT_ERROR : EXIT_OK;
+  const rows = read.flatMap((each) => each ?? []).sort(newestFirst);
   if (isDataFormat(format)) {
     printData(terminal, format, rows.map(plainRow));
-    return EXIT_OK;
+    return exitCode;
   }
   const shown = { places: true, namespaces: everywhere, reasons: wanted.acknowledged };
   const columns = violationColumns(now(), shown);
   const wide = format.kind === 'table' && format.wide;
   const where = namespace === undefined ? '' : ` in namespace ${quote(namespace)}`;
   printTable(terminal, wide, {
-    rows,
+    rows: mergeAcrossPolicies(rows),
     columns,
     headers: !options.flag('no-headers'),
-    empty: `No violations found${where}.`,
+    empty:
+      exitCode === EXIT_OK ? `No violations found${where}.` : `Not all violations${where} could be read.`,
   });
+  const byPolicy = Map.groupBy(wanted.acknowledged ? [] : rows, (row) => `${row.namespace}/${row.policy}`);
+  for (const [key, each] of parsePolicies(objects).policies) {
+    for (const note of remedyNotes(each, byPolicy.get(key)?.map(({ record }) => record) ?? []))
+      terminal.note(note);
+  }
   if (watching) await watchViolations(context, connection, { ...wanted, printed: rows }, options);
-  return EXIT_OK;
+  return exitCode;
 };
 
 async function policiesOf({ client }: Connection, wanted: Wanted): Promise<readonly KubeObject[]> {
@@ -68,22 +78,27 @@ async function policiesOf({ client }: Connection, wanted: Wanted): Promise<reado
   return [await getObject(client, POLICIES, { namespace, name })];
 }
 
-function rowsOf(object: KubeObject, wanted: Wanted, note: (line: string) => void): ViolationRow[] {
+/** Undefined if the status cannot be read. The spec is not read, so a field of a newer version there hides nothing. */
+function rowsOf(
+  object: KubeObject,
+  wanted: Wanted,
+  note: (line: string) => void,
+): ViolationRow[] | undefined {
   try {
-    const { metadata, status } = policyOf(object);
-    const place = { namespace: metadata.namespace, policy: metadata.name };
+    const status = policyStatusOf(object);
+    const place = { namespace: object.metadata.namespace ?? '', policy: object.metadata.name };
     const rows: readonly ViolationRow[] = wanted.acknowledged
-      ? (status?.acknowledgedViolations ?? []).map(({ violation, reason }) => ({
+      ? status.acknowledgedViolations.map(({ violation, reason }) => ({
           ...place,
           record: violation,
           reason,
         }))
-      : (status?.violations ?? []).map((record) => ({ ...place, record }));
+      : status.violations.map((record) => ({ ...place, record }));
     return rows.filter(({ record }) => Date.parse(record.lastObservedTimestamp) >= wanted.sinceMs);
   } catch (error) {
     // One unreadable policy must not hide the violations of all others.
     note(reportError(error).text);
-    return [];
+    return undefined;
   }
 }
 
@@ -94,16 +109,18 @@ async function watchViolations(
   wanted: Wanted & { readonly printed: readonly ViolationRow[] },
   options: CommandOptions,
 ): Promise<void> {
-  const seen = new Map(wanted.printed.map((row) => [rowKey(row), row.record.occurrences]));
+  const seen = new Map(wanted.printed.map((row) => [rowKey(row), row]));
   const shown = { places: true, namespaces: wanted.namespace === undefined, reasons: wanted.acknowledged };
   const { policy } = wanted;
   const printChanges = (object: KubeObject): void => {
-    const rows = rowsOf(object, wanted, terminal.note).filter((row) => {
-      const key = rowKey(row);
-      const isNew = seen.get(key) !== row.record.occurrences;
-      seen.set(key, row.record.occurrences);
-      return isNew;
-    });
+    const changed = (rowsOf(object, wanted, terminal.note) ?? []).filter(
+      (row) => seen.get(rowKey(row))?.record.occurrences !== row.record.occurrences,
+    );
+    if (changed.length === 0) return;
+    for (const row of changed) seen.delete(rowKey(row));
+    // An exec that was printed for another policy is printed again only if this policy denied it and that one did not.
+    const rows = mergeAcrossPolicies([...seen.values(), ...changed]).filter((row) => !seen.has(rowKey(row)));
+    for (const row of changed) seen.set(rowKey(row), row);
     if (rows.length === 0) return;
     const wide = options.text('output') === 'wide';
     const oldestFirst = rows.toSorted(newestFirst).reverse();

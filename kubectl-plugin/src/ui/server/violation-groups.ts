@@ -2,8 +2,8 @@ import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';
 import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
 import { parseExecutablePath, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { describeFileViolation } from '@runtime-enforcer/api/resources/file-state';
-import { decideRecorded } from '@runtime-enforcer/api/learning/simulation';
+import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
+import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import { isHostFile, mergeViolation, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationGroup } from './protocol.ts';
@@ -37,7 +37,7 @@ export function groupViolations(policy: WorkloadPolicy): readonly ViolationGroup
       executable: merged.executablePath || 'further executables',
       action: merged.action,
       reason: merged.reason ?? 'Unlisted',
-      advice: describeFileViolation(merged),
+      advice: describeRemedy(merged, policy.spec),
       danger: dangerOf(merged.executablePath)?.why,
       ids: records.map(({ id }) => id),
       occurrences: merged.occurrences,

@@ -33,6 +33,10 @@ export interface ProposalReview {
 /** Directories in which images usually let every user write. */
 export const WORLD_WRITABLE: readonly string[] = ['/tmp/', '/var/tmp/', '/dev/shm/', '/run/user/'];
 
+export function isWorldWritable(path: string): boolean {
+  return WORLD_WRITABLE.some((directory) => path.startsWith(directory));
+}
+
 /** Evaluates the observations of each path in a proposal. */
 export function reviewProposal(
   proposal: WorkloadPolicyProposal,
@@ -52,9 +56,7 @@ export function reviewProposal(
       const elsewhere = (mostNodes.get(containerName) ?? 0) > 1;
       const concerns: Concern[] = [
         ...(danger === undefined ? [] : (['dangerous'] as const)),
-        ...(WORLD_WRITABLE.some((directory) => executablePath.startsWith(directory))
-          ? (['writable'] as const)
-          : []),
+        ...(isWorldWritable(executablePath) ? (['writable'] as const) : []),
         ...evidenceConcerns(observation, elsewhere),
       ];
       if (

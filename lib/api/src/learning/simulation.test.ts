@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { API_VERSION } from '../resources/api-names.ts';
-import { execsOfProposal, execsOfViolations, type RecordedExec, simulate } from './simulation.ts';
+import { execsOfProposal, execsOfViolations, type CountedExec, simulate } from './simulation.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { parseWorkloadPolicy } from '../resources/workload-policy.ts';
 import { parseWorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
@@ -24,7 +24,7 @@ function spec(more: object = {}) {
   return parsed.value.spec;
 }
 
-const exec = (more: Partial<RecordedExec>): RecordedExec => ({
+const exec = (more: Partial<CountedExec>): CountedExec => ({
   containerName: 'app',
   executablePath: '/usr/bin/ls',
   occurrences: 1,
@@ -46,7 +46,7 @@ describe('simulate', () => {
     expect(result.violating).toEqual({ execs: 1, occurrences: 3 });
   });
 
-  it.each<[string, Partial<RecordedExec>, object]>([
+  it.each<[string, Partial<CountedExec>, object]>([
     [
       'a deleted file',
       { executablePath: '/usr/bin/ls (deleted)', reason: 'Unlinked' },

@@ -68,7 +68,7 @@ describe('a pattern', () => {
           runPolicyTest({ name: '', policy: '', execs: [exec] }, policy.spec)[0]?.failure === undefined,
           simulate(policy.spec, [{ containerName: 'app', executablePath: path, occurrences: 1 }]).passing
             .execs === 1,
-          explainExec({ ...pod, ...exec, agent: 'ready', policy }).outcome === 'allowed',
+          explainExec({ ...pod, ...exec, agent: 'ready', policies: [policy] }).outcome === 'allowed',
         ]).toEqual([expected, expected, expected]);
       }),
       { numRuns: 1_000 },

@@ -162,7 +162,7 @@ describe('allowInException', () => {
   const api = { namespace: 'billing', container: 'api' };
   const policy = policyOf({ exceptions: [{ ...api, reason: 'old', executables: { allowed: ['/a'] } }] });
   const entries = (...texts: string[]) => ({
-    paths: texts.map((text) => valueOf(parseWith(executablePath, text))),
+    allowed: texts.map((text) => valueOf(parseWith(executablePath, text))),
   });
 
   it('extends the exception of that container', () => {

@@ -11,7 +11,7 @@ import { extendRules, withExecutables, type ContainerRules } from '../resources/
 import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '../resources/workload-policy.ts';
 import { fieldError, quote, type FieldError, type Parsed } from '../schema/field-error.ts';
-import type { RuleEntries } from './rule-changes.ts';
+import { joinSettings, type Settings } from '../resources/rule-settings.ts';
 
 /** The name of a managed policy, unless a user's policy has it. Only the label identifies a managed policy. */
 export const MANAGED_POLICY_NAME = 'cluster-policy';
@@ -145,7 +145,7 @@ export interface ChangedException {
 export function allowInException(
   policy: ClusterWorkloadPolicy,
   target: Pick<PolicyException, 'namespace' | 'container' | 'reason'>,
-  { paths = [], patterns = [], hostFiles = false }: RuleEntries,
+  added: Settings,
 ): Parsed<ChangedException> {
   const previous = policy.spec.exceptions.find(
     ({ namespace, container, reason }) =>
@@ -154,14 +154,7 @@ export function allowInException(
       (target.reason ?? reason) === reason,
   );
   const before = previous?.executables ?? {};
-  const executables = {
-    ...before,
-    ...(paths.length > 0 && { allowed: [...new Set([...(before.allowed ?? []), ...paths])] }),
-    ...(patterns.length > 0 && {
-      allowedPatterns: [...new Set([...(before.allowedPatterns ?? []), ...patterns])],
-    }),
-    ...(hostFiles && { foreignRoot: 'Allow' as const }),
-  };
+  const executables = joinSettings(before, added);
   const exception = { ...(previous ?? target), executables };
   const exceptions = previous
     ? policy.spec.exceptions.map((each) => (each === previous ? exception : each))

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import type { ExecutablePath } from '../paths/executable-path.ts';
 import { type ExplainedExec, explainExec } from './explain.ts';
 import { API_VERSION, POLICY_LABEL } from '../resources/api-names.ts';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '../resources/workload-policy.ts';
@@ -20,34 +19,28 @@ function policy(spec: object, status?: object): WorkloadPolicy {
   return parsed.value;
 }
 
-const explain = (exec: Partial<ExplainedExec>) =>
+type Case = Partial<ExplainedExec> & { readonly policy?: WorkloadPolicy | 'missing' };
+
+const explain = ({ policy: named = policy({}), ...exec }: Case) =>
   explainExec({
     podName: 'web-0',
     labels: new Map([[POLICY_LABEL, 'web']]),
     nodeName: 'node-1',
     agent: 'ready',
     container: 'app',
-    path: '/usr/bin/ls' as ExecutablePath,
+    path: '/usr/bin/ls',
     nowMs: 0,
-    policy: policy({}),
+    policies: named === 'missing' ? [] : [named],
     ...exec,
   });
 
 describe('explainExec', () => {
-  it.each<[string, string, Partial<ExplainedExec>]>([
+  it.each<[string, string, Case]>([
     ['a path on the allow-list', 'allowed', {}],
-    ['a path that is not', 'denied', { path: '/usr/bin/ps' as ExecutablePath }],
-    [
-      'the same in monitor',
-      'reported',
-      { path: '/usr/bin/ps' as ExecutablePath, policy: policy({ mode: 'monitor' }) },
-    ],
-    ['the same without an agent', 'unenforced', { path: '/usr/bin/ps' as ExecutablePath, agent: 'none' }],
-    [
-      'the same for who sees no agents',
-      'denied',
-      { path: '/usr/bin/ps' as ExecutablePath, agent: 'unknown' },
-    ],
+    ['a path that is not', 'denied', { path: '/usr/bin/ps' }],
+    ['the same in monitor', 'reported', { path: '/usr/bin/ps', policy: policy({ mode: 'monitor' }) }],
+    ['the same without an agent', 'unenforced', { path: '/usr/bin/ps', agent: 'none' }],
+    ['the same for who sees no agents', 'denied', { path: '/usr/bin/ps', agent: 'unknown' }],
     ['a path on the allow-list without an agent', 'allowed', { agent: 'none' }],
     ['a container that is not named', 'unrestricted', { container: 'debugger' }],
     [
@@ -66,7 +59,7 @@ describe('explainExec', () => {
   });
 
   it('lists the steps in evaluation order', () => {
-    expect(explain({ path: '/bin/ls' as ExecutablePath }).steps).toEqual([
+    expect(explain({ path: '/bin/ls' }).steps).toEqual([
       { question: 'Does pod web-0 name a policy in its label?', answer: 'yes: web' },
       { question: 'Does WorkloadPolicy web exist?', answer: 'yes, in mode protect' },
       { question: 'Does an agent run on node node-1?', answer: 'yes' },
@@ -79,15 +72,15 @@ describe('explainExec', () => {
     const allowed = ['/health/..2026_03_01_08_00_00.1/ping.sh'];
     const volume = policy({ rulesByContainer: { app: { executables: { allowed } } } });
     for (const path of ['/health/ping.sh', '/health/..2026_03_02_08_00_00.2/ping.sh']) {
-      const { outcome, steps } = explain({ policy: volume, path: path as ExecutablePath });
+      const { outcome, steps } = explain({ policy: volume, path: path });
       expect([outcome, steps.at(-1)?.answer]).toEqual(['allowed', 'yes']);
     }
-    expect(explain({ policy: volume, path: '/health/pong.sh' as ExecutablePath }).outcome).toBe('denied');
+    expect(explain({ policy: volume, path: '/health/pong.sh' }).outcome).toBe('denied');
   });
 
   it('suggests allowed paths with the same file name', () => {
-    expect(explain({ path: '/bin/ls' as ExecutablePath }).sameName).toEqual(['/usr/bin/ls']);
-    expect(explain({ path: '/s' as ExecutablePath }).sameName).toEqual([]);
+    expect(explain({ path: '/bin/ls' }).sameName).toEqual(['/usr/bin/ls']);
+    expect(explain({ path: '/s' }).sameName).toEqual([]);
   });
 
   it('reports a node that has not loaded the policy', () => {

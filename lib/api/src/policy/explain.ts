@@ -1,40 +1,39 @@
-import {
-  readPolicyBinding,
-  containerMode,
-  isCanary,
-  isBoundByDefault,
-  monitorWindowOf,
-  rulesOf,
-} from './binding.ts';
-import type { ExecutableRules } from '../resources/container-rules.ts';
-import { comparesWithImage, SETTINGS, SWITCH_NAMES, isEnabled } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
-import { isChanged, toFileFacts, type FileState } from '../resources/file-state.ts';
-import { decide, toAttempt, type MatcherStep } from './matcher.ts';
-import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import type { ExecutableRules } from '../resources/container-rules.ts';
+import { isChanged, toFileFacts, type FileFacts } from '../resources/file-state.ts';
+import { comparesWithImage, isEnabled, SETTINGS, SWITCH_NAMES } from '../resources/rule-settings.ts';
+import type { ViolationRecord } from '../resources/violation.ts';
 import type { NodeIssue } from '../resources/workload-policy-status.ts';
+import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import { managerOf, selectAmong, type AppliedPolicy, type PolicySelection } from './applied-policies.ts';
+import { isCanary, monitorWindowOf, readPolicyBinding, rulesOf } from './binding.ts';
+import type { MatcherStep } from './matcher.ts';
+import { asViolation, decideRecorded, type RecordedExec } from './recorded-exec.ts';
 
-/** An exec to explain, and its context. */
-export interface ExplainedExec {
+/** An exec to explain, and its context. Without `fileState`, the pod's own violation of the path describes the file. */
+export interface ExplainedExec extends FileFacts {
   readonly podName: string;
   readonly labels: ReadonlyMap<string, string>;
+  readonly isProductPod?: boolean;
   /** Undefined while the pod has no node. */
   readonly nodeName: string | undefined;
   /** Whether an agent is ready on that node; `unknown` without permission to check. */
   readonly agent: 'ready' | 'none' | 'unknown';
   readonly container: string;
-  readonly path: ExecutablePath;
-  /** The policy that the pod's label names; ignored if it names none. */
-  readonly policy: WorkloadPolicy | 'missing';
-  readonly namespaceDefault?: WorkloadPolicy | undefined;
-  /** Absent: `Image`. */
-  readonly fileState?: FileState;
+  /** As a violation would show it. */
+  readonly path: string;
+  /** The path that the kernel sees if the image has the usual links, such as `/bin`. */
+  readonly linkedPath?: string | undefined;
+  /** The volume that the pod's spec mounts at the path. */
+  readonly volume?: { readonly isReadOnly: boolean } | undefined;
+  /** Those of the pod's namespace. */
+  readonly policies: readonly WorkloadPolicy[];
   readonly nowMs: number;
 }
 
 /**
- * `unrestricted`: not checked. `denied`, `reported`: not on the allow-list. `unenforced`: the same, but no agent is ready.
- * `unbound`: the policy does not exist, so a new container does not start and a running one is not checked.
+ * `unrestricted`: not checked. `denied`, `reported`: a violation. `unenforced`: the same, but no agent is ready.
+ * `unbound`: the named policy does not exist, so a new container does not start and a running one has no policy of its own.
  */
 export type ExplainedOutcome = 'allowed' | 'unrestricted' | 'denied' | 'reported' | 'unenforced' | 'unbound';
 
@@ -52,128 +51,233 @@ export interface ExplainedStep {
 
 export interface Explanation {
   readonly outcome: ExplainedOutcome;
+  /** The exec passes only under this assumption about the file. */
+  readonly assumption?: string;
   readonly steps: readonly ExplainedStep[];
+  /** The policies for which it is a violation, each with the exec as it was decided. */
+  readonly objections: readonly { readonly policy: string; readonly exec: RecordedExec }[];
   /** Allowed paths with the same file name; the kernel may resolve the file to one of them. */
   readonly sameName: readonly ExecutablePath[];
-  /** The name of the namespace's default, if that decides. */
+  /** The name of the namespace's default, if that applies. */
   readonly namespaceDefault?: string;
-  /** The node has not (yet) loaded the policy as it is now. */
+  /** The node has not (yet) loaded a policy as it is now. */
   readonly nodeIssue?: NodeIssue;
 }
 
 /** What happens when a container of a pod starts an executable that the kernel resolves to a path, and why. */
 export function explainExec(exec: ExplainedExec): Explanation {
-  const { podName, container, policy, namespaceDefault } = exec;
-  const steps: ExplainedStep[] = [];
-  const binding = readPolicyBinding(exec.labels);
-  const asked = `Does pod ${podName} name a policy in its label?`;
-  if (
-    namespaceDefault &&
-    isBoundByDefault(exec, policy === 'missing' ? undefined : policy.spec, namespaceDefault.spec)
-  ) {
-    const { metadata, spec } = namespaceDefault;
-    steps.push(
-      {
-        question: asked,
-        answer:
-          binding.kind === 'policy'
-            ? `yes: ${binding.policyName}, which has no rules for ${container}`
-            : 'no',
-      },
-      {
-        question: 'Does the namespace have a default policy?',
-        answer: `yes: ${metadata.name}, in mode ${spec.mode}`,
-      },
-    );
-    return { ...explainPolicy(exec, namespaceDefault, steps), namespaceDefault: metadata.name };
+  const { container, nodeName } = exec;
+  const selection = selectAmong(exec, exec.policies);
+  const { applied } = selection;
+  const steps = [...bindingSteps(exec, selection)];
+  const own = exec.fileState === undefined ? findOwnViolation(exec) : undefined;
+  const file = describeFile(exec, own?.record);
+  const answers = applied.map((each, index) => {
+    const { spec, metadata } = each.policy;
+    const decided = own?.policy === each.policy ? asViolation(file) : file;
+    const taken: MatcherStep[] = [];
+    const decision = decideRecorded(spec, decided, taken);
+    steps.push(...policySteps(exec, each, index), ...ruleSteps(exec, each.policy));
+    const rules = rulesOf(spec, container)?.executables;
+    if (rules !== undefined) steps.push(...settingSteps(rules, taken, decided, own?.record));
+    steps.push(...modeSteps(each.policy, exec));
+    const isDenied =
+      decision.outcome === 'violation' && decision.action === 'protect' && each.mode === 'protect';
+    return { policy: metadata.name, exec: decided, rules, outcome: decision.outcome, isDenied };
+  });
+  const objecting = answers.filter(({ outcome }) => outcome === 'violation');
+  const nodeIssue = applied
+    .map(({ policy }) => issueOnNode(policy, nodeName))
+    .find((issue) => issue !== undefined);
+  const namespaceDefault = applied.find(({ role }) => role === 'default')?.policy.metadata.name;
+  const name = file.executablePath.slice(file.executablePath.lastIndexOf('/'));
+  const common = {
+    steps,
+    objections: objecting.map(({ policy, exec: decided }) => ({ policy, exec: decided })),
+    sameName: (own === undefined ? objecting : [])
+      .flatMap(({ rules }) => rules?.allowed ?? [])
+      .filter((listed) => listed !== file.executablePath && listed.endsWith(name)),
+    ...(namespaceDefault !== undefined && { namespaceDefault }),
+    ...(nodeIssue && { nodeIssue }),
+  };
+  if (objecting.length > 0) {
+    if (nodeName !== undefined && exec.agent === 'none') return { outcome: 'unenforced', ...common };
+    return { outcome: objecting.some(({ isDenied }) => isDenied) ? 'denied' : 'reported', ...common };
   }
-  switch (binding.kind) {
-    case 'unlabelled':
-      steps.push({ question: asked, answer: 'no: nothing is checked, and what starts is learned' });
-      return { outcome: 'unrestricted', steps, sameName: [] };
-    case 'empty':
-      steps.push({ question: asked, answer: 'the label is empty: nothing is checked' });
-      return { outcome: 'unrestricted', steps, sameName: [] };
-    case 'invalid':
-      steps.push({ question: asked, answer: `yes, but no policy can have that name: ${binding.message}` });
-      return { outcome: 'unbound', steps, sameName: [] };
-    case 'policy':
-      steps.push({ question: asked, answer: `yes: ${binding.policyName}` });
-  }
-  const exists = `Does WorkloadPolicy ${binding.policyName} exist?`;
-  if (policy === 'missing') {
-    steps.push({
-      question: exists,
-      answer: 'no: new containers do not start; running ones are not checked until it exists',
-    });
-    return { outcome: 'unbound', steps, sameName: [] };
-  }
-  steps.push({ question: exists, answer: `yes, in mode ${policy.spec.mode}` });
-  return explainPolicy(exec, policy, steps);
+  if (selection.unresolved !== undefined) return { outcome: 'unbound', ...common };
+  if (!answers.some(({ outcome }) => outcome === 'allowed')) return { outcome: 'unrestricted', ...common };
+  const assumption = findAssumption(exec, file, applied);
+  return { outcome: 'allowed', ...(assumption !== undefined && { assumption }), ...common };
 }
 
-/** Continues `steps` with the policy that decides. */
-function explainPolicy(exec: ExplainedExec, policy: WorkloadPolicy, steps: ExplainedStep[]): Explanation {
-  const { nodeName, agent, container, path } = exec;
-  const nodeIssue = issueOnNode(policy, nodeName);
-  if (nodeName !== undefined) {
-    steps.push({ question: `Does an agent run on node ${nodeName}?`, answer: AGENT_ANSWERS[agent] });
-  }
-  if (nodeName !== undefined && policy.status !== undefined) {
-    const question = `Has node ${nodeName} loaded it?`;
-    if (nodeIssue === undefined) steps.push({ question, answer: 'no issue is reported' });
-    else steps.push({ question, answer: `${nodeIssue.code}: ${nodeIssue.message ?? 'no message'}` });
-  }
+/** The latest violation of this file in this container. One that states the file's state is preferred. */
+function findOwnViolation({ policies, podName, container, path, linkedPath = path }: ExplainedExec) {
+  const paths = new Set([path, linkedPath, `${path} (deleted)`]);
+  const rank = ({ fileState }: ViolationRecord): number => Number(fileState !== undefined);
+  return policies
+    .flatMap((policy) =>
+      [
+        ...(policy.status?.violations ?? []),
+        ...(policy.status?.acknowledgedViolations ?? []).map(({ violation }) => violation),
+      ].map((record) => ({ policy, record })),
+    )
+    .filter(
+      ({ record }) =>
+        record.podName === podName && record.containerName === container && paths.has(record.executablePath),
+    )
+    .sort(
+      ({ record: one }, { record: other }) =>
+        rank(other) - rank(one) ||
+        Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp),
+    )[0];
+}
 
-  const rules = rulesOf(policy.spec, container)?.executables;
-  const named = `Does the policy name container ${container}?`;
-  const { unlistedContainers } = policy.spec;
-  if (rules === undefined) {
-    const answer =
-      unlistedContainers === 'allow'
-        ? 'no, and unlistedContainers is allow: nothing is checked in it'
-        : 'no, and unlistedContainers is deny: nothing may start in it';
-    steps.push({ question: named, answer });
-  } else {
-    const source = policy.spec.rulesByContainer.has(container) ? 'yes' : 'no, so its defaultRules apply';
-    steps.push({ question: named, answer: `${source}, with ${rules.allowed.length} allowed paths` });
+function describeFile(exec: ExplainedExec, record: ViolationRecord | undefined): RecordedExec {
+  const { container: containerName, path: executablePath, volume } = exec;
+  const mounted: FileFacts = volume
+    ? { fileState: 'Volume', ...(volume.isReadOnly && { readOnlyVolume: true }) }
+    : {};
+  if (record !== undefined) {
+    const { reason, foreignRoot } = record;
+    const facts = record.fileState === undefined ? mounted : toFileFacts(record);
+    return {
+      containerName,
+      executablePath: record.executablePath,
+      ...facts,
+      ...(reason && { reason }),
+      ...(foreignRoot && { foreignRoot }),
+    };
   }
-  const taken: MatcherStep[] = [];
-  const decision = decide(policy.spec, toAttempt(container, path, toFileFacts(exec)), undefined, taken);
-  if (rules !== undefined) steps.push(...settingSteps(rules, taken, exec));
-  steps.push(...modeSteps(policy, exec));
-  const common = { steps, ...(nodeIssue && { nodeIssue }) };
-  if (decision.outcome !== 'violation') {
-    const outcome = decision.outcome === 'allowed' ? 'allowed' : 'unrestricted';
-    return { outcome, sameName: [], ...common };
-  }
-  const name = path.slice(path.lastIndexOf('/'));
-  const isUnenforced = nodeName !== undefined && agent === 'none';
+  const isMemfd = executablePath.startsWith('/memfd:');
   return {
-    outcome: isUnenforced
-      ? 'unenforced'
-      : containerMode(policy.spec, container, exec) === 'protect'
-        ? 'denied'
-        : 'reported',
-    sameName: rules?.allowed.filter((listed) => listed !== path && listed.endsWith(name)) ?? [],
-    ...common,
+    containerName,
+    executablePath,
+    ...toFileFacts(exec),
+    ...mounted,
+    ...(isMemfd && { reason: 'Memfd' }),
+  };
+}
+
+function findAssumption(
+  { linkedPath }: ExplainedExec,
+  file: RecordedExec,
+  applied: readonly AppliedPolicy[],
+): string | undefined {
+  const reasons = (other: RecordedExec) =>
+    applied
+      .map(({ policy }) => decideRecorded(policy.spec, other))
+      .flatMap((each) => (each.outcome === 'violation' ? [each.reason] : []));
+  if (linkedPath !== undefined && reasons({ ...file, executablePath: linkedPath }).includes('Denied'))
+    return `it is not a link to ${linkedPath}`;
+  const isAssumed = file.fileState === undefined && reasons({ ...file, fileState: 'Modified' }).length > 0;
+  return isAssumed ? 'it is an unchanged file of the image' : undefined;
+}
+
+function* bindingSteps(exec: ExplainedExec, selection: PolicySelection): Generator<ExplainedStep> {
+  const { podName, container } = exec;
+  if (selection.isExempt) {
+    yield { question: `Is pod ${podName} part of Runtime Enforcer?`, answer: 'yes: it is never bound' };
+    return;
+  }
+  const question = `Does pod ${podName} name a policy in its label?`;
+  const binding = readPolicyBinding(exec.labels);
+  const isFree = selection.applied.length === 0;
+  if (binding.kind === 'unlabelled')
+    yield { question, answer: isFree ? 'no: nothing is checked, and what starts is learned' : 'no' };
+  if (binding.kind === 'empty')
+    yield { question, answer: isFree ? 'the label is empty: nothing is checked' : 'no' };
+  if (binding.kind === 'invalid')
+    yield { question, answer: `yes, but no policy can have that name: ${binding.message}` };
+  if (binding.kind !== 'policy') return;
+  const { policyName } = binding;
+  const named = exec.policies.find(({ metadata }) => metadata.name === policyName);
+  const role = selection.applied.find(({ policy }) => policy === named)?.role;
+  if (named !== undefined && role !== 'named' && !isFree) {
+    yield {
+      question,
+      answer: `yes: ${policyName}, which ${role ? 'applies anyway' : `has no rules for ${container}`}`,
+    };
+    return;
+  }
+  yield { question, answer: `yes: ${policyName}` };
+  const missing = 'no: new containers do not start; running ones are not checked by it until it exists';
+  yield {
+    question: `Does WorkloadPolicy ${policyName} exist?`,
+    answer: named ? `yes, in mode ${named.spec.mode}` : missing,
+  };
+  if (named !== undefined && isFree) yield* ruleSteps(exec, named);
+}
+
+const ROLE_QUESTIONS = {
+  default: 'Does the namespace have a default policy?',
+  namespace: 'Does a policy apply to all pods of the namespace?',
+  cluster: 'Does a cluster policy select the namespace?',
+};
+
+function* policySteps(
+  { nodeName, agent }: ExplainedExec,
+  { role, policy }: AppliedPolicy,
+  index: number,
+): Generator<ExplainedStep> {
+  if (role !== 'named') {
+    const manager = role === 'cluster' ? `${managerOf(policy) ?? ''}, as WorkloadPolicy ` : '';
+    yield {
+      question: ROLE_QUESTIONS[role],
+      answer: `yes: ${manager}${policy.metadata.name}, in mode ${policy.spec.mode}`,
+    };
+  }
+  if (nodeName === undefined) return;
+  if (index === 0) yield { question: `Does an agent run on node ${nodeName}?`, answer: AGENT_ANSWERS[agent] };
+  if (policy.status === undefined) return;
+  const issue = issueOnNode(policy, nodeName);
+  const answer =
+    issue === undefined ? 'no issue is reported' : `${issue.code}: ${issue.message ?? 'no message'}`;
+  yield { question: `Has node ${nodeName} loaded it?`, answer };
+}
+
+function* ruleSteps({ container }: ExplainedExec, { spec }: WorkloadPolicy): Generator<ExplainedStep> {
+  const question = `Does the policy name container ${container}?`;
+  const rules = rulesOf(spec, container)?.executables;
+  if (rules === undefined) {
+    const effect =
+      spec.unlistedContainers === 'allow' ? 'nothing is checked in it' : 'nothing may start in it';
+    yield { question, answer: `no, and unlistedContainers is ${spec.unlistedContainers}: ${effect}` };
+    return;
+  }
+  const entry = spec.rulesByContainer.get(container);
+  const named = entry?.extendsDefault === true ? 'yes, in addition to its defaultRules' : 'yes';
+  yield {
+    question,
+    answer: `${entry ? named : 'no, so its defaultRules apply'}, with ${rules.allowed.length} allowed paths`,
   };
 }
 
 function* settingSteps(
   rules: ExecutableRules,
   taken: readonly MatcherStep[],
-  { fileState, path }: ExplainedExec,
+  file: RecordedExec,
+  record: ViolationRecord | undefined,
 ): Generator<ExplainedStep> {
+  const { fileState, loadedAs = 'Program', executablePath } = file;
+  if (loadedAs !== 'Program')
+    yield { question: 'How was it loaded?', answer: `as ${loadedAs.toLowerCase()}` };
   if (SWITCH_NAMES.some((name) => comparesWithImage(name) && isEnabled(rules, name))) {
-    const changed = isChanged(fileState) ? 'no' : 'assumed to be; --changed shows the other case';
-    const answer = fileState === 'Volume' ? 'no: it is on a volume' : changed;
+    const source = record?.fileState === undefined ? '' : `, as violation ${record.id} shows`;
+    const volume = `no: it is on a ${file.readOnlyVolume === true ? 'read-only ' : ''}volume`;
+    const known = isChanged(fileState)
+      ? `no: its state is ${fileState ?? ''}`
+      : fileState === 'Volume'
+        ? volume
+        : 'yes';
+    const answer = fileState === undefined ? 'assumed to be; --changed shows the other case' : known + source;
     yield { question: 'Is it an unchanged file of the image?', answer };
   }
   for (const { setting, holds, pattern } of taken) {
-    if (rules[setting] === undefined && !holds) continue;
+    // An absent setting is worth a step only where the file is a special case.
+    const isRoutine = setting === 'imageFiles' || !('on' in SETTINGS[setting]);
+    if (rules[setting] === undefined && isRoutine) continue;
     const answer = pattern === undefined ? (holds ? 'yes' : 'no') : `yes: ${pattern}`;
-    yield { question: SETTINGS[setting].question.replace('PATH', () => path), answer };
+    yield { question: SETTINGS[setting].question.replace('PATH', () => executablePath), answer };
   }
 }
 

@@ -41,6 +41,23 @@ describe('runPolicyTest', () => {
     ]);
   });
 
+  it('decides denied, read-only volumes and entries that extend the default rules', () => {
+    const spec = {
+      defaultRules: { executables: { imageFiles: 'All', denied: ['/usr/bin/apt*'] } },
+      rulesByContainer: { app: { extendsDefault: true, executables: { readOnlyVolumes: 'Allow' } } },
+    };
+    const execs = [
+      { container: 'app', path: '/usr/bin/apt-get', expect: 'deny' },
+      { container: 'app', path: '/tools/run', readOnlyVolume: true, expect: 'allow' },
+      { container: 'side', path: '/tools/run', readOnlyVolume: true, expect: 'deny' },
+    ];
+    expect(run({ execs }, spec)).toEqual([
+      { title: 'app: /usr/bin/apt-get is denied' },
+      { title: 'app: /tools/run (Volume, read-only) is allowed' },
+      { title: 'side: /tools/run (Volume, read-only) is denied' },
+    ]);
+  });
+
   it.each<[string, object, object, string]>([
     ['an allowed one', { container: 'app', path: '/usr/bin/ls', expect: 'deny' }, {}, 'is on the allow-list'],
     ['a denied one', { container: 'app', path: '/x', expect: 'allow' }, {}, 'violation (Unlisted)'],

@@ -1,10 +1,20 @@
-import { type RulesByContainer, withExecutables, type ContainerRules } from '../resources/container-rules.ts';
+import {
+  type RulesByContainer,
+  extendRules,
+  withExecutables,
+  type ContainerRules,
+} from '../resources/container-rules.ts';
 import {
   entriesOf,
   LIST_NAMES,
   LISTS,
   SWITCH_NAMES,
   switchValue,
+  isPattern,
+  joinSettings,
+  type ListEntry,
+  type ListName,
+  type Settings,
   type SettingName,
 } from '../resources/rule-settings.ts';
 import { mergedRules } from './binding.ts';
@@ -95,7 +105,8 @@ export type RulesRefusal =
 export interface RuleEntries {
   readonly paths?: readonly ExecutablePath[];
   readonly patterns?: readonly PathPattern[];
-  readonly hostFiles?: boolean;
+  /** Entries of any list, and for `allowEntries` values of switches. */
+  readonly settings?: Settings;
 }
 
 /** Stands for `foreignRoot` among the changed paths and patterns. */
@@ -106,62 +117,137 @@ export type ChangedRules =
   | { readonly ok: false; readonly refusal: RulesRefusal };
 
 /**
- * Appends new entries to a container's allow-list. An unlisted container starts from a copy of the default rules;
- * `missing` is the action if there are none.
+ * Adds entries and sets switches in a container's rules. A container without an entry gets one that extends the default
+ * rules; `missing` is the action if there are none.
  */
 export function allowEntries(
   rules: RulesByContainer,
   containerName: string,
-  { paths = [], patterns = [], hostFiles = false }: RuleEntries,
+  entries: RuleEntries,
   missing: 'refuse' | 'add' = 'refuse',
 ): ChangedRules {
-  const known = rules.get(containerName) ?? rules.get(OTHER_CONTAINERS);
-  if (known === undefined && missing === 'refuse') {
-    return { ok: false, refusal: rules.size === 0 ? 'noRules' : 'unknownContainer' };
+  const found = findEntry(rules, containerName, missing);
+  if ('refusal' in found) return found;
+  const { entry, effective } = found;
+  const wanted = toSettings(entries);
+  const lists = LIST_NAMES.map((name) => {
+    const known = new Set(entriesOf(effective.executables, name));
+    return [name, entriesOf(wanted, name).filter((each) => !known.has(each))] as const;
+  }).filter(([, added]) => added.length > 0);
+  const switches = SWITCH_NAMES.filter(
+    (name) => ![undefined, effective.executables[name]].includes(wanted[name]),
+  );
+  const added: Settings = Object.fromEntries<unknown>([
+    ...lists,
+    ...switches.map((name) => [name, wanted[name]] as const),
+  ]);
+  const result = joinSettings(effective.executables, added);
+  for (const [name] of lists) {
+    const all = entriesOf(result, name);
+    const hasExcess = name !== 'allowed' && findExcessShape(all.filter(isPattern)) !== undefined;
+    if (hasExcess || all.length > MAX_PATHS_PER_CONTAINER)
+      return { ok: false, refusal: name === 'allowed' ? 'tooManyPaths' : 'tooManyPatterns' };
   }
-  if (known === undefined && rules.size >= MAX_CONTAINERS) return { ok: false, refusal: 'tooManyContainers' };
-  const before = withExecutables(known, {}).executables;
-  const allowed = [...new Set([...before.allowed, ...paths])];
-  const allowedPatterns = [...new Set([...(before.allowedPatterns ?? []), ...patterns])];
-  if (allowed.length > MAX_PATHS_PER_CONTAINER) return { ok: false, refusal: 'tooManyPaths' };
-  if (allowedPatterns.length > MAX_PATHS_PER_CONTAINER || findExcessShape(allowedPatterns) !== undefined)
-    return { ok: false, refusal: 'tooManyPatterns' };
-  const changed = [
-    ...allowed.slice(before.allowed.length),
-    ...allowedPatterns.slice(before.allowedPatterns?.length),
-    ...(hostFiles && before.foreignRoot !== 'Allow' ? [HOST_FILES] : []),
-  ];
-  const after = withExecutables(known, {
-    allowed,
-    ...(patterns.length > 0 && { allowedPatterns }),
-    ...(hostFiles && { foreignRoot: 'Allow' }),
-  });
-  return { ok: true, rules: new Map(rules).set(containerName, after), changed };
+  // An entry that extends the default rules cannot take this one back.
+  const base = added.otherMountNamespaces === 'deny' ? effective : entry;
+  return withEntry(rules, containerName, withExecutables(base, joinSettings(base.executables, added)), [
+    ...lists.flatMap(([name, each]) => each.map((one) => describeEntry(name, one))),
+    ...switches.map((name) =>
+      name === 'foreignRoot' && wanted[name] === 'Allow' ? HOST_FILES : `${name}: ${wanted[name] ?? ''}`,
+    ),
+  ]);
 }
 
-/** Removes entries from a container's allow-list, including every dated form of a volume file, since each allows it. */
+/**
+ * Removes entries from a container's lists, including every dated form of a volume file, since each allows it, and the
+ * switches that have the given value. To remove what it has from the default rules, the container gets a copy of them.
+ */
 export function denyEntries(
   rules: RulesByContainer,
   containerName: string,
-  { paths = [], patterns = [], hostFiles = false }: RuleEntries,
+  entries: RuleEntries,
 ): ChangedRules {
-  const known = rules.get(containerName) ?? rules.get(OTHER_CONTAINERS);
-  if (known === undefined) return { ok: false, refusal: rules.size === 0 ? 'noRules' : 'unknownContainer' };
-  const unwanted = new Set(Array.from(paths, (path) => lookedUpInVolume(path).path));
-  const isUnwanted = (path: ExecutablePath): boolean => unwanted.has(lookedUpInVolume(path).path);
-  const { allowedPatterns = [], foreignRoot, ...others } = known.executables;
-  const changed = [
-    ...others.allowed.filter((path) => isUnwanted(path)),
-    ...allowedPatterns.filter((pattern) => patterns.includes(pattern)),
-    ...(hostFiles && foreignRoot === 'Allow' ? [HOST_FILES] : []),
-  ];
-  const keptPatterns = allowedPatterns.filter((pattern) => !patterns.includes(pattern));
-  // Unused fields are removed, because earlier agents reject them.
-  const executables = {
-    ...others,
-    allowed: others.allowed.filter((path) => !isUnwanted(path)),
-    ...(keptPatterns.length > 0 && { allowedPatterns: keptPatterns }),
-    ...(foreignRoot !== undefined && !hostFiles && { foreignRoot }),
+  const found = findEntry(rules, containerName, 'refuse');
+  if ('refusal' in found) return found;
+  const unwanted = toSettings(entries);
+  const remove = ({ executables }: ContainerRules) => {
+    const changed: string[] = [];
+    const kept = Object.entries(executables).flatMap(([name, value]): [string, unknown][] => {
+      if (typeof value === 'string') {
+        if (value !== Reflect.get(unwanted, name)) return [[name, value]];
+        changed.push(name === 'foreignRoot' ? HOST_FILES : `${name}: ${value}`);
+        return [];
+      }
+      const list = name as ListName;
+      const toKey = (each: ListEntry) =>
+        list === 'allowed' ? lookedUpInVolume(each as ExecutablePath).path : each;
+      const keys = new Set(entriesOf(unwanted, list).map(toKey));
+      const { removed = [], left = [] } = Object.groupBy<string, ListEntry>(value, (each) =>
+        keys.has(toKey(each)) ? 'removed' : 'left',
+      );
+      changed.push(...removed.map((each) => describeEntry(list, each)));
+      // Unused fields are removed, because earlier agents reject them.
+      return left.length > 0 ? [[name, left]] : [];
+    });
+    return { changed, kept: Object.fromEntries(kept) as Settings };
   };
-  return { ok: true, rules: new Map(rules).set(containerName, { ...known, executables }), changed };
+  const isInherited = found.inherited !== undefined && remove(found.inherited).changed.length > 0;
+  const { executables: _, ...base } = isInherited ? found.effective : found.entry;
+  const { changed, kept } = remove(isInherited ? found.effective : found.entry);
+  return withEntry(rules, containerName, withExecutables(base, kept), changed);
+}
+
+/** Makes an entry extend the default rules, or gives it a copy of what it had from them. */
+export function setExtendsDefault(
+  rules: RulesByContainer,
+  containerName: string,
+  wanted: 'extend' | 'detach',
+): ChangedRules {
+  const found = findEntry(rules, containerName, 'refuse');
+  if ('refusal' in found) return found;
+  const { entry, effective } = found;
+  const isExtending = wanted === 'extend';
+  const changed = (entry.extendsDefault === true) === isExtending ? [] : [`extendsDefault: ${isExtending}`];
+  return withEntry(
+    rules,
+    containerName,
+    isExtending ? { ...entry, extendsDefault: true } : effective,
+    changed,
+  );
+}
+
+type Refused = Extract<ChangedRules, { ok: false }>;
+
+function findEntry(
+  rules: RulesByContainer,
+  containerName: string,
+  missing: 'refuse' | 'add',
+): Refused | { entry: ContainerRules; effective: ContainerRules; inherited?: ContainerRules } {
+  const defaults = rules.get(OTHER_CONTAINERS);
+  const known = rules.get(containerName);
+  if (known === undefined && defaults === undefined && missing === 'refuse')
+    return { ok: false, refusal: rules.size === 0 ? 'noRules' : 'unknownContainer' };
+  const entry = known ?? withExecutables(defaults && { extendsDefault: true }, {});
+  if (entry.extendsDefault !== true) return { entry, effective: entry };
+  return { entry, effective: extendRules(defaults, entry), ...(defaults && { inherited: defaults }) };
+}
+
+function withEntry(
+  rules: RulesByContainer,
+  name: string,
+  entry: ContainerRules,
+  changed: readonly string[],
+): ChangedRules {
+  if (changed.length === 0) return { ok: true, rules, changed };
+  const after = new Map(rules).set(name, entry);
+  const isFull = after.size - Number(after.has(OTHER_CONTAINERS)) > MAX_CONTAINERS;
+  return isFull ? { ok: false, refusal: 'tooManyContainers' } : { ok: true, rules: after, changed };
+}
+
+function toSettings({ paths = [], patterns = [], settings = {} }: RuleEntries): Settings {
+  return joinSettings(settings, { allowed: paths, allowedPatterns: patterns });
+}
+
+function describeEntry(list: ListName, entry: ListEntry): string {
+  return LISTS[list].mark === '' ? entry : `${entry} (${list})`;
 }

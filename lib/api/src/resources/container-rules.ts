@@ -1,7 +1,7 @@
 import { dnsLabel } from '../schema/kubernetes-name.ts';
 import { flag, mapOf, mapped, object, oneOf, type Check } from '../schema/validators.ts';
 import { MAX_CONTAINERS } from './limits.ts';
-import { entriesOf, LIST_NAMES, SETTING_CHECKS, SWITCHES, type Settings } from './rule-settings.ts';
+import { joinSettings, SETTING_CHECKS, SWITCHES, type Settings } from './rule-settings.ts';
 
 /** `monitor` reports what is not on the allow-list; `protect` also denies it with EPERM. */
 export type PolicyMode = (typeof POLICY_MODES)[number];
@@ -41,17 +41,10 @@ export function extendRules(
   entry: { readonly mode?: PolicyMode; readonly executables: Settings },
 ): ContainerRules {
   const { otherMountNamespaces, ...own } = entry.executables;
-  const base = defaults?.executables;
-  const lists = LIST_NAMES.filter((name) => own[name] !== undefined).map(
-    (name) => [name, [...new Set([...entriesOf(base, name), ...entriesOf(own, name)])]] as const,
-  );
+  const added = otherMountNamespaces === 'unchecked' ? entry.executables : own;
   return withExecutables(
     { ...defaults, ...(entry.mode !== undefined && { mode: entry.mode }) },
-    {
-      ...own,
-      ...Object.fromEntries(lists),
-      ...(otherMountNamespaces === 'unchecked' && { otherMountNamespaces }),
-    },
+    joinSettings(defaults?.executables ?? {}, added),
   );
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
-import { describeFileViolation, type FileFacts } from './file-state.ts';
+import type { FileFacts } from './file-state.ts';
 import { decidePath } from '../policy/matcher.ts';
 import { policyDigest } from '../policy/policy-digest.ts';
 import { simulate } from '../learning/simulation.ts';
@@ -66,7 +66,6 @@ describe('rules that compare files with the image', () => {
       false,
     ]);
     expect(isAllowedNow(changed, specOf({ imageFiles: 'All' }))).toBe(true);
-    expect(describeFileViolation(changed)).toContain('drift: Allow');
   });
 
   it.each(['Memfd', 'Unlinked', 'ForeignMount', 'Unresolved', 'Changed'] as const)(

@@ -46,25 +46,3 @@ export function toFileFacts(source: {
     ...(source.readOnlyVolume === true && { readOnlyVolume: true }),
   };
 }
-
-const ALLOW_DRIFT = 'set drift: Allow for the container and list the path';
-
-/** The cause and remedy of a violation that listing its path does not resolve, as a clause. */
-export function describeFileViolation({
-  fileState,
-  loadedAs,
-  reason,
-}: FileFacts & { readonly reason?: string }): string | undefined {
-  if (loadedAs === 'Script')
-    return 'an interpreter read this script, which is not from the image; it is never denied';
-  if (loadedAs === 'Library' && reason === 'Memfd')
-    return 'it is a memory file mapped as executable; if that is intended, set memoryFiles: Allow';
-  if (loadedAs === 'Library')
-    return 'it is a library that is not from the image; if that is intended, add it to allowedLibraries';
-  if (reason !== 'Changed') return undefined;
-  if (fileState === 'Metadata')
-    return `its mode, owner or name was changed in the container; if that is intended, ${ALLOW_DRIFT}`;
-  if (fileState === 'Modified')
-    return `it was changed in the container; if the entrypoint does that, also by chmod or chown, ${ALLOW_DRIFT}`;
-  return `it was created in the container; if that is intended, ${ALLOW_DRIFT}`;
-}

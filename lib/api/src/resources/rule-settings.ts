@@ -172,6 +172,14 @@ export function entriesOf(settings: Settings | undefined, name: ListName): reado
   return settings?.[name] ?? [];
 }
 
+/** Joins the lists. The switches of `added` override. */
+export function joinSettings(settings: Settings, added: Settings): Settings {
+  const lists = LIST_NAMES.filter((name) => added[name] !== undefined).map(
+    (name) => [name, [...new Set([...entriesOf(settings, name), ...entriesOf(added, name)])]] as const,
+  );
+  return { ...settings, ...added, ...Object.fromEntries(lists) };
+}
+
 /** All lists as the kernel stores them. */
 export function toListEntries(settings: Settings): { paths: ExecutablePath[]; patterns: PathPattern[] } {
   const entries = { paths: [...(settings.allowed ?? [])], patterns: [...(settings.allowedPatterns ?? [])] };

@@ -7,6 +7,7 @@ import {
   oneOf,
   parseWith,
   text,
+  tolerant,
   wholeNumber,
   type Check,
   type ObjectOf,
@@ -111,6 +112,9 @@ const facts = {
   origin: oneOf(EXEC_ORIGINS),
 };
 const FACTS = Object.entries<Check<unknown>>(facts);
+
+/** Reads the facts of a violation that any version wrote. */
+export const recordedFacts: Check<ExecFacts> = tolerant(object({}, facts));
 
 /** Copies the facts that are set. One with a value of a newer version is left out. */
 export function toExecFacts(source: object): ExecFacts {

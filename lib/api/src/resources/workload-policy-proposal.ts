@@ -113,7 +113,7 @@ export const observation: Check<Observation> = mapped(
   }),
 );
 
-const status: Check<WorkloadPolicyProposalStatus> = mapped(
+export const proposalStatus: Check<WorkloadPolicyProposalStatus> = mapped(
   object(
     {},
     {
@@ -146,7 +146,7 @@ const workloadPolicyProposal: Check<WorkloadPolicyProposal> = mapped(
         rulesByContainer: given.rulesByContainer ?? (new Map() as RulesByContainer),
       })),
     },
-    { status },
+    { status: proposalStatus },
   ),
   ({ metadata, spec, status }) => ({ metadata, spec, ...(status && { status }) }),
 );

@@ -2,6 +2,8 @@ import { fieldError, quote, type FieldError, type Parsed, type PathSegment } fro
 
 export interface Findings {
   readonly errors: FieldError[];
+  /** Set by {@link tolerant}. */
+  readonly isTolerant?: true;
 }
 
 /**
@@ -27,6 +29,11 @@ export function parseWith<T>(check: Check<T>, input: unknown): Parsed<T> {
   const value = check(input, [], findings);
   if (value !== null && findings.errors.length === 0) return { ok: true, value };
   return { ok: false, errors: findings.errors.slice(0, MAX_ERRORS) };
+}
+
+/** For readers of what a newer version may have written: ignores unknown fields and the limits of lists, and passes unknown words on as they are. */
+export function tolerant<T>(check: Check<T>): Check<T> {
+  return (input, at, { errors }) => check(input, at, { errors, isTolerant: true });
 }
 
 export function report(
@@ -72,6 +79,7 @@ export function oneOf<const V extends readonly string[]>(values: V): Check<V[num
   return (input, at, findings) => {
     const value = values.find((candidate) => candidate === input);
     if (value !== undefined) return value;
+    if (findings.isTolerant && typeof input === 'string' && /^[A-Za-z][\w-]{0,62}$/.test(input)) return input;
     return typeof input === 'string'
       ? report(findings, at, { message: `${quote(input)} is not known`, expected })
       : wrongType(findings, at, input, expected);
@@ -100,7 +108,7 @@ export function list<T>(
   const expected = `a list of at most ${options.max} entries`;
   return (input, at, findings) => {
     if (!Array.isArray(input)) return wrongType(findings, at, input, expected);
-    if (input.length > options.max) {
+    if (input.length > options.max && !findings.isTolerant) {
       return report(findings, at, { message: `the list has ${input.length} entries`, expected });
     }
     const values: T[] = [];
@@ -135,7 +143,7 @@ export function mapOf<T>(
   return (input, at, findings) => {
     if (!isObject(input)) return wrongType(findings, at, input, expected);
     const entries = Object.entries(input);
-    if (entries.length > options.max) {
+    if (entries.length > options.max && !findings.isTolerant) {
       return report(findings, at, { message: `the map has ${entries.length} entries`, expected });
     }
     const result = new Map<string, T>();
@@ -164,6 +172,7 @@ export function object<R extends Fields, O extends Fields>(required: R, optional
       if (value === undefined) continue;
       const check = known.get(name);
       if (check === undefined) {
+        if (findings.isTolerant) continue;
         report(findings, [...at, name], { message: 'the field is unknown', expected: `one of ${names}` });
         if (findings.errors.length > MAX_ERRORS) break;
         continue;

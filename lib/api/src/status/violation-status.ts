@@ -5,7 +5,7 @@ import {
   sequenceKey,
   type MergePosition,
 } from '../resources/merge-position.ts';
-import { decideRecorded } from '../learning/simulation.ts';
+import { asViolation, decideRecorded } from '../policy/recorded-exec.ts';
 import { mergeViolation, violationKey, type ViolationRecord, isHostFile } from '../resources/violation.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import type { WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
@@ -84,11 +84,10 @@ export function isAllowedNow(
   record: ViolationRecord,
   spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'unlistedContainers'>,
 ): boolean {
-  const { reason = 'Unlisted', fileState = 'Volume' } = record;
+  const { reason = 'Unlisted' } = record;
   const isDecidable = record.fileState !== undefined || isHostFile(record) || RULE_REASONS.has(reason);
   return (
-    isDecidable &&
-    decideRecorded({ ...spec, mode: 'protect' }, { ...record, fileState }).outcome !== 'violation'
+    isDecidable && decideRecorded({ ...spec, mode: 'protect' }, asViolation(record)).outcome !== 'violation'
   );
 }
 

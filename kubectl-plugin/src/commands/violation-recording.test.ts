@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { readRecording } from './simulate.ts';
+import { readRecording } from './violation-recording.ts';
 
 const lines = (...objects: readonly object[]): Buffer =>
   Buffer.from(objects.map((each) => `${JSON.stringify(each)}\n`).join(''));
@@ -79,6 +79,28 @@ describe('readRecording', () => {
       expect(readRecording('-', content)).toEqual([exec, exec]);
     }
     expect(() => readRecording('v', Buffer.from(`\n${line}`, 'latin1'))).toThrow('v:2: the file holds bytes');
+  });
+
+  it('reads the output of violations -o json, and counts an exec once that violates two policies', () => {
+    const exec = { containerName: 'app', executablePath: '/a', occurrences: 2 };
+    const row = { ...exec, namespace: 'shop', podName: 'web-0', id: 1 };
+    const changed = { reason: 'Changed', fileState: 'Created' };
+    const rows = [
+      { ...row, ...changed, policy: 'images' },
+      { ...row, policy: 'web' },
+    ];
+    const content = Buffer.from(JSON.stringify(rows, undefined, 2));
+    expect(readRecording('-', content)).toEqual([{ ...exec, ...changed }]);
+    expect(readRecording('-', content, { namespace: 'shop', name: 'web' })).toEqual([exec]);
+  });
+
+  it.each([
+    [' \n', 'v is empty'],
+    ['7\n', 'v:1: the entry is not a JSON object'],
+    ['[{"executablePath":"/a"}]', 'v[0]: containerName is missing'],
+    ['[{', 'v: the file is not a JSON array'],
+  ])('rejects %j', (text, message) => {
+    expect(() => readRecording('v', Buffer.from(text))).toThrow(message);
   });
 
   it('counts lines without a container ID separately', () => {

@@ -1,0 +1,44 @@
+import {
+  LIST_NAMES,
+  LISTS,
+  SWITCH_NAMES,
+  SWITCHES,
+  type Settings,
+} from '@runtime-enforcer/api/resources/rule-settings';
+import { executables } from '@runtime-enforcer/api/resources/container-rules';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { parseWith } from '@runtime-enforcer/api/schema/validators';
+import { parseExecutableArgument } from '../base/executable-argument.ts';
+import { UsageError } from '../base/plugin-error.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import type { RuleChange } from '../cluster/rule-edits.ts';
+import { updateRules } from './rule-update.ts';
+
+/** `policy set`: changes any setting of a container, written as `NAME=VALUE`, `LIST+=ENTRY` or `LIST-=ENTRY`. */
+export const setSettings: RunCommand = async (context, [operand = '', container = '', ...texts], options) => {
+  const changes = texts.map((text) => parseChange(container, text));
+  return await updateRules(context, options, { operand, verb: 'change', request: () => ({ changes }) });
+};
+
+function parseChange(container: string, text: string): RuleChange {
+  const [, name = '', operator, value = ''] = /^(\w+)([+-]?=)(.*)$/s.exec(text) ?? [];
+  if (name === 'extendsDefault' && operator === '=' && (value === 'true' || value === 'false'))
+    return { verb: value === 'true' ? 'extend' : 'detach', container, settings: {} };
+  if (Object.hasOwn(SWITCHES, name) && operator === '=')
+    return { verb: 'allow', container, settings: parseSetting(name, value) };
+  if (Object.hasOwn(LISTS, name) && operator !== '=') {
+    const settings = parseSetting(name, [parseExecutableArgument(value)]);
+    return { verb: operator === '+=' ? 'allow' : 'deny', container, settings };
+  }
+  throw new UsageError(
+    `invalid setting ${quote(text)}`,
+    `write NAME=VALUE for ${SWITCH_NAMES.join(', ')}, extendsDefault; or NAME+=ENTRY or NAME-=ENTRY for ${LIST_NAMES.join(', ')}`,
+  );
+}
+
+/** Throws a UsageError. */
+export function parseSetting(name: string, value: unknown): Settings {
+  const parsed = parseWith(executables, { [name]: value });
+  if (parsed.ok) return parsed.value;
+  throw new UsageError(parsed.errors.map(formatFieldError).join('; '));
+}

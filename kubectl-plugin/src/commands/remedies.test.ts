@@ -1,0 +1,208 @@
+import { API_VERSION, CLUSTER_POLICY_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { describe, expect, it } from 'vitest';
+import { PODS, POLICIES } from '../cluster/objects.ts';
+import { createFakeCluster, type FakeCluster } from '../testing/fake-cluster.ts';
+
+const IMAGE_ONLY = { drift: 'Deny', imageFiles: 'All' };
+const LIBRARY = { loadedAs: 'Library', fileState: 'Created', reason: 'Changed' };
+const MEMFD = { loadedAs: 'Library', fileState: 'Volume', reason: 'Memfd' };
+const CHANGED = { loadedAs: 'Program', fileState: 'Modified', reason: 'Changed' };
+
+const record = (executablePath: string, more: object = {}) => ({
+  executablePath,
+  podName: 'web-0',
+  containerName: 'app',
+  nodeName: 'node-1',
+  action: 'protect',
+  lastObservedTimestamp: '2026-01-01T00:00:00Z',
+  reason: 'Unlisted',
+  ...more,
+});
+
+function put(
+  cluster: FakeCluster,
+  name: string,
+  violations: readonly object[],
+  spec: object = {},
+  labels = {},
+) {
+  cluster.put(POLICIES, {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name, labels },
+    spec: { mode: 'protect', binding: { allPods: true }, defaultRules: { executables: IMAGE_ONLY }, ...spec },
+    status: { violations: violations.map((each, id) => ({ id, ...each })) },
+  });
+}
+
+function clusterWith(violations: readonly object[], spec: object = {}) {
+  const cluster = createFakeCluster();
+  put(cluster, 'images', violations, spec);
+  const volumeMounts = [{ name: 'flow', mountPath: '/var/run/flow', readOnly: true }];
+  cluster.put(PODS, {
+    metadata: { name: 'web-0', labels: { [POLICY_LABEL]: 'images' } },
+    spec: { containers: [{ name: 'app', volumeMounts }], volumes: [{ name: 'flow', emptyDir: {} }] },
+  });
+  return { cluster, spec: () => cluster.get(POLICIES, 'images')?.['spec'] };
+}
+
+/** Runs the first command that a text suggests. */
+async function follow(cluster: FakeCluster, text: string) {
+  const [, line = ''] = /kubectl runtime-enforcer (policy .*)$/m.exec(text) ?? [];
+  const result = await cluster.run(line.replaceAll("'", ''));
+  expect(result.stdout).toContain('Successfully updated');
+  return result;
+}
+
+describe.each<[string, object, object]>([
+  ['/tmp/_MEI00000001vDWYU2/libz.so.1', LIBRARY, { allowedLibraries: ['/tmp/_MEI*/**'] }],
+  ['/memfd:doublemapper', MEMFD, { memoryFiles: 'Allow' }],
+  ['/app/start', CHANGED, { allowed: ['/app/start'], drift: 'Allow', libraries: 'Deny' }],
+])('the violation of %s', (path, facts, executables) => {
+  it.each(['violations', `explain web-0 ${path}`])(
+    'is resolved by the command that "%s" prints',
+    async (line) => {
+      const { cluster, spec } = clusterWith([record(path, facts)]);
+      expect((await cluster.run(`explain web-0 ${path}`)).code).toBe(3);
+      const { stderr } = await follow(cluster, (await cluster.run(line)).stderr);
+      expect(stderr).toMatch(/^warning: .* may (be loaded|run)/m);
+      expect(spec()).toMatchObject({ rulesByContainer: { app: { extendsDefault: true, executables } } });
+      expect((await cluster.run(`explain web-0 ${path}`)).stdout).toContain('The exec is allowed.');
+      expect((await cluster.run('explain web-0 /tmp/copy --changed')).code).toBe(3);
+    },
+  );
+});
+
+describe('policy allow', () => {
+  const steps = Array.from({ length: 70 }, (_, n) =>
+    record('/runner/start', { containerName: `step-${n}`, fileState: 'Volume' }),
+  );
+  const library = record('/tmp/libcodec8812345678901234567.so', {
+    ...LIBRARY,
+    fileState: 'Volume',
+    reason: 'Unlisted',
+  });
+
+  it('puts what many containers share into the default rules', async () => {
+    const { cluster, spec } = clusterWith([...steps, library]);
+    expect((await cluster.run('policy allow images --from-violations')).stdout).toContain(
+      '*: added /runner/start\napp: added /tmp/libcodec*.so (allowedLibraries)\n',
+    );
+    expect(spec()).toHaveProperty('defaultRules.executables.allowed', ['/runner/start']);
+  });
+
+  it("names the containers that '*' does not reach", async () => {
+    const { cluster, spec } = clusterWith([library, ...steps.slice(0, 1)], {
+      rulesByContainer: { 'step-0': {} },
+    });
+    const { stderr } = await cluster.run('policy allow images * --from-violations');
+    expect(stderr).toContain(
+      "step-0: /runner/start: the container has its own rules, which '*' does not reach",
+    );
+    expect(spec()).toMatchObject({
+      defaultRules: { executables: { allowed: [], allowedLibraries: ['/tmp/libcodec*.so'] } },
+    });
+  });
+
+  it('allows changed programs only with consent, and says that it resolved nothing', async () => {
+    const { cluster } = clusterWith([record('/tmp/xmrig', { ...CHANGED, fileState: 'Created' })]);
+    const { stdout, stderr } = await cluster.run('policy allow images --from-violations');
+    expect(stdout).toContain('is unchanged: no violation was resolved');
+    expect(stderr).toContain('that takes --allow-drift');
+    expect((await cluster.run('policy allow images --from-violations --allow-drift')).stderr).toContain(
+      'world-writable',
+    );
+  });
+
+  it.each(['/tmp/_MEI123456/a.so', '/tmp/_MEI*/** --pattern'])(
+    'refuses %s for a library, and names what helps',
+    async (entry) => {
+      const { cluster } = clusterWith([record('/tmp/_MEI123456/a.so', LIBRARY)]);
+      const { code, stdout, stderr } = await cluster.run(`policy allow images app ${entry}`);
+      expect([code, stdout]).toEqual([1, '']);
+      await follow(cluster, stderr);
+    },
+  );
+
+  it('refuses a denied path until policy set removes it', async () => {
+    const { cluster, spec } = clusterWith([]);
+    await cluster.run('policy set images * denied+=/usr/bin/apt* readOnlyVolumes=Allow');
+    expect((await cluster.run('policy allow images app /usr/bin/apt-get')).stderr).toContain(
+      'the entry /usr/bin/apt* of denied',
+    );
+    expect((await cluster.run('policy set images app denied-=/usr/bin/apt*')).stderr).toContain(
+      'denied no longer has',
+    );
+    expect(spec()).toHaveProperty('rulesByContainer.app', {
+      executables: { ...IMAGE_ONLY, readOnlyVolumes: 'Allow', allowed: [], otherMountNamespaces: 'deny' },
+    });
+    await cluster.run('policy set images app extendsDefault=true');
+    expect((await cluster.run('explain web-0 /usr/bin/apt-get')).code).toBe(3);
+    for (const text of ['drift=deny', 'drift+=Deny', 'denied=/a', 'constructor=x'])
+      expect((await cluster.run(`policy set images app ${text}`)).code, text).toBe(2);
+  });
+});
+
+describe('explain', () => {
+  it('says where it only assumes, and knows that /var/run is /run', async () => {
+    const { cluster } = clusterWith([]);
+    expect((await cluster.run('explain web-0 /tmp/x')).stdout).toContain('It depends on the file');
+    for (const path of ['/run/flow/runner', '/var/run/flow/runner'])
+      expect((await cluster.run(`explain web-0 ${path}`)).stderr).toContain(
+        'policy allow images app /run/flow/runner',
+      );
+    await cluster.run('policy set images * readOnlyVolumes=Allow denied+=/usr/bin/dpkg');
+    expect((await cluster.run('explain web-0 /run/flow/runner')).stdout).toContain('The exec is allowed.');
+    expect((await cluster.run('explain web-0 /bin/dpkg')).stdout).toContain(
+      'if it is not a link to /usr/bin/dpkg',
+    );
+  });
+});
+
+describe('an exec that violates two policies', () => {
+  it('is listed once, as denied, and explained for both', async () => {
+    const { cluster } = clusterWith([record('/x', { ...CHANGED, action: 'monitor' })], { mode: 'monitor' });
+    put(cluster, 'managed', [record('/x', CHANGED)], {}, { [CLUSTER_POLICY_LABEL]: 'only-images' });
+    expect((await cluster.run('violations --no-headers')).stdout).toMatch(
+      /^managed,images +0,0 .* protect .*\/x\n$/,
+    );
+    expect((await cluster.run('explain web-0 /x')).stdout).toContain(
+      'yes: only-images, as WorkloadPolicy managed',
+    );
+    const { stdout } = await cluster.run('explain web-0 /x -o json');
+    expect(JSON.parse(stdout)).toMatchObject({ outcome: 'denied', violates: ['images', 'managed'] });
+  });
+});
+
+describe('a status of a newer version', () => {
+  it.each([{ reason: 'BadParent', parentPath: '/bin/sh' }, { loadedAs: 'Module' }])(
+    'is shown with %j, and does not pass',
+    async (more) => {
+      const { cluster } = clusterWith([record('/usr/bin/id', more)]);
+      expect((await cluster.run('violations -o wide')).stdout).toMatch(/BadParent|\(module\)/);
+      expect((await cluster.run('simulate images')).code).toBe(3);
+      expect((await cluster.run('explain web-0 /usr/bin/id')).code).toBe(3);
+    },
+  );
+
+  it.each(['violations', 'simulate images', 'policy allow images --from-violations'])(
+    'fails %s if it cannot be read',
+    async (line) => {
+      const { code, stderr } = await clusterWith([record('/a', { occurrences: 'many' })]).cluster.run(line);
+      expect(code).toBe(1);
+      expect(stderr).toContain('cannot be read');
+      expect(stderr).not.toContain('No violations');
+    },
+  );
+});
+
+it('simulate counts libraries and programs separately', async () => {
+  const { cluster } = clusterWith([
+    record('/a', CHANGED),
+    record('/b.so', LIBRARY),
+    record('/c.so', LIBRARY),
+  ]);
+  const { stdout } = await cluster.run('simulate images');
+  expect(stdout).toContain('/b.so (library)\n');
+  expect(stdout).toContain('1 executable (1 exec) and 2 libraries (2 loads) would be denied');
+});

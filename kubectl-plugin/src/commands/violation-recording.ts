@@ -1,0 +1,122 @@
+import type { CountedExec } from '@runtime-enforcer/api/learning/simulation';
+import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
+import { recordedFacts, type Violation } from '@runtime-enforcer/api/resources/violation';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { decodeText } from '@runtime-enforcer/api/schema/text-file';
+import { isObject, parseWith } from '@runtime-enforcer/api/schema/validators';
+import { textOf, unchecked } from '../base/kube-types.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
+
+const SOURCES =
+  'set --recorded to a violation file of the agent, the output of "violations -o json", "violations" or "proposal"';
+
+interface Entry {
+  /** `FILE:LINE`, or `FILE[INDEX]` in an array. */
+  readonly place: string;
+  readonly json: unknown;
+}
+
+/**
+ * Parses the agent's violation output, which is JSON lines, or the array that `violations -o json` prints. Entries
+ * without an `executablePath` are skipped. Counts are cumulative, so the last entry for each container, path and `action`
+ * wins. An exec that violates several policies counts once.
+ *
+ * @param policy skips the entries of other policies; an empty namespace matches any
+ */
+export function readRecording(
+  file: string,
+  content: Buffer,
+  policy?: { readonly namespace: string; readonly name: string },
+  note?: Terminal['note'],
+): readonly CountedExec[] {
+  const execs = new Map<
+    string,
+    { readonly file: string; readonly policyName: string; readonly exec: CountedExec }
+  >();
+  const entries = readEntries(escapeUnprintable(file), content);
+  let violations = 0;
+  for (const { place, json } of entries) {
+    const entry = unchecked<Violation & { policy: string }>(json);
+    const executablePath = textOf(entry.executablePath);
+    if (executablePath === '') continue;
+    violations++;
+    const containerName = textOf(entry.containerName).trim();
+    if (containerName === '') throw new PluginError(`${place}: containerName is missing`);
+    if (executablePath.length > 2 * MAX_PATH_TEXT_CHARACTERS)
+      throw new PluginError(`${place}: executablePath is too long`);
+    if (!isDnsLabel(containerName))
+      note?.(`warning: ${place}: containerName ${quote(containerName)} is not a container's name`);
+    const policyName = textOf(entry.policyName ?? entry.policy);
+    if (isOther(policy?.name, policyName) || isOther(policy?.namespace, textOf(entry.namespace))) continue;
+    const occurrences = entry.occurrences === undefined ? 1 : Number(textOf(entry.occurrences));
+    const isCount = Number.isSafeInteger(occurrences) && occurrences > 0;
+    if (!isCount)
+      note?.(`warning: ${place}: occurrences is not a positive whole number; the line counts once`);
+    const facts = parseWith(
+      recordedFacts,
+      Object.fromEntries(Object.entries(entry).filter(([, value]) => Boolean(value))),
+    );
+    if (!facts.ok) throw new PluginError(`${place}: ${facts.errors.map(formatFieldError).join('; ')}`);
+    const { origin: _origin, ...known } = facts.value;
+    const container =
+      textOf(entry.containerId) || (entry.podName ? [entry.namespace, entry.podName, containerName] : place);
+    const fileKey = JSON.stringify([container, executablePath]);
+    const exec = { containerName, executablePath, occurrences: isCount ? occurrences : 1, ...known };
+    // Only the agent's lines repeat a record; they are the ones with a container ID.
+    const key = entry.containerId ? JSON.stringify([fileKey, policyName, entry.action]) : place;
+    execs.set(key, { file: fileKey, policyName, exec });
+  }
+  if (violations === 0 && entries.length > 0)
+    note?.(`warning: no entry of ${escapeUnprintable(file)} has an executablePath`);
+  const all = [...execs.values()];
+  // The policy that knows the file's state, and then the one that saw it most often.
+  const speakers = new Map(
+    all
+      .toSorted(
+        ({ exec: one }, { exec: other }) =>
+          Number('fileState' in one) - Number('fileState' in other) || one.occurrences - other.occurrences,
+      )
+      .map((each) => [each.file, each.policyName]),
+  );
+  return all.filter((each) => speakers.get(each.file) === each.policyName).map(({ exec }) => exec);
+}
+
+function readEntries(file: string, content: Buffer): readonly Entry[] {
+  const { text, error } = decodeText(content);
+  if (error) throw new PluginError(`${file}:${error.line}: ${error.message}`, 'save it as UTF-8');
+  if (text.trim() === '') throw new PluginError(`${file} is empty`, SOURCES);
+  const entries = text.trimStart().startsWith('[')
+    ? [parseJson(text, `${file}: the file is not a JSON array`)]
+        .flat()
+        .map((json, index) => ({ place: `${file}[${index}]`, json }))
+    : text.split('\n').flatMap((line, index) => {
+        const place = `${file}:${index + 1}`;
+        const problem = `${place}: the line is not JSON; expected one object per line`;
+        return line.trim() === ''
+          ? []
+          : [{ place, json: parseJson(withoutCellQuotes(line.trim()), problem) }];
+      });
+  const odd = entries.find(({ json }) => !isObject(json));
+  if (odd !== undefined) throw new PluginError(`${odd.place}: the entry is not a JSON object`, SOURCES);
+  return entries;
+}
+
+function parseJson(text: string, problem: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw new PluginError(problem, SOURCES, { cause });
+  }
+}
+
+function isOther(wanted: string | undefined, given: string): boolean {
+  return wanted !== undefined && wanted !== '' && given !== '' && given !== wanted;
+}
+
+/** A spreadsheet saves each line as a CSV cell: in quotes, with the inner quotes doubled. */
+function withoutCellQuotes(line: string): string {
+  return /^"(\{"".*\})"[,;]*$/.exec(line)?.[1]?.replaceAll('""', '"') ?? line;
+}

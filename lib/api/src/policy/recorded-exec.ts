@@ -1,0 +1,54 @@
+import { parseExecutablePath, type ExecutableKind } from '../paths/executable-path.ts';
+import { toFileFacts, type FileFacts } from '../resources/file-state.ts';
+import { hasValidFacts, isHostFile, type ViolationReason } from '../resources/violation.ts';
+import { decide, toAttempt, type DecidingSpec, type Decision, type MatcherStep } from './matcher.ts';
+
+/** An exec as a violation or an observation describes it. */
+export interface RecordedExec extends FileFacts {
+  readonly containerName: string;
+  /** Display text, also for paths that cannot be allowed, such as a deleted file. */
+  readonly executablePath: string;
+  /** The reason, if it was a violation. Some reasons do not depend on the allow-list. */
+  readonly reason?: ViolationReason;
+  readonly foreignRoot?: boolean;
+}
+
+const KIND_BY_REASON = new Map<string | undefined, ExecutableKind>([
+  ['Memfd', 'memfd'],
+  ['Unlinked', 'deleted'],
+  ['ForeignMount', 'foreignMount'],
+]);
+const PATHLESS_REASONS = new Set<string | undefined>(['Unresolved', 'TooLong', 'NoScratch']);
+
+/** The path by which a list can name the file, also a deleted one. */
+export function listablePath({ executablePath }: RecordedExec) {
+  const path = parseExecutablePath(executablePath.replace(/ \(deleted\)$/, ''));
+  return path.ok ? path.value : undefined;
+}
+
+/** Whether this version knows the facts that the decision depends on. */
+export function isUnderstood({ reason, fileState, loadedAs }: RecordedExec): boolean {
+  return hasValidFacts({ reason, fileState, loadedAs });
+}
+
+/** A file whose state was not recorded counts as unchanged. An exec with a fact of a newer version stays a violation. */
+export function decideRecorded(policy: DecidingSpec, exec: RecordedExec, steps?: MatcherStep[]): Decision {
+  const { containerName, executablePath, reason } = exec;
+  const isOpaque = PATHLESS_REASONS.has(reason) || !isUnderstood(exec);
+  const kind = KIND_BY_REASON.get(reason) ?? (executablePath.endsWith(' (deleted)') ? 'deleted' : 'file');
+  // Even without a path, the matcher decides whether the container is restricted.
+  const attempt = toAttempt(containerName, isOpaque ? undefined : listablePath(exec), {
+    ...(reason === 'Changed' && { fileState: 'Modified' }),
+    ...(isUnderstood(exec) && toFileFacts(exec)),
+    kind,
+    mountNamespace: reason === 'OtherMountNamespace' ? 'other' : 'own',
+    foreignRoot: isHostFile(exec),
+  });
+  const decision = decide(policy, attempt, undefined, steps);
+  return decision.outcome === 'violation' && isOpaque && reason ? { ...decision, reason } : decision;
+}
+
+/** A file that caused a violation is not assumed to be the image's. */
+export function asViolation<T extends RecordedExec>(exec: T): T {
+  return { fileState: exec.reason === 'Changed' ? 'Modified' : 'Volume', ...exec };
+}

@@ -1,0 +1,108 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import type { ExecutablePath } from '../paths/executable-path.ts';
+import { generatedPattern } from '../paths/generated-name.ts';
+import { FILE_STATES, FILE_USES } from '../resources/file-state.ts';
+import { SWITCHES } from '../resources/rule-settings.ts';
+import { VIOLATION_REASONS } from '../resources/violation.ts';
+import { policyWith } from '../testing/rules-example.ts';
+import { asViolation, decideRecorded, type RecordedExec } from './recorded-exec.ts';
+import { describeRemedy, findRemedy } from './remedy.ts';
+import { allowEntries, writtenRules } from './rule-changes.ts';
+
+const UUID = '123e4567-e89b-12d3-a456-426614174000';
+const specOf = (executables: object) =>
+  policyWith({ extendsDefault: true }, { defaultRules: { executables } }).spec;
+const IMAGE_ONLY = specOf({ drift: 'Deny', imageFiles: 'All' });
+
+describe('generatedPattern', () => {
+  it.each([
+    ['/tmp/_MEI00000001vDWYU2/lib-dynload/_ssl.cpython-311-x86_64-linux-gnu.so', '/tmp/_MEI*/**'],
+    ['/data/_MEIabcdef/libz.so.1', '/data/_MEI*/**'],
+    ['/root/.cache/JNA/temp/jna8042173596168780042.tmp', '/root/.cache/JNA/temp/jna*.tmp'],
+    ['/tmp/jna-3506402/jna8042173596168780042.tmp', '/tmp/jna-*/jna*.tmp'],
+    [
+      '/tmp/libnetty_transport_native_epoll_x86_645122100664082345429.so',
+      '/tmp/libnetty_transport_native_epoll_x86_*.so',
+    ],
+    [`/tmp/snappy-1.1.10-${UUID}-libsnappyjava.so`, '/tmp/snappy-1.1.10-*-libsnappyjava.so'],
+    [`/work/${UUID}/lib.so`, '/work/*/lib.so'],
+    ['/tmp/tmp.Ab3dE9xQ2z', '/tmp/tmp.*'],
+    ['/tmp/tmpk3j_9x2a.so', '/tmp/tmp*.so'],
+    ['/tmp/ffiabcxyz', '/tmp/ffi*'],
+    ['/var/tmp/plugin-x7Kq2P.so', '/var/tmp/plugin-*.so'],
+    ['/dev/shm/runnerQ8zk1B', '/dev/shm/run*'],
+    ['/tmp/libSomeThing.so', undefined],
+    ['/tmp/libEGL.so.1', undefined],
+    ['/tmp/xmrig', undefined],
+    ['/opt/jdk-21.0.2+13/bin/java', undefined],
+    ['/nix/store/0c5kqyxw1a2b3c4d-glibc/lib/libc.so', undefined],
+    ['/usr/bin/12345678901234', undefined],
+    ['/tmp/*12345678901234', undefined],
+  ])('%s: %s', (path, pattern) => {
+    expect(generatedPattern(path as ExecutablePath, { isCreated: false, hasSiblings: true })).toBe(pattern);
+  });
+});
+
+describe('findRemedy', () => {
+  const library = { loadedAs: 'Library', fileState: 'Created', reason: 'Changed' } as const;
+
+  it.each<[string, Partial<RecordedExec>, object | string]>([
+    ['/tools/run', { fileState: 'Volume' }, { allowed: ['/tools/run'] }],
+    [`/work/${UUID}/run`, { fileState: 'Volume' }, { allowedPatterns: ['/work/*/run'] }],
+    ['/tmp/a.so (deleted)', { ...library, reason: 'Unlinked' }, { allowedLibraries: ['/tmp/a.so'] }],
+    ['/memfd:vmem', { ...library, fileState: 'Volume', reason: 'Memfd' }, { memoryFiles: 'Allow' }],
+    ['/bin/ip', { reason: 'ForeignMount', foreignRoot: true }, { foreignRoot: 'Allow' }],
+    ['/app/run', { reason: 'Changed' }, { allowed: ['/app/run'], drift: 'Allow', libraries: 'Deny' }],
+    ['/memfd:x', { reason: 'Memfd' }, 'no rule can allow it'],
+    ['/app/a.py', { ...library, loadedAs: 'Script' }, 'never denied'],
+  ])('%s, %j', (executablePath, facts, expected) => {
+    const exec = { containerName: 'app', executablePath, ...facts };
+    if (typeof expected === 'string') expect(describeRemedy(exec)).toContain(expected);
+    else expect(findRemedy(IMAGE_ONLY, exec)).toEqual({ kind: 'change', settings: expected });
+  });
+
+  it('lets the matcher allow the exec, also under the next generated name', () => {
+    const switches = Object.entries(SWITCHES).map(
+      ([name, { off, on }]) => [name, fc.constantFrom(off, on)] as const,
+    );
+    const rules = fc.record(
+      { ...Object.fromEntries(switches), denied: fc.constant(['/opt/d*']) },
+      { requiredKeys: [] },
+    );
+    const facts = fc.record(
+      {
+        reason: fc.constantFrom(...VIOLATION_REASONS),
+        fileState: fc.constantFrom(...FILE_STATES),
+        loadedAs: fc.constantFrom(...FILE_USES),
+        foreignRoot: fc.boolean(),
+        readOnlyVolume: fc.boolean(),
+      },
+      { requiredKeys: [] },
+    );
+    const template = fc.constantFrom(
+      '/bin/a',
+      '/opt/d',
+      '/tmp/x#.so',
+      '/tmp/_MEI#/a/b',
+      '/v/lib#.so (deleted)',
+    );
+    const number = fc.bigInt({ min: 10n ** 12n, max: 10n ** 19n }).map(String);
+    let changes = 0;
+    fc.assert(
+      fc.property(rules, facts, template, number, number, (executables, known, path, first, next) => {
+        const spec = specOf(executables);
+        const exec = { containerName: 'app', executablePath: path.replace('#', first), ...known };
+        const remedy = findRemedy(spec, exec);
+        if (remedy.kind !== 'change') return;
+        changes++;
+        const changed = allowEntries(writtenRules(spec), 'app', { settings: remedy.settings });
+        const after = { ...spec, rulesByContainer: changed.ok ? changed.rules : new Map() };
+        const executablePath = known.fileState === 'Image' ? exec.executablePath : path.replace('#', next);
+        expect(decideRecorded(after, asViolation({ ...exec, executablePath })).outcome).not.toBe('violation');
+      }),
+      { numRuns: 1_000 },
+    );
+    expect(changes).toBeGreaterThan(100);
+  });
+});

@@ -1,0 +1,171 @@
+import { generatedPattern } from '../paths/generated-name.ts';
+import { findPattern, type PathPattern } from '../paths/path-pattern.ts';
+import { extendRules, withExecutables } from '../resources/container-rules.ts';
+import { isChanged } from '../resources/file-state.ts';
+import {
+  isEnabled,
+  parseMarkedEntry,
+  SWITCH_NAMES,
+  SWITCHES,
+  type Settings,
+} from '../resources/rule-settings.ts';
+import { rulesOf } from './binding.ts';
+import type { DecidingSpec } from './matcher.ts';
+import {
+  asViolation,
+  decideRecorded,
+  isUnderstood,
+  listablePath,
+  type RecordedExec,
+} from './recorded-exec.ts';
+
+export type Remedy =
+  | { readonly kind: 'allowed' }
+  /** `settings` are added to the rules of the container. */
+  | { readonly kind: 'change'; readonly settings: Settings }
+  /** `why` is a clause. */
+  | { readonly kind: 'none'; readonly why: string };
+
+interface KnownCause {
+  readonly matches: (exec: RecordedExec) => boolean;
+  /** How to change the application so that the policy need not be changed, as a clause. */
+  readonly advice: string;
+}
+
+/** The suite of real applications shows each piece of advice to work. */
+const KNOWN_CAUSES: readonly KnownCause[] = [
+  {
+    matches: named(/^\/memfd:doublemapper\b/),
+    advice: '.NET needs no memory file with the environment variable DOTNET_EnableWriteXorExecute=0',
+  },
+];
+
+/** The narrowest change of a policy that lets a violation pass at the next start, also under a new generated name. */
+export function findRemedy(spec: DecidingSpec, violation: RecordedExec): Remedy {
+  const exec = asViolation(violation);
+  const decision = decideRecorded(spec, exec);
+  if (decision.outcome !== 'violation') return { kind: 'allowed' };
+  if (!isUnderstood(exec)) return none('this version does not know its cause; update the plugin');
+  if (exec.loadedAs === 'Script')
+    return none('an interpreter read this script, which is not from the image; it is never denied');
+  const rules = rulesOf(spec, exec.containerName);
+  if (decision.reason === 'Denied') {
+    const entry = findDenied(rules?.executables, exec) ?? exec.executablePath;
+    return none(`the entry ${entry} of denied forbids it, whatever else allows it`);
+  }
+  const settings = candidates(exec, rules?.executables).find((executables) => {
+    const rulesByContainer = new Map([[exec.containerName, extendRules(rules, { executables })]]);
+    return decideRecorded({ ...spec, rulesByContainer }, exec).outcome !== 'violation';
+  });
+  return settings === undefined
+    ? none(`no rule can allow it (${decision.reason})`)
+    : { kind: 'change', settings };
+}
+
+/** From narrow to wide. */
+function candidates(exec: RecordedExec, current: Settings | undefined): Settings[] {
+  const listings = listingsOf(exec);
+  // Otherwise the checks of mapped files would follow drift.
+  const drift: Settings = {
+    drift: 'Allow',
+    ...(current?.libraries === undefined && isEnabled(current, 'libraries') && { libraries: 'Deny' }),
+  };
+  return [
+    ...listings,
+    { memoryFiles: 'Allow' },
+    { foreignRoot: 'Allow' },
+    drift,
+    ...listings.map((listing) => ({ ...listing, ...drift })),
+    { otherMountNamespaces: 'unchecked' },
+  ];
+}
+
+function listingsOf(exec: RecordedExec): Settings[] {
+  const path = listablePath(exec);
+  if (path === undefined) return [];
+  const isLibrary = exec.loadedAs === 'Library';
+  const file = { isCreated: exec.fileState === 'Created', hasSiblings: isLibrary };
+  const pattern = exec.fileState === 'Image' ? undefined : generatedPattern(path, file);
+  const program: Settings = pattern === undefined ? { allowed: [path] } : { allowedPatterns: [pattern] };
+  // In allowedLibraries a star is always a wildcard.
+  const library = parseMarkedEntry(pattern ?? path);
+  return isLibrary && library.ok && !path.includes('*')
+    ? [{ allowedLibraries: [library.value] }, program]
+    : [program];
+}
+
+function findDenied(settings: Settings | undefined, exec: RecordedExec): string | undefined {
+  const path = listablePath(exec);
+  const patterns = settings?.denied?.filter((entry): entry is PathPattern => entry.includes('*'));
+  return settings?.denied?.find((entry) => entry === path) ?? (path && findPattern(patterns, path));
+}
+
+/** What a change sets, such as `allowedLibraries: /tmp/jna*.tmp`. */
+function formatSettings(settings: Settings): string {
+  return Object.entries(settings)
+    .map(([name, value]) => `${name}: ${[value].flat().join(', ')}`)
+    .join(', ');
+}
+
+/** What added settings allow beyond single files, as clauses. */
+export function describeOpenings(settings: Settings): string[] {
+  const libraries = settings.allowedLibraries?.filter((entry) => entry.includes('*')) ?? [];
+  const weakened = SWITCH_NAMES.filter(
+    (name) => settings[name] === SWITCHES[name][SWITCHES[name].effect === 'permits' ? 'on' : 'off'],
+  );
+  return [
+    ...(settings.allowedPatterns ?? []).map((pattern) => `any file that matches ${pattern} may run`),
+    ...libraries.map((pattern) => `any file that matches ${pattern} may be loaded as code`),
+    ...weakened.map((name) => SWITCHES[name].opens),
+  ];
+}
+
+/** How to change the application instead of the policy, if the cause is a known one. */
+export function findAdvice(exec: RecordedExec): string | undefined {
+  return KNOWN_CAUSES.find(({ matches }) => matches(exec))?.advice;
+}
+
+/**
+ * The cause and remedy of a violation, as a clause. Undefined if it is allowed now, or needs only its path listed.
+ * Without the policy, it assumes the rules that the violation implies.
+ */
+export function describeRemedy(exec: RecordedExec, spec = impliedSpec(exec)): string | undefined {
+  if (listablePath(exec) === undefined && (exec.reason ?? 'Unlisted') === 'Unlisted') return undefined;
+  const remedy = findRemedy(spec, exec);
+  if (remedy.kind === 'allowed') return undefined;
+  if (remedy.kind === 'none') return remedy.why;
+  if (Object.keys(remedy.settings).join() === 'allowed') return undefined;
+  const advice = findAdvice(exec);
+  const openings = describeOpenings(remedy.settings);
+  const change = `${formatSettings(remedy.settings)}${openings.length > 0 ? `, so that ${openings.join(' and ')}` : ''}`;
+  return `${describeCause(exec, remedy.settings)}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
+}
+
+function describeCause({ loadedAs, reason, fileState }: RecordedExec, settings: Settings): string {
+  if (settings.foreignRoot !== undefined) return 'it is a host file';
+  if (settings.otherMountNamespaces !== undefined) return 'it ran in another mount namespace';
+  if (reason === 'Memfd') return 'it is a memory file mapped as executable';
+  if (loadedAs === 'Library') return 'it is a library that is not from the image';
+  if (settings.drift === undefined) return 'its name is generated';
+  if (fileState === 'Created') return 'it was created in the container';
+  return fileState === 'Metadata'
+    ? 'its mode, owner or name was changed in the container'
+    : 'it was changed in the container, which chmod and chown also do';
+}
+
+function impliedSpec(exec: RecordedExec): DecidingSpec {
+  const path = listablePath(exec);
+  const defaultRules = withExecutables(undefined, {
+    ...((exec.loadedAs !== undefined || isChanged(asViolation(exec).fileState)) && { drift: 'Deny' }),
+    ...(exec.reason === 'Denied' && path !== undefined && { denied: [path] }),
+  });
+  return { mode: 'protect', unlistedContainers: 'allow', rulesByContainer: new Map(), defaultRules };
+}
+
+function named(path: RegExp): KnownCause['matches'] {
+  return ({ executablePath }) => path.test(executablePath);
+}
+
+function none(why: string): Remedy {
+  return { kind: 'none', why };
+}
