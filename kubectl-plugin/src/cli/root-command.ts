@@ -178,7 +178,7 @@ export const ROOT: CommandSpec = {
         },
         {
           flags: '--image <image>',
-          help: "with --nodes: the agent's image (default: the installed one, or the chart's)",
+          help: "with --nodes: the agent's image (default: the one that npm run images builds)",
         },
         { flags: '-l, --selector <selector>', help: 'with --nodes: check only the nodes with these labels' },
         {

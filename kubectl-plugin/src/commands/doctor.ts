@@ -3,8 +3,7 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
-import { findComponents } from '../cluster/components.ts';
-import { ignoreForbidden, listObjects, NODES } from '../cluster/objects.ts';
+import { listObjects, NODES } from '../cluster/objects.ts';
 import { runtimeLines } from '../doctor/agent-checks.ts';
 import { bySeverity, diagnose } from '../doctor/diagnose.ts';
 import type { Finding } from '../doctor/facts.ts';
@@ -82,8 +81,8 @@ const examineNodes: Examine = async ({ connect, flags, interruption }, options) 
   const nodes = await listObjects(client, NODES, undefined, selector);
   if (nodes.length === 0)
     throw new PluginError(`no node matches ${selector}`, 'kubectl get nodes --show-labels');
-  const [agent] = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
-  const image = options.text('image') ?? agent?.spec?.containers[0]?.image ?? DEFAULT_IMAGE;
+  // Never the image of a pod in the cluster: a tenant can label a pod as an agent, and the check is privileged.
+  const image = options.text('image') ?? DEFAULT_IMAGE;
   const signal = interruption();
   const results = await checkNodes(nodes, { client, image, namespace: flags.namespace, signal }).catch(
     (error: unknown) => {

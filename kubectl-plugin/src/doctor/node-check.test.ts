@@ -1,7 +1,8 @@
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { expect, it } from 'vitest';
 import { createCheckPod } from './node-check-pod.ts';
-import { mergeNodeFindings, parseCheckOutput } from './node-check.ts';
+import { checkNodes, mergeNodeFindings, parseCheckOutput } from './node-check.ts';
 
 const OUTPUT = `ok       kernel     Kernel 6.12.
 limited  hook       This kernel preempts.
@@ -48,4 +49,29 @@ it.each([
     status: { nodeInfo: { containerRuntimeVersion, kubeletVersion } },
   };
   expect(createCheckPod(node, 'agent').spec?.volumes?.at(-1)?.hostPath).toEqual({ path });
+});
+
+it('deletes its pods and its namespace when it is interrupted, and skips a node that is not ready', async () => {
+  const interruption = new AbortController();
+  const requests: string[] = [];
+  const client: ApiClient = {
+    async request({ method = 'GET', path }) {
+      requests.push(`${method} ${path}`);
+      if (path.endsWith('/pods')) interruption.abort();
+      return await Promise.resolve({ metadata: { name: 'check' } });
+    },
+    stream: async () => await Promise.reject(new Error('no log is read')),
+  };
+  const nodes: KubeObject[] = ['False', 'True'].map((status) => ({
+    metadata: { name: status },
+    status: { conditions: [{ type: 'Ready', status }] },
+  }));
+  const check = { client, image: 'agent', namespace: undefined, signal: interruption.signal };
+  await expect(checkNodes(nodes, check)).rejects.toMatchObject({ name: 'AbortError' });
+  expect(requests).toEqual([
+    'POST /api/v1/namespaces',
+    'POST /api/v1/namespaces/check/pods',
+    'DELETE /api/v1/namespaces/check/pods/check',
+    'DELETE /api/v1/namespaces/check',
+  ]);
 });
