@@ -36,7 +36,7 @@ interface CustomResourceDefinition {
   };
 }
 
-/** Reads every CRD of a chart, the kinds with shorter names first. */
+/** Reads every CRD of a chart, the namespaced kinds first. */
 export function readResourceDefinitions(chart: string): ResourceDefinition[] {
   const directory = join(chart, 'templates/crd');
   const files = readdirSync(directory).filter((file) => file.endsWith('.yaml'));
@@ -52,7 +52,7 @@ export function readResourceDefinitions(chart: string): ResourceDefinition[] {
       schema: version.schema.openAPIV3Schema,
     };
   });
-  return definitions.toSorted((one, other) => one.kind.length - other.kind.length);
+  return definitions.toSorted((one, other) => Number(other.isNamespaced) - Number(one.isNamespaced));
 }
 
 /** The schema of the items of a list or the values of a map, with its step in a path. Other nodes are their own element. */

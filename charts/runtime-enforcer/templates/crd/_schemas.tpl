@@ -181,6 +181,7 @@ properties:
     format: date-time
   occurrences:
     type: integer
+    description: How often the same pod, container, executable and action occurred.
     format: int64
     minimum: 0
     default: 1
@@ -201,6 +202,7 @@ properties:
     maxLength: 253
   action:
     type: string
+    description: monitor means that the executable ran, protect that it was denied.
     enum:
       - monitor
       - protect
@@ -272,6 +274,7 @@ properties:
     maximum: 4194304
   uid:
     type: integer
+    description: The user ID of the latest occurrence.
     format: int64
     minimum: 0
     maximum: 4294967295

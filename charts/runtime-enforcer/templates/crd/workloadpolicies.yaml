@@ -80,6 +80,7 @@ spec:
                     It has no effect with binding.allPods.
                 binding:
                   type: object
+                  description: How the policy reaches pods that do not name it.
                   properties:
                     workload:
                       type: object
@@ -122,28 +123,34 @@ spec:
               properties:
                 observedGeneration:
                   type: integer
+                  description: The generation of the policy that this status describes.
                   format: int64
                   minimum: 0
                 phase:
                   type: string
+                  description: Failed if a node has failed, Transitioning while one has other rules or there is no node, and otherwise Ready.
                   enum:
                     - Ready
                     - Failed
                     - Transitioning
                 totalNodes:
                   type: integer
+                  description: The nodes with an agent, or with pods of the policy.
                   format: int32
                   minimum: 0
                 successfulNodes:
                   type: integer
+                  description: The nodes whose kernel holds the current rules and mode.
                   format: int32
                   minimum: 0
                 failedNodes:
                   type: integer
+                  description: The nodes with the code Failed or Missing.
                   format: int32
                   minimum: 0
                 transitioningNodes:
                   type: integer
+                  description: The nodes that still hold other rules or another mode.
                   format: int32
                   minimum: 0
                 nodesWithIssues:
@@ -209,6 +216,7 @@ spec:
                   default: 0
                 activeViolationCount:
                   type: integer
+                  description: The number of records in violations.
                   format: int32
                   minimum: 0
                   default: 0

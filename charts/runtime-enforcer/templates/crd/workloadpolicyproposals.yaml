@@ -67,6 +67,7 @@ spec:
                       executablePath: {{- include "runtime-enforcer.schema.path" . | nindent 24 }}
                       count:
                         type: integer
+                        description: The number of observed execs.
                         format: int64
                         minimum: 1
                       firstSeen:

@@ -96,7 +96,6 @@ export const FIELD_VERSIONS = {
       path: 'spec.defaultRules.executables.readOnlyVolumes',
       since: '0.2.0',
     },
-    { kind: 'ClusterWorkloadPolicy', plural: 'clusterworkloadpolicies', path: 'spec', since: '0.2.0' },
     {
       kind: 'WorkloadPolicyProposal',
       plural: 'workloadpolicyproposals',
@@ -163,5 +162,6 @@ export const FIELD_VERSIONS = {
       path: 'spec.rulesByContainer.*.extendsDefault',
       since: '0.2.0',
     },
+    { kind: 'ClusterWorkloadPolicy', plural: 'clusterworkloadpolicies', path: 'spec', since: '0.2.0' },
   ],
 };
