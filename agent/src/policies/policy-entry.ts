@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { toError } from '@runtime-enforcer/api/base/errors';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import {
   rulesDigest,
@@ -37,18 +38,21 @@ interface InForce {
   readonly settings: RuleSettings;
 }
 
+/** What the policy source last reported. A `rejection` is why the latest version is not used. */
+type PolicyPhase =
+  /** No valid version yet. */
+  | { readonly kind: 'new'; readonly rejection?: Error }
+  | { readonly kind: 'applied'; readonly rejection?: Error }
+  /** Loaded by the previous agent, and not yet reported. */
+  | { readonly kind: 'inherited'; readonly rejection?: undefined }
+  /** Deleted, and retained for its running containers. With a rejection, it was created again. */
+  | { readonly kind: 'removed'; readonly rejection?: Error };
+
 export interface PolicyEntry {
   readonly key: string;
   readonly rules: Map<string, PolicyRule>;
   mode: PolicyMode;
-  /** A valid version has been applied at least once. */
-  known: boolean;
-  /** The policy is deleted, and retained for its running containers. */
-  removed: boolean;
-  /** Loaded by the previous agent, and not yet confirmed by the policy source. */
-  inherited: boolean;
-  /** Why the latest version was rejected. A previous one may be in force. */
-  refusal: Error | undefined;
+  phase: PolicyPhase;
   state: PolicyState | undefined;
   turn: Promise<unknown>;
   turns: number;
@@ -60,19 +64,19 @@ export interface WantedRule {
   readonly settings: RuleSettings;
 }
 
-/** The state of all policies. Changes run inside `inTurn`, except that containers release rules at any time. */
+/** The state of all policies. Changes run inside `serialized`, except that containers release rules at any time. */
 export interface PolicyEntries {
   get(key: string): PolicyEntry | undefined;
   ensure(key: string, mode: PolicyMode): PolicyEntry;
   /** Serializes the actions of one policy. */
-  inTurn<T>(entry: PolicyEntry, action: () => Promise<T>): Promise<T>;
+  serialized<T>(entry: PolicyEntry, action: () => Promise<T>): Promise<T>;
   /** Sets the desired state. Takes over one reference to each allow-list. */
-  want(entry: PolicyEntry, mode: PolicyMode, rules: readonly WantedRule[]): void;
+  setDesired(entry: PolicyEntry, mode: PolicyMode, rules: readonly WantedRule[]): void;
   /** Writes the policy words. All allow-lists must be loaded. Never throws. */
   enforce(entry: PolicyEntry): PolicyState;
   fail(entry: PolicyEntry, error: Error, mode?: PolicyMode): PolicyState;
   /** Rejects the latest version and keeps the previous desired state. */
-  refuse(entry: PolicyEntry, error: Error, mode?: PolicyMode): PolicyState;
+  reject(entry: PolicyEntry, error: Error, mode?: PolicyMode): PolicyState;
   remove(entry: PolicyEntry): void;
   drop(entry: PolicyEntry, rule: PolicyRule): void;
   /** Adopts a policy ID of the previous agent. Takes over the reference to the allow-list. */
@@ -97,6 +101,11 @@ export interface PolicyEntries {
   settled(): Promise<void>;
 }
 
+/** Whether the entry only serves containers that are already bound. */
+export function isRetained({ phase }: PolicyEntry): boolean {
+  return phase.kind === 'removed' || phase.kind === 'inherited';
+}
+
 export function ruleOf(entry: PolicyEntry, container: string): PolicyRule | undefined {
   return [container, DEFAULT_RULES, UNLISTED]
     .map((name) => entry.rules.get(name))
@@ -113,14 +122,14 @@ export function createPolicyEntries(parts: {
   const { lists, words, grace, log, countFailure } = parts;
   const entries = new Map<string, PolicyEntry>();
   const inForce = new Map<AllowList, number>();
-  const leaving = new Set<Promise<unknown>>();
+  const removals = new Set<Promise<unknown>>();
   const lacking = new Set<PolicyEntry>();
   let hasRoomAgain = false;
   /** Undefined after a change. The states are read every second while a controller watches. */
   let states: Map<string, PolicyState> | undefined;
 
   /** Tracks a background removal. */
-  const leave = (work: Promise<boolean>): void => {
+  const trackRemoval = (work: Promise<boolean>): void => {
     const done = work
       .then((madeRoom) => {
         hasRoomAgain ||= madeRoom;
@@ -129,8 +138,8 @@ export function createPolicyEntries(parts: {
         countFailure('list_removal');
         log.error({ err: error }, 'failed to remove an unused allow-list from the BPF maps');
       })
-      .finally(() => leaving.delete(done));
-    leaving.add(done);
+      .finally(() => removals.delete(done));
+    removals.add(done);
   };
   const setCurrent = (rule: PolicyRule, next: InForce | undefined): void => {
     const before = rule.current;
@@ -140,7 +149,7 @@ export function createPolicyEntries(parts: {
     const left = (inForce.get(before.list) ?? 1) - 1;
     if (left === 0) inForce.delete(before.list);
     else inForce.set(before.list, left);
-    leave(lists.release(before.list));
+    trackRemoval(lists.release(before.list));
   };
   const clear = (ids: readonly number[]): void => {
     for (const id of ids) guardWord(() => words.clear(id));
@@ -154,8 +163,7 @@ export function createPolicyEntries(parts: {
     }
   };
   const forget = (entry: PolicyEntry): void => {
-    const isGone = entry.removed && entry.refusal === undefined && entry.rules.size === 0;
-    if (entry.turns > 0 || !isGone) return;
+    if (entry.turns > 0 || entry.rules.size > 0 || !isRetained(entry) || entry.phase.rejection) return;
     entries.delete(entry.key);
     states = undefined;
   };
@@ -180,15 +188,15 @@ export function createPolicyEntries(parts: {
     entry.rules.delete(rule.container);
     clear(rule.ids);
     const ids = [...rule.ids];
-    leave(
+    trackRemoval(
       grace.passed().then(() => {
         for (const id of ids) words.free(id);
         return ids.length > 0;
       }),
     );
     setCurrent(rule, undefined);
-    leave(lists.release(rule.wanted));
-    if (entry.removed && entry.refusal === undefined) describe(entry, 'retained', entry.mode);
+    trackRemoval(lists.release(rule.wanted));
+    if (isRetained(entry) && !entry.phase.rejection) describe(entry, 'retained', entry.mode);
     else if (entry.state) describe(entry, entry.state.state, entry.state.mode, entry.state.message);
     forget(entry);
   };
@@ -207,10 +215,7 @@ export function createPolicyEntries(parts: {
         key,
         rules: new Map(),
         mode,
-        known: false,
-        removed: false,
-        inherited: false,
-        refusal: undefined,
+        phase: { kind: 'new' },
         state: undefined,
         turn: Promise.resolve(),
         turns: 0,
@@ -218,7 +223,7 @@ export function createPolicyEntries(parts: {
       entries.set(key, entry);
       return entry;
     },
-    async inTurn(entry, action) {
+    async serialized(entry, action) {
       entry.turns++;
       const turn = entry.turn.then(action);
       entry.turn = turn.catch(() => undefined);
@@ -229,11 +234,8 @@ export function createPolicyEntries(parts: {
         forget(entry);
       }
     },
-    want(entry, mode, wanted) {
-      entry.removed = false;
-      entry.inherited = false;
-      entry.refusal = undefined;
-      entry.known = true;
+    setDesired(entry, mode, wanted) {
+      entry.phase = { kind: 'applied' };
       entry.mode = mode;
       for (const rule of entry.rules.values()) rule.named = false;
       for (const { container, list, settings } of wanted) {
@@ -242,7 +244,7 @@ export function createPolicyEntries(parts: {
           add(entry, { container, wanted: list, wantedSettings: settings, ids: [] });
           continue;
         }
-        leave(lists.release(rule.wanted));
+        trackRemoval(lists.release(rule.wanted));
         rule.wanted = list;
         rule.wantedSettings = settings;
         rule.named = true;
@@ -278,7 +280,7 @@ export function createPolicyEntries(parts: {
             });
           }
         }
-        return fail(entry, error instanceof Error ? error : new Error(String(error)));
+        return fail(entry, toError(error));
       }
       for (const rule of changed) {
         lists.share(rule.wanted);
@@ -288,15 +290,13 @@ export function createPolicyEntries(parts: {
       return describe(entry, 'ready', entry.mode);
     },
     fail,
-    refuse(entry, error, mode) {
-      entry.refusal = error;
-      entry.inherited = false;
+    reject(entry, error, mode) {
+      const { kind } = entry.phase;
+      entry.phase = { kind: kind === 'inherited' ? 'removed' : kind, rejection: error };
       return fail(entry, error, mode);
     },
     remove(entry) {
-      entry.removed = true;
-      entry.inherited = false;
-      entry.refusal = undefined;
+      entry.phase = { kind: 'removed' };
       lacking.delete(entry);
       for (const rule of Array.from(entry.rules.values())) if (rule.users === 0) drop(entry, rule);
       describe(entry, 'retained', entry.state?.mode ?? entry.mode);
@@ -313,10 +313,10 @@ export function createPolicyEntries(parts: {
       } else {
         const { current: already } = rule;
         guardWord(() => words.write(id, wordOf(already)));
-        leave(lists.release(list));
+        trackRemoval(lists.release(list));
       }
-      if (entry.state === undefined) entry.removed = entry.inherited = true;
-      if (entry.removed) describe(entry, 'retained', word.mode);
+      if (entry.phase.kind === 'new' && !entry.phase.rejection) entry.phase = { kind: 'inherited' };
+      if (isRetained(entry)) describe(entry, 'retained', word.mode);
       return rule;
     },
     isInForce: (list) => inForce.has(list),
@@ -352,9 +352,9 @@ export function createPolicyEntries(parts: {
       for (const { key, state } of entries.values()) if (state !== undefined) states.set(key, state);
       return states;
     },
-    isUnloading: () => leaving.size > 0,
+    isUnloading: () => removals.size > 0,
     async settled() {
-      while (leaving.size > 0) await Promise.all(leaving);
+      while (removals.size > 0) await Promise.all(removals);
     },
   };
 }

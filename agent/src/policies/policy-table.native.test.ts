@@ -382,6 +382,20 @@ describe('policy table', () => {
       await next.settled();
     });
 
+    it('does not take a policy for deleted if a container inherits it while it is loaded', async () => {
+      await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
+      const { policyId } = used(await table.acquire('shop/web', 'app'));
+      const next = await makeTable();
+      const applied = next.apply(examplePolicy('web', { app: ['/bin/b'] }));
+      // Writing the allow-list takes a turn of the event loop, and these take none.
+      for (let i = 0; i < 10; i++) await Promise.resolve();
+      expect(next.inherit('shop/web', 'app', policyId)?.policyId).toBe(policyId);
+      await applied;
+      next.complete();
+      expect((await next.acquire('shop/web', 'app')).kind).toBe('enforced');
+      await next.settled();
+    });
+
     it('keeps the list of a policy that was removed meanwhile, until its container ends', async () => {
       await table.apply(examplePolicy('web', { app: ['/bin/a'] }, { mode: 'monitor' }));
       const { policyId } = used(await table.acquire('shop/web', 'app'));

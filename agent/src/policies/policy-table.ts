@@ -2,7 +2,7 @@ import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules
 import { toNodeRules, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
 import { comparesWithImage } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { describeError } from '@runtime-enforcer/api/base/errors';
+import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { FileChecks } from '../kernel/file-checks.ts';
@@ -17,6 +17,7 @@ import { createPathInterner } from './path-interner.ts';
 import { createPatternHints } from './pattern-hints.ts';
 import {
   createPolicyEntries,
+  isRetained,
   ruleOf,
   type PolicyEntries,
   type PolicyEntry,
@@ -140,7 +141,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       const error = (await attachChecks(entry)) ?? (await loadLists(entry, evict));
       if (error !== undefined) return entries.fail(entry, error);
       const state = entries.enforce(entry);
-      return entry.refusal === undefined ? state : entries.fail(entry, entry.refusal);
+      return entry.phase.rejection ? entries.fail(entry, entry.phase.rejection) : state;
     } finally {
       fileChecks?.require(entry, undefined);
     }
@@ -148,7 +149,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
 
   const retryWaiting = (): void => {
     for (const entry of entries.takeRetries())
-      void entries.inTurn(entry, () => reconcile(entry, isInUse(entry)));
+      void entries.serialized(entry, () => reconcile(entry, isInUse(entry)));
   };
 
   const repeats = new WeakMap<PolicyUse, () => PolicyUse>();
@@ -167,15 +168,15 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
         return rule.current?.settings.enabled.some(comparesWithImage) === true;
       },
       get stale() {
-        return !entry.removed && ruleOf(entry, containerName) !== rule;
+        return !isRetained(entry) && ruleOf(entry, containerName) !== rule;
       },
       release() {
         if (!held) return;
         held = false;
         rule.users--;
         // A crashed container may restart before the policies are known.
-        const isKept = entry.inherited && !isComplete;
-        if (rule.users === 0 && !isKept && (entry.removed || !rule.named)) {
+        const isKept = entry.phase.kind === 'inherited' && !isComplete;
+        if (rule.users === 0 && !isKept && (isRetained(entry) || !rule.named)) {
           entries.drop(entry, rule);
           void entries.settled().then(retryWaiting);
         }
@@ -189,7 +190,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
     apply(policy) {
       const { namespace, name } = policy.metadata;
       const entry = entries.ensure(`${namespace}/${name}`, policy.spec.mode);
-      return entries.inTurn(entry, async () => {
+      return entries.serialized(entry, async () => {
         await begin();
         const taken = toNodeRules(policy.spec).map((rule) => ({
           container: rule.container,
@@ -201,9 +202,9 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
           const path = longPath(tooLong.list.paths) ?? 0;
           const message = tooLongMessage(tooLong.container, paths.text(path), paths.byteLength(path), tables);
           for (const { list } of taken) void lists.release(list);
-          return entries.refuse(entry, new Error(message), policy.spec.mode);
+          return entries.reject(entry, new Error(message), policy.spec.mode);
         }
-        entries.want(entry, policy.spec.mode, taken);
+        entries.setDesired(entry, policy.spec.mode, taken);
         const state = await reconcile(entry, isInUse(entry));
         void entries.settled().then(retryWaiting);
         return state;
@@ -211,12 +212,12 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
     },
     refuse(namespacedName, message) {
       const entry = entries.ensure(namespacedName, 'monitor');
-      return entries.inTurn(entry, () => Promise.resolve(entries.refuse(entry, new Error(message))));
+      return entries.serialized(entry, () => Promise.resolve(entries.reject(entry, new Error(message))));
     },
     async remove(namespacedName) {
       const entry = entries.get(namespacedName);
       if (entry === undefined) return;
-      await entries.inTurn(entry, () => {
+      await entries.serialized(entry, () => {
         entries.remove(entry);
         return Promise.resolve();
       });
@@ -232,17 +233,17 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       if (entry === undefined) return { kind: 'unknown' };
       // Waits only if no version of the rule is in force.
       if (ruleOf(entry, containerName)?.current === undefined) {
-        await entries.inTurn(entry, async () => {
-          const isWanting = !entry.removed && (entry.known || entry.refusal === undefined);
-          if (isWanting && ruleOf(entry, containerName)?.current === undefined) await reconcile(entry, true);
+        await entries.serialized(entry, async () => {
+          if (entry.phase.kind === 'applied' && ruleOf(entry, containerName)?.current === undefined) await reconcile(entry, true);
         });
       }
       const rule = ruleOf(entry, containerName);
-      const isInherited = entry.inherited && !isComplete && rule !== undefined;
-      if (entry.removed && entry.refusal === undefined && !isInherited) return { kind: 'unknown' };
-      if (rule === undefined && entry.known && !entry.removed) return { kind: 'unrestricted' };
+      const { kind, rejection } = entry.phase;
+      if (kind === 'inherited' && (isComplete || rule === undefined)) return { kind: 'unknown' };
+      if (kind === 'removed' && rejection === undefined) return { kind: 'unknown' };
+      if (kind === 'applied' && rule === undefined) return { kind: 'unrestricted' };
       const id = rule?.ids[0];
-      if ((entry.removed && !isInherited) || rule?.current === undefined || id === undefined) {
+      if (kind === 'removed' || rule?.current === undefined || id === undefined) {
         return { kind: 'failed', message: entry.state?.message ?? 'it is not in the kernel' };
       }
       const mode = rule.current.settings.ownMode ?? rule.current.mode;
@@ -255,12 +256,12 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       const rule = known && ruleOf(known, containerName);
       if (claim.kind === 'claimed') {
         // Containers of different names share the ID of `defaultRules`, which an inherited policy does not show.
-        const expected = known?.inherited === true ? known.rules.get(claim.rule.container) : rule;
+        const expected = known?.phase.kind === 'inherited' ? known.rules.get(claim.rule.container) : rule;
         return known !== undefined && claim.rule === expected
           ? useOf(known, expected, containerName, policyId)
           : undefined;
       }
-      if (known?.known === true && !known.removed && rule === undefined) return undefined;
+      if (known?.phase.kind === 'applied' && rule === undefined) return undefined;
       const entry = known ?? entries.ensure(namespacedName, claim.word.mode);
       const adopted = entries.adopt(entry, rule, containerName, policyId, claim.word, claim.list);
       inheritance.claimed(policyId, adopted);
@@ -361,7 +362,7 @@ function createListLoader(entries: PolicyEntries, lists: AllowLists, tables: All
       for (const list of wanted()) {
         if (list.id !== 0 && !entries.isInForce(list)) await lists.unload(list);
       }
-      return failed.reason instanceof Error ? failed.reason : new Error(String(failed.reason));
+      return toError(failed.reason);
     }
     return undefined;
   };
