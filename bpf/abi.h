@@ -74,6 +74,10 @@ enum container_flag {
 	CONTAINER_HAS_NEXT = 16,
 	/* The writable mounts in container_extensions are known. */
 	CONTAINER_MOUNTS_CHECKED = 32,
+	/* Its policy applies to all pods, of the namespace or of the cluster. Only the next agent reads
+	   these. */
+	CONTAINER_BY_NAMESPACE = 64,
+	CONTAINER_BY_CLUSTER = 128,
 };
 
 /* From this bit on, container.flags holds the device of the container's root; 0 unless that is an overlay. */

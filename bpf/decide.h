@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR MIT) */
-/* The decision: container, policy, path, one lookup. */
+/* The decision: container, policies, path, one lookup for each policy. */
 #ifndef RUNTIME_ENFORCER_DECIDE_H
 #define RUNTIME_ENFORCER_DECIDE_H
 
+#include "allow_list.h"
 #include "events.h"
 #include "image.h"
 #include "path.h"
-#include "pattern.h"
 #include "self_test.h"
 
 #define EPERM 1
@@ -28,24 +28,6 @@ enum attachment {
 	ATTACHED_FMOD_RET, /* the only one, or the first of three */
 	ATTACHED_COPY,	   /* only denies what the first one was skipped for */
 };
-
-/* Is the path in the list? The key is built in place: the list's id goes in front of the text. */
-static __always_inline bool is_listed(struct scratch *scratch, __u32 list)
-{
-	__u32 start = scratch->start;
-
-	if (start >= PATH_ROOM)
-		return false;
-
-	void *key = scratch->text + PATH_START_MIN + start - LIST_ID_BYTES;
-	__u32 bytes = LIST_ID_BYTES + PATH_ROOM - start;
-
-	*(__u32 *)key = list;
-
-	__u32 *entry = find_allowed(key, bytes, LIST_ID_BYTES + PATH_ROOM);
-
-	return entry && (*entry != ALLOWED_IF_SHORTENED || scratch->shortened);
-}
 
 static __always_inline void count_reason(__u32 reason)
 {
@@ -91,9 +73,9 @@ static __always_inline bool is_host_file(struct exec *exec, __u32 reason)
 	return BPF_CORE_READ(mount, mnt_ns, ns.inum) == host_mount_namespace;
 }
 
-/* Reports the executable to the agent. For a container with a policy, `enforce` has counted the outcome. */
-static __always_inline int learn(struct exec *exec, struct found *found, struct scratch *scratch,
-				 __u32 scratch_id)
+/* Reports the executable to the agent. For a container with a policy, the caller counts the outcome. */
+static __always_inline void learn(struct exec *exec, struct found *found, struct scratch *scratch,
+				  __u32 scratch_id)
 {
 	__u32 slot = found->slot;
 	__u32 reason = build_path(scratch, scratch_id, exec->bprm->file, exec->namespace);
@@ -103,11 +85,11 @@ static __always_inline int learn(struct exec *exec, struct found *found, struct 
 	} else if (reason || exec->other_namespace) {
 		/* what can never match is never proposed */
 		if (found->container->policy)
-			return ALLOW;
+			return;
 		if (!exec->other_namespace)
 			count_reason(reason);
 		count(OUTCOME_UNBOUND);
-		return ALLOW;
+		return;
 	}
 
 	struct container_counters *counters = bpf_map_lookup_elem(&container_counters, &slot);
@@ -117,78 +99,18 @@ static __always_inline int learn(struct exec *exec, struct found *found, struct 
 	if (!found->container->policy)
 		count(OUTCOME_LEARNED);
 	send_record(scratch_id, slot, 0, REPORT(EVENT_LEARNED, MODE_NONE, reason));
-	return ALLOW;
 }
 
-static __always_inline int violation(struct linux_binprm *bprm, __u32 scratch_id, __u32 slot, __u64 policy,
-				     __u32 mode, __u32 reason, enum attachment attachment)
+/* Counts the outcome of an exec and answers it. */
+static __always_inline int conclude(struct exec *exec, __u32 outcome)
 {
-	bool allowed = mode == MODE_MONITOR;
-
-	if (is_check_only(bprm)) {
-		if (is_primary(attachment))
-			count(OUTCOME_CHECK_ONLY);
-		return answer(allowed);
-	}
-	if (!is_primary(attachment)) {
-		if (allowed)
-			return ALLOW;
+	if (is_primary(exec->attachment)) {
+		count(is_check_only(exec->bprm) ? OUTCOME_CHECK_ONLY : outcome);
+	} else if (outcome == OUTCOME_DENIED && !is_check_only(exec->bprm)) {
 		count(OUTCOME_CAUGHT_BY_COPY);
+		count(OUTCOME_DENIED);
 	}
-
-	struct container_counters *counters = bpf_map_lookup_elem(&container_counters, &slot);
-
-	if (counters)
-		__sync_fetch_and_add(&counters->violations, 1);
-	count_reason(reason & 255);
-	count(allowed ? OUTCOME_MONITORED : OUTCOME_DENIED);
-	send_record(scratch_id, slot, (__u32)policy, REPORT(EVENT_VIOLATION, mode, reason));
-	return answer(allowed);
-}
-
-static __always_inline int allow(struct linux_binprm *bprm, __u32 outcome, enum attachment attachment)
-{
-	if (is_primary(attachment))
-		count(is_check_only(bprm) ? OUTCOME_CHECK_ONLY : outcome);
-	return ALLOW;
-}
-
-static __always_inline bool has_flag(__u64 policy, enum policy_flag flag)
-{
-	return policy >> POLICY_FLAGS_SHIFT & flag;
-}
-
-/* Global, so that the verifier reads it once. */
-__attribute__((noinline)) int is_monitor_window_open(__u32 policy_id)
-{
-	__u64 *end = bpf_map_lookup_elem(&monitor_windows, &policy_id);
-
-	return end && bpf_ktime_get_boot_ns() < *end;
-}
-
-/* The container's mode under the node's override. A missing policy protects. */
-static __always_inline __u32 mode_of(struct container *container, __u64 policy, struct settings *node)
-{
-	if (node->override == OVERRIDE_MONITOR || (policy >> POLICY_MODE_SHIFT & 255) == MODE_MONITOR)
-		return MODE_MONITOR;
-	if (has_flag(policy, POLICY_HAS_MONITOR_WINDOW) && container->flags & CONTAINER_CANARY &&
-	    is_monitor_window_open(container->policy))
-		return MODE_MONITOR;
-	return MODE_PROTECT;
-}
-
-/* The word of the container's policy; 0 if the policy is missing. */
-static __always_inline __u64 policy_of(struct container *container)
-{
-	__u32 id = container->policy;
-	__u64 *word = bpf_map_lookup_elem(&policies, &id);
-
-	return word ? *word : 0;
-}
-
-static __always_inline bool allows_other_namespaces(__u64 policy)
-{
-	return has_flag(policy, POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED);
+	return answer(outcome != OUTCOME_DENIED);
 }
 
 /*
@@ -196,19 +118,18 @@ static __always_inline bool allows_other_namespaces(__u64 policy)
  * it came from, so the exec is denied if either denies it. For the first, every exec is a violation unless it
  * allows other mount namespaces. Returns whether that is at least as strict as any answer of the second.
  */
-static __always_inline bool is_cgroup_stricter(struct container *by_cgroup, struct container *by_namespace,
-					       struct settings *node)
+static __always_inline bool is_cgroup_stricter(struct found *by_cgroup, struct found *by_namespace,
+					       __u32 override)
 {
-	__u64 policy = policy_of(by_cgroup);
+	struct container *first = by_cgroup->container, *second = by_namespace->container;
 
-	if (!by_cgroup->policy || allows_other_namespaces(policy))
-		return false;
 	/* one container that is being bound again, now with its mount namespace */
-	if (!by_cgroup->mount_namespace &&
-	    (!by_namespace->cgroup || by_namespace->cgroup == by_cgroup->cgroup))
+	if (!first->mount_namespace && (!second->cgroup || second->cgroup == first->cgroup))
 		return false;
-	return mode_of(by_cgroup, policy, node) == MODE_PROTECT || !by_namespace->policy ||
-	       mode_of(by_namespace, policy_of(by_namespace), node) == MODE_MONITOR;
+
+	__u32 mode = strictest_mode(by_cgroup->slot, override, POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED);
+
+	return mode != MODE_NONE && mode >= (__u32)strictest_mode(by_namespace->slot, override, 0);
 }
 
 /* Finds the container whose policy decides. False for a task of no container. */
@@ -230,7 +151,7 @@ static __always_inline bool find_container(struct exec *exec, struct found *foun
 		return has_cgroup;
 	}
 	if (has_cgroup && by_namespace.container &&
-	    is_cgroup_stricter(found->container, by_namespace.container, exec->node)) {
+	    is_cgroup_stricter(found, &by_namespace, exec->node->override)) {
 		exec->other_namespace = true;
 		return true;
 	}
@@ -238,30 +159,6 @@ static __always_inline bool find_container(struct exec *exec, struct found *foun
 		count(OUTCOME_ESCAPED_CGROUP);
 	*found = by_namespace;
 	return true;
-}
-
-/* Without a buffer for the path, the exec is a violation that is counted and has no record. */
-static __always_inline int without_scratch(struct exec *exec, struct found *found)
-{
-	__u32 slot = found->slot;
-	struct container_counters *counters = bpf_map_lookup_elem(&container_counters, &slot);
-	bool monitored = mode_of(found->container, policy_of(found->container), exec->node) == MODE_MONITOR;
-
-	count(OUTCOME_NO_SCRATCH);
-	if (!found->container->policy)
-		return allow(exec->bprm, OUTCOME_UNBOUND, exec->attachment);
-	if (exec->node->override == OVERRIDE_OFF)
-		return allow(exec->bprm, OUTCOME_OVERRIDDEN, exec->attachment);
-	if (counters)
-		__sync_fetch_and_add(&counters->violations, 1);
-	count(monitored ? OUTCOME_MONITORED : OUTCOME_DENIED);
-	return answer(monitored);
-}
-
-static __always_inline bool is_allowed_path(struct scratch *scratch, __u32 scratch_id, __u64 policy)
-{
-	return is_listed(scratch, (__u32)policy) ||
-	       (has_flag(policy, POLICY_HAS_PATTERNS) && matches_pattern(scratch_id, (__u32)policy));
 }
 
 /* The kernel refuses writes to the file since the exec opened it, so its content cannot change any more. */
@@ -275,57 +172,146 @@ static __always_inline __u32 state_of(struct linux_binprm *bprm, struct containe
 	return read_file_state((__u64)BPF_CORE_READ(bprm, file, f_inode), root_device(container));
 }
 
-static __always_inline int enforce(struct exec *exec, struct found *found, struct scratch *scratch,
-				   __u32 scratch_id)
+static __always_inline bool is_on_read_only_volume(struct exec *exec, struct found *found)
 {
-	struct container *container = found->container;
 	struct linux_binprm *bprm = exec->bprm;
-	__u32 other_namespace = exec->other_namespace;
-	__u64 policy = policy_of(container);
-	__u32 reason;
 
-	if (exec->node->override == OVERRIDE_OFF)
-		return allow(bprm, OUTCOME_OVERRIDDEN, exec->attachment);
-	if (other_namespace && allows_other_namespaces(policy))
-		return allow(bprm, OUTCOME_UNCHECKED, exec->attachment);
+	return is_read_only_volume(found->slot, (__u64)mount_of(BPF_CORE_READ(bprm, file, f_path.mnt)));
+}
 
-	if (has_flag(policy, POLICY_ALLOWS_IMAGE_FILES) && !other_namespace) {
-		if (is_unchanged(bprm, container))
-			return allow(bprm, OUTCOME_ALLOWED, exec->attachment);
-		/* the root is no overlay; the agent reports the container as not enforceable */
-		if (!root_device(container))
-			return allow(bprm, OUTCOME_UNCHECKED, exec->attachment);
+/* An outcome that no policy gives. */
+#define UNDECIDED OUTCOME_UNTRACKED
+#define EXEMPTING_FLAGS (POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED | POLICY_ALLOWS_IMAGE_FILES)
+
+/* The outcome if a policy lets the file run whatever its path is, or UNDECIDED. */
+static __always_inline __u32 exemption(struct exec *exec, struct found *found, __u64 policy)
+{
+	if (exec->other_namespace)
+		return has_flag(policy, POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED) ? OUTCOME_UNCHECKED
+										 : UNDECIDED;
+	if (!has_flag(policy, POLICY_ALLOWS_IMAGE_FILES))
+		return UNDECIDED;
+	if (is_unchanged(exec->bprm, found->container))
+		return OUTCOME_ALLOWED;
+	/* the root is no overlay; the agent reports the container as not enforceable */
+	if (!root_device(found->container))
+		return OUTCOME_UNCHECKED;
+	if (has_flag(policy, POLICY_ALLOWS_READ_ONLY_VOLUMES) && is_on_read_only_volume(exec, found))
+		return OUTCOME_ALLOWED;
+	return UNDECIDED;
+}
+
+/* Reports that an exec violates one policy, and returns the outcome. */
+static __always_inline __u32 violation(struct exec *exec, struct found *found, struct binding *binding,
+				       __u32 scratch_id, __u32 reason)
+{
+	__u32 mode = mode_of(binding, exec->node->override);
+	__u32 outcome = mode == MODE_MONITOR ? OUTCOME_MONITORED : OUTCOME_DENIED;
+
+	if (is_check_only(exec->bprm) || (!is_primary(exec->attachment) && mode == MODE_MONITOR))
+		return outcome;
+	if (has_flag(binding->policy, POLICY_DENIES_DRIFT | POLICY_ALLOWS_IMAGE_FILES)) {
+		__u32 state = state_of(exec->bprm, found->container);
+
+		if (reason == REASON_UNLISTED && state >= FILE_CREATED)
+			reason = REASON_CHANGED;
+		if (state == FILE_VOLUME && !exec->other_namespace && is_on_read_only_volume(exec, found))
+			reason |= OF_READ_ONLY_VOLUME;
+		reason |= OF_FILE(state, USE_PROGRAM);
 	}
+	count_violation(binding->slot);
+	count_reason(reason & 255);
+	send_record(scratch_id, binding->slot, (__u32)binding->policy, REPORT(EVENT_VIOLATION, mode, reason));
+	return outcome;
+}
 
-	/* the path is wanted for the record too, whatever the reason */
-	reason = build_path(scratch, scratch_id, bprm->file, exec->namespace);
+/* The outcome under one policy. `reason` is the result of build_path. */
+static __always_inline __u32 check_path(struct exec *exec, struct found *found, struct binding *binding,
+					struct scratch *scratch, __u32 scratch_id, __u32 reason)
+{
+	__u64 policy = binding->policy;
+	__u32 denied = REASON_NONE;
+
+	if (has_flag(policy, POLICY_HAS_DENIED | EXEMPTING_FLAGS)) {
+		if (has_flag(policy, POLICY_HAS_DENIED))
+			denied = denied_reason(scratch_id, policy, reason);
+
+		__u32 outcome = denied ? UNDECIDED : exemption(exec, found, policy);
+
+		if (outcome != UNDECIDED)
+			return outcome;
+	}
 	if (!policy) {
 		reason = REASON_NO_POLICY;
-	} else if (!reason && !other_namespace) {
+	} else if (!(reason | denied | exec->other_namespace)) {
 		if (is_allowed_path(scratch, scratch_id, policy) &&
-		    (!has_flag(policy, POLICY_DENIES_DRIFT) || is_unchanged(bprm, container) ||
-		     state_of(bprm, container) < FILE_CREATED))
-			return allow(bprm, OUTCOME_ALLOWED, exec->attachment);
+		    (!has_flag(policy, POLICY_DENIES_DRIFT) || is_unchanged(exec->bprm, found->container) ||
+		     state_of(exec->bprm, found->container) < FILE_CREATED))
+			return OUTCOME_ALLOWED;
 		reason = REASON_UNLISTED;
 	} else {
 		bool host_file = is_host_file(exec, reason);
 
-		if (host_file && has_flag(policy, POLICY_ALLOWS_HOST_FILES))
-			return allow(bprm, OUTCOME_UNCHECKED, exec->attachment);
-		if (other_namespace)
+		if (denied == REASON_DENIED)
+			reason = denied;
+		else if (host_file && has_flag(policy, POLICY_ALLOWS_HOST_FILES))
+			return OUTCOME_UNCHECKED;
+		else if (exec->other_namespace)
 			reason = REASON_OTHER_MOUNT_NAMESPACE;
 		if (host_file)
 			reason |= OF_HOST_FILE;
 	}
-	if (has_flag(policy, POLICY_DENIES_DRIFT | POLICY_ALLOWS_IMAGE_FILES)) {
-		__u32 state = state_of(bprm, container);
+	return violation(exec, found, binding, scratch_id, reason);
+}
 
-		if (reason == REASON_UNLISTED && state >= FILE_CREATED)
-			reason = REASON_CHANGED;
-		reason |= OF_FILE(state, USE_PROGRAM);
+/* The outcome if no policy needs the path. Otherwise UNDECIDED, and `binding` is the first one that does. */
+static __always_inline __u32 check_without_path(struct exec *exec, struct found *found,
+						struct binding *binding)
+{
+	__u32 outcome = UNDECIDED;
+
+	if (!found->container->policy)
+		return OUTCOME_UNBOUND;
+	if (exec->node->override == OVERRIDE_OFF)
+		return OUTCOME_OVERRIDDEN;
+	FOR_EACH_BINDING (binding) {
+		if (!has_flag(binding->policy, EXEMPTING_FLAGS) ||
+		    has_flag(binding->policy, POLICY_HAS_DENIED))
+			return UNDECIDED;
+		outcome = exemption(exec, found, binding->policy);
+		if (outcome == UNDECIDED)
+			break;
 	}
-	return violation(bprm, scratch_id, found->slot, policy, mode_of(container, policy, exec->node),
-			 reason, exec->attachment);
+	return outcome;
+}
+
+/*
+ * An exec must pass `binding` and every further policy. The outcome is that of the strictest violation, or
+ * else that of the last policy.
+ */
+static __always_inline __u32 check_with_path(struct exec *exec, struct found *found, struct binding *binding,
+					     struct scratch *scratch, __u32 scratch_id)
+{
+	__u32 reason = build_path(scratch, scratch_id, exec->bprm->file, exec->namespace);
+	__u32 outcome = UNDECIDED;
+
+	FOR_EACH_BINDING (binding) {
+		__u32 own = check_path(exec, found, binding, scratch, scratch_id, reason);
+
+		if (own == OUTCOME_DENIED || (outcome != OUTCOME_DENIED && outcome != OUTCOME_MONITORED))
+			outcome = own;
+	}
+	return outcome;
+}
+
+/* Without a buffer for the path, the exec is a violation of each remaining policy. It has no record. */
+static __always_inline __u32 check_without_scratch(struct exec *exec, struct binding *binding)
+{
+	bool monitored = strictest_mode(binding->slot, exec->node->override, 0) == MODE_MONITOR;
+
+	FOR_EACH_BINDING (binding)
+		count_violation(binding->slot);
+	return monitored ? OUTCOME_MONITORED : OUTCOME_DENIED;
 }
 
 static __always_inline bool is_learned(struct exec *exec, struct container *container)
@@ -334,20 +320,35 @@ static __always_inline bool is_learned(struct exec *exec, struct container *cont
 	       !is_check_only(exec->bprm);
 }
 
-static __always_inline int decide(struct exec *exec, struct found *found, struct scratch *scratch,
-				  __u32 scratch_id)
+static __always_inline int decide(struct exec *exec, struct found *found, __u32 scratch_id)
 {
 	if (exec->other_namespace && is_runtime_bootstrap(exec->task, exec->node))
-		return allow(exec->bprm, OUTCOME_BOOTSTRAP, exec->attachment);
-	if (found->container->policy) {
-		if (enforce(exec, found, scratch, scratch_id) != ALLOW)
-			return answer(false);
-		if (!is_learned(exec, found->container))
-			return ALLOW;
-	} else if (!is_learned(exec, found->container)) {
-		return allow(exec->bprm, OUTCOME_UNBOUND, exec->attachment);
+		return conclude(exec, OUTCOME_BOOTSTRAP);
+
+	struct binding binding = first_binding(found);
+	__u32 outcome = check_without_path(exec, found, &binding);
+
+	if (outcome != UNDECIDED && !is_learned(exec, found->container))
+		return conclude(exec, outcome);
+
+	bool is_claimed = exec->attachment == ATTACHED_LSM;
+	struct scratch *scratch =
+	    is_claimed ? scratch_claim(found->slot, &scratch_id) : scratch_by_id(scratch_id);
+	int result = ALLOW;
+
+	if (!scratch) {
+		count(OUTCOME_NO_SCRATCH);
+		return conclude(exec, outcome == UNDECIDED ? check_without_scratch(exec, &binding) : outcome);
 	}
-	return learn(exec, found, scratch, scratch_id);
+	if (outcome == UNDECIDED)
+		outcome = check_with_path(exec, found, &binding, scratch, scratch_id);
+	if (outcome != OUTCOME_UNBOUND)
+		result = conclude(exec, outcome);
+	if (result == ALLOW && is_learned(exec, found->container))
+		learn(exec, found, scratch, scratch_id);
+	if (is_claimed)
+		scratch_release(scratch);
+	return result;
 }
 
 /* The whole check of one exec; the caller is one of the attached programs. */
@@ -374,22 +375,7 @@ static __always_inline int check_exec(struct linux_binprm *bprm, enum attachment
 			count(OUTCOME_UNTRACKED);
 		return ALLOW;
 	}
-	if (!found.container)
-		return DENY;
-
-	struct scratch *scratch;
-	int result;
-
-	if (attachment == ATTACHED_LSM)
-		scratch = scratch_claim(found.slot, &scratch_id);
-	else
-		scratch = scratch_by_id(scratch_id);
-	if (!scratch)
-		return without_scratch(&exec, &found);
-	result = decide(&exec, &found, scratch, scratch_id);
-	if (attachment == ATTACHED_LSM)
-		scratch_release(scratch);
-	return result;
+	return found.container ? decide(&exec, &found, scratch_id) : DENY;
 }
 
 #endif

@@ -54,10 +54,10 @@ static __always_inline bool is_in_own_namespace(struct container *container)
 }
 
 /*
- * Finds the current task's container if its policy has one of `flags`. The mount namespace covers nested
- * cgroups and cgroup v1. Its number may have been reused, which check_file detects.
+ * Finds the current task's container, and returns the flags of its policies; 0 if there is none. The mount
+ * namespace covers nested cgroups and cgroup v1. Its number may have been reused, which check_file detects.
  */
-static __always_inline bool find_checked_container(struct found *found, __u32 flags)
+static __always_inline __u32 find_policy_flags(struct found *found)
 {
 	__u64 cgroup = cgroup_version == 2 ? bpf_get_current_cgroup_id() : -1;
 
@@ -65,73 +65,91 @@ static __always_inline bool find_checked_container(struct found *found, __u32 fl
 		__u32 number = current_namespace_number();
 
 		if (number == host_mount_namespace)
-			return false;
+			return 0;
 		if (!find_slot(found, bpf_map_lookup_elem(&mount_namespaces, &number)))
 			find_slot(found, bpf_map_lookup_elem(&cgroups, &cgroup));
 	}
-	return found->container && has_flag(policy_of(found->container), flags);
+	if (!found->container)
+		return 0;
+	if (found->container->flags & CONTAINER_HAS_NEXT)
+		return combine_flags(found->slot);
+	return policy_of(found->container) >> POLICY_FLAGS_SHIFT;
 }
 
-/* Whether the path in the buffer is on the allow-list, with `mark` in front of it unless that is 0. */
-__attribute__((noinline)) int has_entry(__u32 scratch_id, __u64 policy, __u32 mark)
-{
-	struct scratch *scratch = scratch_by_id(scratch_id);
-
-	if (!scratch)
-		return false;
-
-	__u32 start = scratch->start;
-	__u64 before = start - 1;
-
-	barrier_var(before);
-	if (mark) {
-		if (before >= PATH_ROOM)
-			return false;
-		scratch->text[PATH_START_MIN + before] = mark;
-		scratch->start = before;
-	}
-	barrier();
-
-	bool allowed = is_allowed_path(scratch, scratch_id, policy);
-
-	scratch->start = start;
-	return allowed;
-}
-
-/* A file that is not the image's. */
+/* What all policies of a container need to know about a file. */
 struct checked_file {
 	struct mount *mount;
-	struct dentry *dentry;
-	__u64 policy;
 	__u32 state;
+	__u32 path_reason; /* the result of read_path */
 	enum file_use use;
 	bool other_namespace;
+	bool read_only_volume;
 };
 
-/* Builds the path and returns why the file is a violation, or REASON_NONE. */
-static __always_inline __u32 file_reason(struct checked_file *file, __u32 scratch_id)
+/* Whether a policy lets the file pass whatever its path is, apart from denied paths. */
+static __always_inline bool is_exempt(struct checked_file *file, __u64 policy)
 {
-	struct mount *mount = file->mount;
-	__u32 reason = read_path(scratch_id, (__u64)mount, (__u64)file->dentry);
+	if (file->state <= FILE_IMAGE ||
+	    !has_flag(policy, file->use == USE_LIBRARY ? MAPPING_FLAGS : POLICY_DENIES_DRIFT))
+		return true;
+	/* The runtime maps its own libraries from the container's cgroup, before it enters the mount
+	 * namespace. */
+	if (file->other_namespace)
+		return file->state == FILE_VOLUME ||
+		       has_flag(policy, POLICY_OTHER_MOUNT_NAMESPACES_UNCHECKED);
+	return file->read_only_volume && has_flag(policy, POLICY_ALLOWS_READ_ONLY_VOLUMES);
+}
 
+static __always_inline bool checks_denied(struct checked_file *file, __u64 policy)
+{
+	return file->use == USE_INTERPRETER && has_flag(policy, POLICY_HAS_DENIED);
+}
+
+static __always_inline bool needs_path(struct checked_file *file, __u64 policy)
+{
+	return checks_denied(file, policy) || !is_exempt(file, policy);
+}
+
+/* Advances to the first policy that needs the path. False if none does. */
+static __always_inline bool skip_exempting(struct checked_file *file, struct binding *binding)
+{
+	FOR_EACH_BINDING (binding)
+		if (needs_path(file, binding->policy))
+			return true;
+	return false;
+}
+
+/* Returns why the file violates a policy, or REASON_NONE. Its path is in the buffer. */
+static __always_inline __u32 file_reason(struct checked_file *file, __u64 policy, __u32 scratch_id)
+{
+	__u32 reason = file->path_reason;
+	__u32 denied = checks_denied(file, policy) ? denied_reason(scratch_id, policy, reason) : REASON_NONE;
+
+	if (denied == REASON_DENIED)
+		return denied;
+	if (!denied && is_exempt(file, policy))
+		return REASON_NONE;
 	if (file->use == USE_LIBRARY) {
-		if (!has_flag(file->policy,
+		if (!has_flag(policy,
 			      reason == REASON_MEMFD ? POLICY_DENIES_MEMORY_FILES : POLICY_DENIES_LIBRARIES))
 			return REASON_NONE;
 		/* some programs unlink a temporary library before they map it */
 		if (!file->other_namespace && (!reason || reason == REASON_UNLINKED) &&
-		    has_entry(scratch_id, file->policy, LIBRARY_MARK_BYTE))
+		    has_entry(scratch_id, policy, LIBRARY_MARK_BYTE))
 			return REASON_NONE;
 	}
 	if (file->other_namespace)
 		return REASON_OTHER_MOUNT_NAMESPACE;
+
+	struct mount *mount = file->mount;
+
 	if (reason == REASON_FOREIGN_MOUNT && BPF_CORE_READ(mount, mnt_ns, ns.inum) == host_mount_namespace)
-		return has_flag(file->policy, POLICY_ALLOWS_HOST_FILES) ? REASON_NONE : reason | OF_HOST_FILE;
+		return has_flag(policy, POLICY_ALLOWS_HOST_FILES) ? REASON_NONE : reason | OF_HOST_FILE;
 	if (reason)
 		return reason;
 	if (file->state != FILE_VOLUME)
 		return REASON_CHANGED;
-	return has_entry(scratch_id, file->policy, 0) ? REASON_NONE : REASON_UNLISTED;
+	return has_entry(scratch_id, policy, 0) ? REASON_NONE : REASON_UNLISTED;
 }
 
 /* Devices and anonymous memory are not checked. */
@@ -141,50 +159,62 @@ static __always_inline bool is_regular_file(struct inode *inode)
 	       !(BPF_CORE_READ(inode, i_flags) & S_PRIVATE);
 }
 
-/* The slow path, with checked reads only. A violation counts for its container, and not among the exec
- * outcomes. */
+/* The slow path, with checked reads only. A violation counts for its policy, and not among the exec outcomes.
+ */
 static __always_inline int check_file(struct found *found, struct path *path, enum file_use use,
 				      enum attachment attachment, __u32 scratch_id)
 {
-	struct container *container = found->container;
 	struct dentry *dentry = BPF_CORE_READ(path, dentry);
 	struct inode *inode = BPF_CORE_READ(dentry, d_inode);
-	__u32 zero = 0, slot = found->slot;
+	__u32 zero = 0;
 	struct settings *node = bpf_map_lookup_elem(&settings, &zero);
 	struct checked_file file = {
 	    .mount = mount_of(BPF_CORE_READ(path, mnt)),
-	    .dentry = dentry,
-	    .policy = policy_of(container),
-	    .state = read_file_state((__u64)inode, root_device(container)),
+	    .state = read_file_state((__u64)inode, root_device(found->container)),
 	    .use = use,
 	};
 
-	if (!node || node->override == OVERRIDE_OFF || file.state <= FILE_IMAGE || !is_regular_file(inode))
+	if (!node || node->override == OVERRIDE_OFF || (file.state <= FILE_IMAGE && use != USE_INTERPRETER) ||
+	    !is_regular_file(inode))
 		return ALLOW;
-	/* The runtime maps its own libraries from the container's cgroup, before it enters the mount
-	 * namespace. */
-	file.other_namespace = !is_in_own_namespace(container);
-	if (file.other_namespace && (file.state == FILE_VOLUME || allows_other_namespaces(file.policy)))
+	file.other_namespace = !is_in_own_namespace(found->container);
+	file.read_only_volume = file.state == FILE_VOLUME && !file.other_namespace &&
+				is_read_only_volume(found->slot, (__u64)file.mount);
+
+	struct binding binding = first_binding(found);
+
+	if (!skip_exempting(&file, &binding))
 		return ALLOW;
 
 	struct scratch *scratch =
-	    attachment == ATTACHED_LSM ? scratch_claim(slot, &scratch_id) : scratch_by_id(scratch_id);
-	__u32 reason = scratch ? file_reason(&file, scratch_id) : REASON_NO_SCRATCH;
-	__u32 mode = use == USE_SCRIPT ? MODE_MONITOR : mode_of(container, file.policy, node);
-	struct container_counters *counters = bpf_map_lookup_elem(&container_counters, &slot);
+	    attachment == ATTACHED_LSM ? scratch_claim(found->slot, &scratch_id) : scratch_by_id(scratch_id);
+	__u32 facts = OF_FILE(file.state, use) | (file.read_only_volume ? OF_READ_ONLY_VOLUME : 0);
+	bool allowed = true;
 
-	if (reason && counters)
-		__sync_fetch_and_add(&counters->violations, 1);
-	if (!scratch) {
+	if (scratch)
+		file.path_reason = read_path(scratch_id, (__u64)file.mount, (__u64)dentry);
+	else
 		count(OUTCOME_NO_SCRATCH);
-		return answer(mode == MODE_MONITOR);
+	FOR_EACH_BINDING (&binding) {
+		if (!needs_path(&file, binding.policy))
+			continue;
+
+		__u32 reason = scratch ? file_reason(&file, binding.policy, scratch_id) : REASON_NO_SCRATCH;
+
+		if (!reason)
+			continue;
+
+		__u32 mode = use == USE_SCRIPT ? MODE_MONITOR : mode_of(&binding, node->override);
+
+		allowed &= mode == MODE_MONITOR;
+		count_violation(binding.slot);
+		if (scratch)
+			send_record(scratch_id, binding.slot, (__u32)binding.policy,
+				    REPORT(EVENT_VIOLATION, mode, reason | facts));
 	}
-	if (reason)
-		send_record(scratch_id, slot, (__u32)file.policy,
-			    REPORT(EVENT_VIOLATION, mode, reason | OF_FILE(file.state, use)));
-	if (attachment == ATTACHED_LSM)
+	if (scratch && attachment == ATTACHED_LSM)
 		scratch_release(scratch);
-	return answer(!reason || mode == MODE_MONITOR);
+	return answer(allowed);
 }
 
 /* The hook runs once for the executed file, and again for each interpreter. */
@@ -192,8 +222,13 @@ static __always_inline int check_interpreter(struct linux_binprm *bprm, enum att
 {
 	struct found found = {};
 
-	if (bprm->interp == bprm->filename || !find_checked_container(&found, POLICY_DENIES_DRIFT) ||
-	    is_unchanged(bprm, found.container))
+	if (bprm->interp == bprm->filename)
+		return ALLOW;
+
+	__u32 flags = find_policy_flags(&found);
+
+	if (!(flags & (POLICY_DENIES_DRIFT | POLICY_HAS_DENIED)) ||
+	    (!(flags & POLICY_HAS_DENIED) && is_unchanged(bprm, found.container)))
 		return ALLOW;
 	return check_file(&found, &bprm->file->f_path, USE_INTERPRETER, attachment, HOOK_INTERPRETER);
 }
@@ -213,7 +248,7 @@ static __always_inline int check_mmap(struct file *file, enum attachment attachm
 {
 	struct found found = {};
 
-	if (!find_checked_container(&found, MAPPING_FLAGS))
+	if (!(find_policy_flags(&found) & MAPPING_FLAGS))
 		return ALLOW;
 	/*
 	 * `file` is NULL for anonymous memory. From 6.2 on, the verifier can assume otherwise and remove a
@@ -242,7 +277,7 @@ static __always_inline int check_mprotect(struct vm_area_struct *vma, enum attac
 {
 	struct found found = {};
 
-	if (!vma->vm_file || !find_checked_container(&found, MAPPING_FLAGS))
+	if (!vma->vm_file || !(find_policy_flags(&found) & MAPPING_FLAGS))
 		return ALLOW;
 
 	struct file *file = BPF_CORE_READ(vma, vm_file);
@@ -264,7 +299,7 @@ static __always_inline int report_script(struct file *file, enum attachment atta
 	struct found found = {};
 
 	if (inode->i_sb->s_magic != OVERLAYFS_SUPER_MAGIC || !has_upper_copy(inode, has_typed_cast) ||
-	    !find_checked_container(&found, POLICY_DENIES_DRIFT) ||
+	    !(find_policy_flags(&found) & POLICY_DENIES_DRIFT) ||
 	    inode->i_sb->s_dev != root_device(found.container) ||
 	    !is_script_argument((__u64)BPF_CORE_READ(file, f_path.dentry)))
 		return ALLOW;

@@ -114,7 +114,10 @@ struct mount {
 	struct dentry *mnt_mountpoint;
 	struct vfsmount mnt;
 	struct mnt_namespace *mnt_ns;
+	int mnt_id;
 };
+
+#define MNT_READONLY 0x40
 
 struct nsproxy {
 	struct mnt_namespace *mnt_ns;

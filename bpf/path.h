@@ -13,7 +13,6 @@
 #define STEPS_PER_CLIMB 64
 #define CLIMBS 36 /* 2,047 components fit into a path; the mounts crossed on the way count too */
 
-#define MNT_READONLY 0x40
 #define TWO_DOTS 0x2e2e
 
 enum climb {

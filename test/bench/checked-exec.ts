@@ -1,7 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
+import { decodeSlots, encodeSlot } from '@runtime-enforcer/agent/containers/slot-entry';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
+import type { PolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
 import type { KernelProgram, Native } from '@runtime-enforcer/agent/kernel/native';
 import { DEFAULT_PIN_ROOT, pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
@@ -10,7 +13,13 @@ import { withExecutables, type ExecutableRules } from '@runtime-enforcer/api/res
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { STORM, createPlace, type ContainerPlace } from '../harness/host-agent/container-place.ts';
 import { parseStorm, type Storm, costPerExec } from './exec-cost.ts';
-import { PATHS_PER_POLICY, policyOf, workloadPaths } from '../harness/host-agent/workload.ts';
+import {
+  WORKLOAD_CONTAINER,
+  WORKLOAD_NAMESPACE,
+  PATHS_PER_POLICY,
+  policyOf,
+  workloadPaths,
+} from '../harness/host-agent/workload.ts';
 
 /** A path of three components, and one of eight. */
 export const PATHS = {
@@ -89,6 +98,33 @@ export async function boundPlace(
   const { state } = await kernel.binder.bind(place.pod, place.container);
   if (state !== expected) throw new Error(`the container of ${name} is ${state} and not ${expected}`);
   return place;
+}
+
+/** Binds a bound container to these loaded policies instead. */
+export async function bindPolicies(
+  { enforcer, table }: OpenKernelSide,
+  { container }: ContainerPlace,
+  names: readonly string[],
+): Promise<void> {
+  const policies = [];
+  for (const name of names) {
+    const answer = await (table as PolicyTable).acquire(
+      toPolicyKey({ namespace: WORKLOAD_NAMESPACE, name }),
+      WORKLOAD_CONTAINER,
+    );
+    if (answer.kind !== 'enforced') throw new Error(`policy ${name} is ${answer.kind}`);
+    policies.push({ policyId: answer.use.policyId, generation: 1 });
+  }
+  const { maps } = enforcer;
+  const slots = [...decodeSlots(await maps.containers.entries(), maps).values()];
+  const bound = slots.find(({ initPid, cgroupId }) => initPid === container.pid && cgroupId !== 0n);
+  const unused = slots.filter(({ initPid }) => initPid === 0).slice(-2);
+  if (bound === undefined) throw new Error(`${container.id} is not bound`);
+  const further = policies.slice(1).map((policy, index) => ({ ...policy, slot: unused[index]?.slot ?? 0 }));
+  for (const { key, container: value, extension } of encodeSlot({ ...bound, further })) {
+    maps.containerExtensions.update(key, extension);
+    maps.containers.update(key, value);
+  }
 }
 
 /** Starts a program inside the container. */

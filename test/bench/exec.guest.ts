@@ -1,8 +1,9 @@
 import { release } from 'node:os';
 import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
 import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
-import type { Native } from '@runtime-enforcer/agent/kernel/native';
+import type { KernelProgram, Native } from '@runtime-enforcer/agent/kernel/native';
 import type { OpenKernelSide } from '@runtime-enforcer/agent/node/kernel-side';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import {
   attachedPrograms,
   boundPlace,
@@ -15,6 +16,7 @@ import {
   applyPatterns,
   PATTERNS,
   applyRules,
+  bindPolicies,
   costOfEmptyProgram,
   SERVICE,
 } from './checked-exec.ts';
@@ -85,6 +87,33 @@ async function measureOthers(native: Native, kernel: OpenKernelSide, denied: Sto
     report(`exec.${name}.3`, await costPerExec(programs, stormIn(matched, PATHS[3]), 'ran'));
   }
   await matched.end();
+  await measureFurtherPolicies(kernel, programs);
+}
+
+/** A container with an allow-list and `drift: Deny`, or with image files, under one and two further policies. */
+async function measureFurtherPolicies(
+  kernel: OpenKernelSide,
+  programs: readonly KernelProgram[],
+): Promise<void> {
+  const image = { drift: 'Deny', imageFiles: 'All' } as const;
+  const place = await enforcedPlace(kernel, 'first', 'protect');
+  for (const [name, first, further] of [
+    ['image_files', image, image],
+    ['listed_and_image_files', {}, image],
+    ['listed', {}, {}],
+    ['listed_and_denied', {}, { ...image, denied: [UNLISTED as ExecutablePath] }],
+  ] as const) {
+    await applyRules(kernel, 'first', [STORM, PATHS[3]], first);
+    for (const [index, policy] of ['second', 'third'].entries()) {
+      await applyRules(kernel, policy, [STORM, PATHS[3]], further);
+      await bindPolicies(kernel, place, ['first', 'second', 'third'].slice(0, index + 2));
+      report(
+        `exec.policies_${index + 2}.${name}`,
+        await costPerExec(programs, stormIn(place, PATHS[3]), 'ran'),
+      );
+    }
+  }
+  await place.end();
 }
 
 async function main(): Promise<void> {

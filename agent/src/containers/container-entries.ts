@@ -3,7 +3,8 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';
 import { namedPolicy, type LocatedContainer, type LocatorParts } from './container-locator.ts';
-import { REFUSED_POLICY_ID, type ContainerSlots, type Slot, type SlotContent } from './container-slots.ts';
+import type { ContainerSlots } from './container-slots.ts';
+import { REFUSED_POLICY_ID, type Slot, type SlotContent } from './slot-entry.ts';
 import type { Binding } from './container-state.ts';
 
 /** Ended containers that are remembered for records still in the ring buffers. */

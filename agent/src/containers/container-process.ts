@@ -1,6 +1,6 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
-import type { Slot } from './container-slots.ts';
+import type { Slot } from './slot-entry.ts';
 import { isProcessPresent } from './own-kernel.ts';
 import { isGone, mountNamespaceFile, processesBelow, readMountNamespace } from './running-programs.ts';
 

@@ -1,19 +1,23 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
 import { carryOverBindings } from '../kernel/load/carry-over.ts';
-import { CONTAINER_LAYOUT, ContainerFlag } from '../kernel/gen/abi.ts';
+import { u32 } from '../kernel/bytes.ts';
+import { CONTAINER_EXTENSION_LAYOUT, CONTAINER_LAYOUT, ContainerFlag } from '../kernel/gen/abi.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
 import { EXAMPLE_FACTS, openExampleMaps } from '../testing/kernel-maps-example.ts';
-import {
-  createContainerSlots,
-  REFUSED_POLICY_ID,
-  SlotsExhaustedError,
-  type ContainerSlots,
-} from './container-slots.ts';
+import { createContainerSlots, SlotsExhaustedError, type ContainerSlots } from './container-slots.ts';
+import { REFUSED_POLICY_ID } from './slot-entry.ts';
 import { containerOf, slotOfNamespace } from '../testing/kernel-answer-example.ts';
 
 const native = loadNative();
 const content = { cgroupId: 70_001n, mountNamespace: 9_001, policyId: 5, learn: false, initPid: 321 };
+const THREE_POLICIES = {
+  ...content,
+  further: [
+    { policyId: 6, allPods: 'namespace' },
+    { policyId: 7, allPods: 'cluster' },
+  ],
+} as const;
 
 describe('container slots', () => {
   let opened: ReturnType<typeof openExampleMaps>;
@@ -181,7 +185,31 @@ describe('container slots', () => {
     expect(slotOfNamespace(opened.maps, 9_001)).toBe(bound.slot);
   });
 
+  it('gives each policy of a container a slot, and frees them together', async () => {
+    const { free } = slots;
+    const slot = slots.bind(THREE_POLICIES);
+    expect(new Set([slot, ...(slot.further ?? [])].map((each) => each.slot)).size).toBe(3);
+    expect([slots.free, slots.holds(slot)]).toEqual([free - 3, true]);
+    opened.maps.containerExtensions.update(u32(slot.slot), new Uint8Array(CONTAINER_EXTENSION_LAYOUT.size));
+    expect(slots.holds(slot)).toBe(false);
+    await slots.release(slot);
+    expect(slots.free).toBe(free);
+  });
+
+  it('takes no slot for a container whose policies do not all fit', () => {
+    for (let id = 1n; slots.free > 2; id++) slots.bind({ ...content, cgroupId: id, mountNamespace: 0 });
+    expect(() => slots.bind(THREE_POLICIES)).toThrow(SlotsExhaustedError);
+    expect(slots.free).toBe(2);
+  });
+
   describe('of the previous agent', () => {
+    it('include the further policies, which stay reserved', async () => {
+      const bound = slots.bind(THREE_POLICIES);
+      const next = make();
+      expect(await next.adopt()).toEqual([bound]);
+      expect(next.free).toBe(slots.free);
+    });
+
     it('are read as they were bound', async () => {
       const bound = [
         slots.bind(content),

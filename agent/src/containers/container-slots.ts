@@ -1,49 +1,24 @@
-import { pairsOf, readU32, readU64, u32, u64, viewOf } from '../kernel/bytes.ts';
+import { pairsOf, readU32, readU64, u32, u64 } from '../kernel/bytes.ts';
 import type { CountFailure } from '../kernel/failures.ts';
-import {
-  CONTAINER_COUNTERS_LAYOUT,
-  CONTAINER_LAYOUT,
-  ContainerFlag,
-  SCRATCHES_PER_CONTAINER,
-  CONTAINER_DEVICE_SHIFT,
-} from '../kernel/gen/abi.ts';
+import { CONTAINER_COUNTERS_LAYOUT, SCRATCHES_PER_CONTAINER } from '../kernel/gen/abi.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { MapEntries } from '../kernel/native.ts';
 import type { ProcessProbe } from '../kernel/load/process-probe.ts';
-
-/** Policy id of refused containers. It is outside the `policies` map, so the program denies every exec. */
-export const REFUSED_POLICY_ID = 0xffff_ffff;
+import {
+  decodeSlots,
+  encodeSlot,
+  readSlot,
+  REFUSED_POLICY_ID,
+  type PolicySlot,
+  type Slot,
+  type SlotContent,
+  type SlotIdentity,
+} from './slot-entry.ts';
 
 /** Slots reserved for refused containers, which must be denied even on a full node. */
 const REFUSED_SLOTS_MAX = 64;
 const REFUSED_SHARE = 16;
-
-export interface SlotContent {
-  /** 0: not known. Then the container is found by its mount namespace only. */
-  readonly cgroupId: bigint;
-  /** Inode number; 0: not known, then it is not compared. */
-  readonly mountNamespace: number;
-  /** 0: no policy. */
-  readonly policyId: number;
-  readonly learn: boolean;
-  /** Its pod asks for monitor mode. */
-  readonly canary?: boolean;
-  /** Its policy is the default of its namespace. */
-  readonly byDefault?: boolean;
-  /** First process in the host's pid namespace; 0: not known. */
-  readonly initPid: number;
-}
-
-/** A container's entry in the `containers` map. */
-export interface Slot extends SlotContent {
-  readonly slot: number;
-  readonly generation: number;
-  /** Identifies the mount namespace also after its inode number is reused; 0: not known. */
-  readonly namespaceSerial: number;
-  /** The device of its root file system; 0: not known, or no overlay. */
-  readonly rootDevice: number;
-}
 
 export class SlotsExhaustedError extends Error {
   override readonly name = 'SlotsExhaustedError';
@@ -70,19 +45,22 @@ export interface ContainerSlots {
   holds(slot: Slot): boolean;
   /** Removes entries that belong to no slot in use, and returns their number. */
   removeStrays(): Promise<number>;
-  /** Slots for containers that are not refused. */
+  /** Slots for containers that are not refused. Each policy of a container takes one. */
   readonly free: number;
 }
-
-const { offsets: OFFSETS, size: SIZE } = CONTAINER_LAYOUT;
 
 export function createContainerSlots(parts: {
   readonly maps: Pick<
     KernelMaps,
-    'containers' | 'containerCounters' | 'cgroups' | 'mountNamespaces' | 'spareScratches'
+    | 'containers'
+    | 'containerExtensions'
+    | 'containerCounters'
+    | 'cgroups'
+    | 'mountNamespaces'
+    | 'spareScratches'
   >;
   /** Without it, mount namespaces are compared by their inode numbers. */
-  readonly probe?: Pick<ProcessProbe, 'namespaceSerial' | 'rootDevice'>;
+  readonly probe?: Pick<ProcessProbe, 'namespaceSerial' | 'rootDevice' | 'writableMounts'>;
   readonly grace: GracePeriod;
   readonly hostMountNamespace: number;
   readonly countFailure: CountFailure;
@@ -96,9 +74,7 @@ export function createContainerSlots(parts: {
   let last = 0;
 
   /** The program tries the slot of the id's low bits first (bpf/cgroup.h); slot 0 stands for none. */
-  const allocate = ({ cgroupId, policyId }: SlotContent): number => {
-    if (policyId !== REFUSED_POLICY_ID && freeSlots() === 0)
-      throw new SlotsExhaustedError(capacity - 1 - reserved);
+  const findFree = (cgroupId: bigint): number => {
     const likely = Number(cgroupId & BigInt(capacity - 1));
     if (likely !== 0 && !taken.has(likely)) return likely;
     for (let tried = 1; tried < capacity; tried++) {
@@ -107,20 +83,28 @@ export function createContainerSlots(parts: {
     }
     throw new SlotsExhaustedError(capacity - 1);
   };
-
-  const contentOf = (slot: Slot, cgroupId: bigint): Uint8Array => {
-    const view = new DataView(new ArrayBuffer(SIZE));
-    view.setBigUint64(OFFSETS.cgroup, cgroupId, true);
-    view.setUint32(OFFSETS.mount_namespace, slot.mountNamespace, true);
-    view.setUint32(OFFSETS.policy, slot.policyId, true);
-    view.setUint32(OFFSETS.flags, flagsOf(slot), true);
-    view.setUint32(OFFSETS.generation, slot.generation, true);
-    view.setUint32(OFFSETS.init_pid, slot.initPid, true);
-    view.setUint32(OFFSETS.namespace_serial, slot.namespaceSerial, true);
-    return new Uint8Array(view.buffer);
+  const allocate = (cgroupId: bigint): Pick<Slot, 'slot' | 'generation'> => {
+    const slot = findFree(cgroupId);
+    const generation = ((generations.get(slot) ?? 0) + 1) >>> 0 || 1;
+    taken.add(slot);
+    generations.set(slot, generation);
+    return { slot, generation };
   };
-  const write = (slot: Slot, cgroupId: bigint): void =>
-    maps.containers.update(u32(slot.slot), contentOf(slot, cgroupId));
+
+  /** Writes the first slot, which the program finds. */
+  const write = (slot: Slot, cgroupId: bigint): void => {
+    const [{ key, container }] = encodeSlot({ ...slot, cgroupId });
+    maps.containers.update(key, container);
+  };
+  /** Writes everything that the first slot refers to. */
+  const writeFurther = (slot: Slot): void => {
+    const [first, ...further] = encodeSlot(slot);
+    for (const { key, container, extension } of further) {
+      maps.containerExtensions.update(key, extension);
+      maps.containers.update(key, container);
+    }
+    maps.containerExtensions.update(first.key, first.extension);
+  };
 
   const pointsTo = (map: KernelMaps['cgroups'], key: Uint8Array, slot: number): boolean => {
     const value = map.lookup(key);
@@ -136,6 +120,7 @@ export function createContainerSlots(parts: {
     const named = new Set<number>();
     for (const slot of adopted.values()) {
       named.add(slot.mountNamespace);
+      writeFurther(slot);
       write(slot, slot.cgroupId);
       if (isOwnNamespace(slot.mountNamespace)) {
         maps.mountNamespaces.update(u32(slot.mountNamespace), u32(slot.slot));
@@ -153,7 +138,7 @@ export function createContainerSlots(parts: {
     },
     async adopt() {
       const [contents, bound] = await Promise.all([maps.containers.entries(), maps.cgroups.entries()]);
-      const slots = decodeSlots(contents);
+      const slots = decodeSlots(contents, maps);
       for (const { slot, generation } of slots.values())
         if (generation !== 0) generations.set(slot, generation);
       const adopted = new Map<number, Slot>();
@@ -168,7 +153,7 @@ export function createContainerSlots(parts: {
       for (let i = 0; i < bound.count; i++) {
         const found = slots.get(readU32(bound.values, i * 4));
         if (found === undefined) continue;
-        taken.add(found.slot);
+        for (const { slot } of slotsOf(found)) taken.add(slot);
         const slot = { ...found, cgroupId: readU64(bound.keys, i * 8) };
         adopted.set(found.slot, { ...slot, ...identify(slot) });
       }
@@ -176,10 +161,11 @@ export function createContainerSlots(parts: {
       return [...adopted.values()];
     },
     holds(slot) {
-      const value = maps.containers.lookup(u32(slot.slot));
       return (
-        value !== undefined &&
-        Buffer.compare(value, contentOf(slot, slot.cgroupId)) === 0 &&
+        encodeSlot(slot).every(
+          ({ key, container, extension }) =>
+            hasValue(maps.containers, key, container) && hasValue(maps.containerExtensions, key, extension),
+        ) &&
         (slot.cgroupId === 0n
           ? pointsTo(maps.mountNamespaces, u32(slot.mountNamespace), slot.slot)
           : pointsTo(maps.cgroups, u64(slot.cgroupId), slot.slot))
@@ -199,23 +185,30 @@ export function createContainerSlots(parts: {
       const hasCgroup = content.cgroupId !== 0n;
       if (!hasCgroup && !isOwnNamespace(content.mountNamespace))
         throw new Error('neither the cgroup nor the mount namespace of the container is known');
-      const number = allocate(content);
-      const generation = ((generations.get(number) ?? 0) + 1) >>> 0 || 1;
-      const slot: Slot = { ...content, slot: number, generation, ...identify(content) };
+      const { further = [], ...first } = content;
+      if (content.policyId !== REFUSED_POLICY_ID && freeSlots() <= further.length)
+        throw new SlotsExhaustedError(capacity - 1 - reserved);
+      const identity = identify(content);
       const cgroup = u64(content.cgroupId);
       const namespace = isOwnNamespace(content.mountNamespace) ? u32(content.mountNamespace) : undefined;
       const before = {
         cgroup: hasCgroup ? maps.cgroups.lookup(cgroup) : undefined,
         namespace: namespace && maps.mountNamespaces.lookup(namespace),
       };
-      taken.add(number);
-      generations.set(number, generation);
+      const slot: Slot = {
+        ...first,
+        ...identity,
+        ...allocate(content.cgroupId),
+        ...(further.length > 0 && { further: further.map((policy) => ({ ...policy, ...allocate(0n) })) }),
+      };
       try {
-        maps.containerCounters.update(u32(number), new Uint8Array(CONTAINER_COUNTERS_LAYOUT.size));
+        for (const each of slotsOf(slot))
+          maps.containerCounters.update(u32(each.slot), new Uint8Array(CONTAINER_COUNTERS_LAYOUT.size));
+        writeFurther(slot);
         // Write the cgroup id last: the program uses the slot as soon as the id matches.
         write(slot, 0n);
-        if (namespace !== undefined) maps.mountNamespaces.update(namespace, u32(number));
-        if (hasCgroup) maps.cgroups.update(cgroup, u32(number));
+        if (namespace !== undefined) maps.mountNamespaces.update(namespace, u32(slot.slot));
+        if (hasCgroup) maps.cgroups.update(cgroup, u32(slot.slot));
         write(slot, content.cgroupId);
       } catch (error) {
         // Restore the previous binding.
@@ -249,25 +242,23 @@ export function createContainerSlots(parts: {
     await grace.passed();
     for (let i = 0; i < SCRATCHES_PER_CONTAINER; i++)
       maps.spareScratches.delete(u32(slot.slot * SCRATCHES_PER_CONTAINER + i));
-    taken.delete(slot.slot);
+    for (const each of slotsOf(slot)) taken.delete(each.slot);
   }
 
-  /** A bound container keeps both values: its first process may have changed its mount namespace or its root since. */
-  function identify({
-    cgroupId,
-    initPid,
-    mountNamespace,
-  }: SlotContent): Pick<Slot, 'namespaceSerial' | 'rootDevice'> {
+  /** A bound container keeps what is known: its first process may have changed its mount namespace or its root since. */
+  function identify({ cgroupId, initPid, mountNamespace, policyId }: SlotContent): SlotIdentity {
     const number = maps.cgroups.lookup(u64(cgroupId));
-    const value = number && maps.containers.lookup(number);
-    const bound = value && decodeSlot(viewOf(value), 0, 0);
+    const bound = number && readSlot(maps, readU32(number));
     const isSame = bound?.mountNamespace === mountNamespace && bound.initPid === initPid;
-    const { namespaceSerial = 0, rootDevice = 0 } = isSame ? bound : {};
-    if (rootDevice !== 0) return { namespaceSerial, rootDevice };
+    const { namespaceSerial = 0, rootDevice = 0, writableMounts } = isSame ? bound : {};
+    if (writableMounts !== undefined) return { namespaceSerial, rootDevice, writableMounts };
+    const device = rootDevice || (parts.probe?.rootDevice(initPid) ?? 0);
+    const mounts = device === 0 || policyId === 0 ? undefined : parts.probe?.writableMounts(initPid);
+    // Read last, to show that the process was still in the container's namespace.
     const current = parts.probe?.namespaceSerial(initPid, mountNamespace) ?? 0;
     if (current === 0 || (namespaceSerial !== 0 && namespaceSerial !== current))
       return { namespaceSerial, rootDevice };
-    return { namespaceSerial: current, rootDevice: parts.probe?.rootDevice(initPid) ?? 0 };
+    return { namespaceSerial: current, rootDevice: device, ...(mounts && { writableMounts: mounts }) };
   }
 
   function freeSlots(): number {
@@ -279,42 +270,10 @@ export function createContainerSlots(parts: {
   }
 }
 
-/** Decodes the `containers` map, by slot number. */
-export function decodeSlots({ keys, values, count }: MapEntries): ReadonlyMap<number, Slot> {
-  const numbers = viewOf(keys);
-  const contents = viewOf(values);
-  const slots = new Map<number, Slot>();
-  for (let i = 0; i < count; i++) {
-    const number = numbers.getUint32(i * 4, true);
-    slots.set(number, decodeSlot(contents, i * SIZE, number));
-  }
-  return slots;
+function slotsOf(slot: Slot): readonly PolicySlot[] {
+  return [slot, ...(slot.further ?? [])];
 }
 
-function decodeSlot(view: DataView, at: number, slot: number): Slot {
-  const flags = view.getUint32(at + OFFSETS.flags, true);
-  return {
-    slot,
-    generation: view.getUint32(at + OFFSETS.generation, true),
-    cgroupId: view.getBigUint64(at + OFFSETS.cgroup, true),
-    mountNamespace: view.getUint32(at + OFFSETS.mount_namespace, true),
-    policyId: view.getUint32(at + OFFSETS.policy, true),
-    learn: (flags & ContainerFlag.CONTAINER_LEARN) !== 0,
-    ...((flags & ContainerFlag.CONTAINER_CANARY) !== 0 && { canary: true }),
-    ...((flags & ContainerFlag.CONTAINER_BY_DEFAULT) !== 0 && { byDefault: true }),
-    rootDevice: flags >>> CONTAINER_DEVICE_SHIFT,
-    initPid: view.getUint32(at + OFFSETS.init_pid, true),
-    namespaceSerial: view.getUint32(at + OFFSETS.namespace_serial, true),
-  };
-}
-
-/** An overlay's device has the major number 0 and a minor number of 20 bits. */
-function flagsOf({ learn, canary = false, byDefault = false, rootDevice, policyId }: Slot): number {
-  if (policyId === REFUSED_POLICY_ID) return ContainerFlag.CONTAINER_REFUSED;
-  return (
-    (learn ? ContainerFlag.CONTAINER_LEARN : 0) |
-    (canary ? ContainerFlag.CONTAINER_CANARY : 0) |
-    (byDefault ? ContainerFlag.CONTAINER_BY_DEFAULT : 0) |
-    (rootDevice << CONTAINER_DEVICE_SHIFT)
-  );
+function hasValue(map: KernelMaps['containers'], key: Uint8Array, value: Uint8Array): boolean {
+  return Buffer.compare(map.lookup(key) ?? new Uint8Array(), value) === 0;
 }

@@ -1,7 +1,8 @@
 import type { Native } from '../kernel/native.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';
 import type { CgroupTree } from './cgroup-tree.ts';
-import type { ContainerSlots, Slot } from './container-slots.ts';
+import type { ContainerSlots } from './container-slots.ts';
+import type { Slot } from './slot-entry.ts';
 import { isFirstProcessOf } from './container-process.ts';
 import { populatedCgroups } from './node-containers.ts';
 

@@ -16,7 +16,8 @@ import { createPolicyTable, type PolicyTable } from '../policies/policy-table.ts
 import { cgroupIn, openCgroupTree } from './cgroup-tree.ts';
 import { PolicyNotReadyError, type ContainerBinder } from './container-binder.ts';
 import { startExampleContainer, type ExampleContainer } from '../testing/container-example.ts';
-import { type ContainerSlots, createContainerSlots, REFUSED_POLICY_ID } from './container-slots.ts';
+import { type ContainerSlots, createContainerSlots } from './container-slots.ts';
+import { REFUSED_POLICY_ID } from './slot-entry.ts';
 import { containerOf, slotOfNamespace } from '../testing/kernel-answer-example.ts';
 import { createKernelBinder } from './kernel-binder.ts';
 import type { AgentPodIdentity } from './own-pods.ts';

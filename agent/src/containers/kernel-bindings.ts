@@ -5,9 +5,12 @@ import type { KernelMaps } from '../kernel/maps.ts';
 import type { MapEntries, Native } from '../kernel/native.ts';
 import { decodePolicyWord } from '../policies/policy-words.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
-import { decodeSlots, REFUSED_POLICY_ID, type Slot } from './container-slots.ts';
+import { decodeSlots, REFUSED_POLICY_ID, type Slot } from './slot-entry.ts';
 
-type BindingMaps = Pick<KernelMaps, 'cgroups' | 'mountNamespaces' | 'containers' | 'policies'>;
+type BindingMaps = Pick<
+  KernelMaps,
+  'cgroups' | 'mountNamespaces' | 'containers' | 'containerExtensions' | 'policies'
+>;
 
 /** Reads the current state of the kernel. */
 export interface KernelReadings {
@@ -40,7 +43,7 @@ export async function readKernelBindings(
     maps.containers.entries(),
     maps.policies.entries(),
   ]);
-  const slots = decodeSlots(contents);
+  const slots = decodeSlots(contents, maps);
   const modes = modesOf(words);
   const byNamespace = new Map(
     Array.from(pairsOf(namespaces), ([key, value]) => [readU32(key), readU32(value)]),

@@ -12,7 +12,8 @@ import { fakeReporting } from '../testing/fake-kernel.ts';
 import { containerOf } from '../testing/kernel-answer-example.ts';
 import { EXAMPLE_FACTS, openExampleMaps } from '../testing/kernel-maps-example.ts';
 import { openCgroupTree } from './cgroup-tree.ts';
-import { createContainerSlots, REFUSED_POLICY_ID } from './container-slots.ts';
+import { createContainerSlots } from './container-slots.ts';
+import { REFUSED_POLICY_ID } from './slot-entry.ts';
 import { createKernelBinder } from './kernel-binder.ts';
 
 const native = loadNative();

@@ -6,7 +6,7 @@ import { PolicyNotReadyError, type ContainerBinder, type ReconcileReport } from 
 import type { Change, ChangeParts, ContainerChanges } from './container-changes.ts';
 import type { Entry } from './container-entries.ts';
 import { describeContainer, namedPolicy, type LocatedContainer } from './container-locator.ts';
-import { REFUSED_POLICY_ID, type Slot } from './container-slots.ts';
+import { REFUSED_POLICY_ID, type Slot } from './slot-entry.ts';
 import { UNBOUND, type Rule } from './container-state.ts';
 import { createInheritedSlots } from './inherited-slots.ts';
 

@@ -1,7 +1,8 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createContainerSlots, REFUSED_POLICY_ID } from '../containers/container-slots.ts';
+import { createContainerSlots } from '../containers/container-slots.ts';
+import { REFUSED_POLICY_ID } from '../containers/slot-entry.ts';
 import { loadNative } from './addon.ts';
 import { boundCgroups } from './bound-cgroups.ts';
 import { ABI_VERSION } from './gen/abi.ts';

@@ -50,6 +50,7 @@ const REASONS: ReadonlyMap<number, ViolationReason> = new Map([
   [Reason.REASON_NO_SCRATCH, 'NoScratch'],
   [Reason.REASON_NO_POLICY, 'NoPolicy'],
   [Reason.REASON_CHANGED, 'Changed'],
+  [Reason.REASON_DENIED, 'Denied'],
 ]);
 
 const ORIGINS: ReadonlyMap<number, KernelOrigin> = new Map([
@@ -156,6 +157,7 @@ function decodeExecEvent(
     mode: modeOf(mode),
     reason: reasonOf(reason, container),
     ...((flags & EventFlag.EVENT_HOST_FILE) !== 0 && { foreignRoot: true }),
+    ...((flags & EventFlag.EVENT_READ_ONLY_VOLUME) !== 0 && { readOnlyVolume: true }),
     ...(fileState && toFileFacts({ fileState, loadedAs: FILE_USES[(flags >> EVENT_USE_SHIFT) & 3] })),
     origin: ORIGINS.get(view.getUint8(start + EVENT.origin)) ?? 'unknown',
     pid: u32(EVENT.pid),

@@ -234,7 +234,8 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       // Waits only if no version of the rule is in force.
       if (ruleOf(entry, containerName)?.current === undefined) {
         await entries.serialized(entry, async () => {
-          if (entry.phase.kind === 'applied' && ruleOf(entry, containerName)?.current === undefined) await reconcile(entry, true);
+          if (entry.phase.kind === 'applied' && ruleOf(entry, containerName)?.current === undefined)
+            await reconcile(entry, true);
         });
       }
       const rule = ruleOf(entry, containerName);

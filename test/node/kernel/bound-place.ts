@@ -1,12 +1,11 @@
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import { cp, mkdir, readFile, rm, rmdir } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { readMountNamespace } from '@runtime-enforcer/agent/containers/running-programs';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import type { Slot } from '@runtime-enforcer/agent/containers/container-slots';
+import type { Slot } from '@runtime-enforcer/agent/containers/slot-entry';
 import { PROGRAMS } from '../../harness/kernel/guest-files.ts';
 import type { Kernel } from './kernel.ts';
 
@@ -46,6 +45,8 @@ export interface Place {
   enter(program: string, ...argv: readonly string[]): Promise<Entered>;
   /** The same in the mount namespace only, from a cgroup outside: as nsenter does. */
   enterMounts(program: string, ...argv: readonly string[]): Promise<Entered>;
+  /** The same in the cgroup only, from the host's mount namespace. */
+  enterCgroup(program: string, ...argv: readonly string[]): Promise<Entered>;
   /** The same from a given cgroup. */
   enterFrom(cgroup: string, program: string, ...argv: readonly string[]): Promise<Entered>;
   close(): Promise<void>;
@@ -127,6 +128,8 @@ export async function createPlace(
       await entered(`${PROGRAMS}/${program}`, argv, { ENTER_CGROUP: cgroup, ENTER_PID: String(pid) }),
     enterMounts: async (program, ...argv) =>
       await entered(`${PROGRAMS}/${program}`, argv, { ENTER_PID: String(pid) }),
+    enterCgroup: async (program, ...argv) =>
+      await entered(`${PROGRAMS}/${program}`, argv, { ENTER_CGROUP: cgroup }),
     enterFrom: async (from, program, ...argv) =>
       await entered(`${PROGRAMS}/${program}`, argv, { ENTER_CGROUP: from, ENTER_PID: String(pid) }),
     async close() {
@@ -217,9 +220,4 @@ export async function enforce(
 export function bindPlace(kernel: Kernel, place: Place, policyId: number, learn: boolean): Slot {
   const { cgroupId, mountNamespace, pid, level } = place;
   return kernel.bind({ cgroupId, mountNamespace, policyId, learn, initPid: pid }, level);
-}
-
-/** A name that no other test uses. */
-export function uniqueName(text: string): string {
-  return `p${createHash('sha256').update(text).digest('hex').slice(0, 12)}`;
 }

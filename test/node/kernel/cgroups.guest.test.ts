@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdir, rmdir } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
-import type { SlotContent } from '@runtime-enforcer/agent/containers/container-slots';
+import type { SlotContent } from '@runtime-enforcer/agent/containers/slot-entry';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { enforce, LISTED, createPlace, policyOf, type Place } from './bound-place.ts';
 import { PROGRAMS } from '../../harness/kernel/guest-files.ts';

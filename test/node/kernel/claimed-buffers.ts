@@ -1,5 +1,5 @@
 import { statSync } from 'node:fs';
-import type { Slot } from '@runtime-enforcer/agent/containers/container-slots';
+import type { Slot } from '@runtime-enforcer/agent/containers/slot-entry';
 import { ABI_VERSION, SCRATCHES_PER_CONTAINER } from '@runtime-enforcer/agent/kernel/gen/abi';
 import { createSharedMaps } from '@runtime-enforcer/agent/kernel/maps';
 import type { NativeMap } from '@runtime-enforcer/agent/kernel/native';

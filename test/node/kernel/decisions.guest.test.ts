@@ -4,7 +4,7 @@ import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { REFUSED_POLICY_ID } from '@runtime-enforcer/agent/containers/container-slots';
+import { REFUSED_POLICY_ID } from '@runtime-enforcer/agent/containers/slot-entry';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { DENIED, RUNS } from './attempts.ts';
 import { PROGRAMS } from '../../harness/kernel/guest-files.ts';

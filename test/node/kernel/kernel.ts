@@ -3,8 +3,8 @@ import { release } from 'node:os';
 import {
   createContainerSlots,
   type ContainerSlots,
-  type Slot,
 } from '@runtime-enforcer/agent/containers/container-slots';
+import type { Slot } from '@runtime-enforcer/agent/containers/slot-entry';
 import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
 import type { ExecEvent, KernelEnforcer } from '@runtime-enforcer/agent/kernel/enforcer';
 import { createGracePeriod } from '@runtime-enforcer/agent/kernel/grace-period';

@@ -32,7 +32,7 @@ interface Boot {
 /** The suites that `npm test` runs on each kernel. */
 const ON_EACH = ['decisions', 'containers'];
 /** The suites that `npm test` adds on the oldest kernel. Before Linux 6.2, the image check uses other code. */
-const ON_OLDEST = ['rules', 'drift'];
+const ON_OLDEST = ['rules', 'drift', 'several-policies'];
 /** The suites that `npm test` adds on the kernel of Debian's stable release. */
 const ON_STABLE = [
   ...ON_OLDEST,

@@ -62,6 +62,8 @@ export const ContainerFlag = Object.freeze({
   CONTAINER_BY_DEFAULT: 8,
   CONTAINER_HAS_NEXT: 16,
   CONTAINER_MOUNTS_CHECKED: 32,
+  CONTAINER_BY_NAMESPACE: 64,
+  CONTAINER_BY_CLUSTER: 128,
 } as const);
 export type ContainerFlag = (typeof ContainerFlag)[keyof typeof ContainerFlag];
 

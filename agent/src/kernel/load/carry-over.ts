@@ -1,5 +1,12 @@
 import { pairsOf, readU32, u32 } from '../bytes.ts';
-import { CONTAINER_LAYOUT, LIST_ID_BYTES, SETTINGS_LAYOUT } from '../gen/abi.ts';
+import {
+  CONTAINER_EXTENSION_LAYOUT,
+  CONTAINER_LAYOUT,
+  ContainerFlag,
+  POLICIES_PER_CONTAINER,
+  LIST_ID_BYTES,
+  SETTINGS_LAYOUT,
+} from '../gen/abi.ts';
 import { ALLOWED_TABLE_PREFIX } from './load-plan.ts';
 import { type AllowedTable, type KernelMaps, entryText } from '../maps.ts';
 import type { MapEntries, Native, NativeMap } from '../native.ts';
@@ -10,13 +17,20 @@ export type BindingMaps = Pick<
   KernelMaps,
   'settings' | 'cgroups' | 'mountNamespaces' | 'containers' | 'containerCounters' | 'policies' | 'allowed'
 > &
-  Partial<Pick<KernelMaps, 'monitorWindows' | 'patternHints'>>;
+  Partial<Pick<KernelMaps, 'containerExtensions' | 'monitorWindows' | 'patternHints'>>;
 
 export interface CarriedOver {
   /** Containers that are bound in the new maps as they were in the old ones. */
   readonly carried: number;
   /** Containers whose allow-list does not fit into the new maps. */
   readonly left: number;
+}
+
+interface CarriedSlot {
+  readonly slot: number;
+  readonly policy: number;
+  readonly content: Uint8Array;
+  readonly extension: Uint8Array | undefined;
 }
 
 const U32_BYTES = 4;
@@ -51,6 +65,9 @@ export async function openPinnedBindings(
         containers: openSized('containers', U32_BYTES, CONTAINER_LAYOUT.offsets.init_pid + U32_BYTES),
         containerCounters: openSized('container_counters', U32_BYTES, 0),
         policies: openSized('policies', U32_BYTES, 8),
+        ...(names.includes('container_extensions') && {
+          containerExtensions: openSized('container_extensions', U32_BYTES, CONTAINER_EXTENSION_LAYOUT.size),
+        }),
         ...(names.includes('monitor_windows') && {
           monitorWindows: openSized('monitor_windows', U32_BYTES, 8),
         }),
@@ -83,25 +100,34 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
   const contentBySlot = valuesByNumber(containers);
   const wordById = valuesByNumber(words);
   const countersBySlot = valuesByNumber(counters);
-  // Some containers are known by their mount namespace only.
-  const bound = [...new Set([...numbersIn(cgroups), ...numbersIn(namespaces)])].flatMap((slot) => {
+  /** A container's slots, one for each of its policies. */
+  const slotsFrom = (slot: number, left = POLICIES_PER_CONTAINER): readonly CarriedSlot[] => {
     const content = contentBySlot.get(slot);
-    return content === undefined ? [] : [{ slot, content, policy: policyOf(content) }];
-  });
+    if (content === undefined || left === 0) return [];
+    const extension = from.containerExtensions?.lookup(u32(slot));
+    const hasNext =
+      (readU32(content, CONTAINER_LAYOUT.offsets.flags) & ContainerFlag.CONTAINER_HAS_NEXT) !== 0;
+    const next = hasNext && extension ? slotsFrom(readU32(extension), left - 1) : [];
+    return [{ slot, content, extension, policy: readU32(content, CONTAINER_LAYOUT.offsets.policy) }, ...next];
+  };
+  // Some containers are known by their mount namespace only.
+  const bound = [...new Set([...numbersIn(cgroups), ...numbersIn(namespaces)])]
+    .map((slot) => slotsFrom(slot))
+    .filter((slots) => slots.length > 0);
 
   const listOf = (policy: number): number => readU32(wordById.get(policy) ?? new Uint8Array(U32_BYTES));
   const { left } = await carryOverLists(
     from.allowed,
     to.allowed,
-    new Set(bound.map(({ policy }) => listOf(policy))),
+    new Set(bound.flat().map(({ policy }) => listOf(policy))),
   );
-  const fitting = bound.filter(
-    ({ policy, slot }) => slot < to.containers.maxEntries && !left.has(listOf(policy)),
+  const fitting = bound.filter((slots) =>
+    slots.every(({ policy, slot }) => slot < to.containers.maxEntries && !left.has(listOf(policy))),
   );
 
   // Renumber, because the `policies` map shrinks with the capacity. An id outside it denies every exec.
   const ids = new Map([[0, 0]]);
-  for (const { slot, content, policy } of fitting) {
+  for (const { slot, content, extension, policy } of fitting.flat()) {
     const word = wordById.get(policy);
     if (word !== undefined && !ids.has(policy)) {
       ids.set(policy, ids.size);
@@ -112,9 +138,10 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
     const value = resized(content, to.containers);
     value.set(u32(ids.get(policy) ?? policy), CONTAINER_LAYOUT.offsets.policy);
     to.containers.update(u32(slot), value);
+    to.containerExtensions?.update(u32(slot), resized(extension, to.containerExtensions));
     to.containerCounters.update(u32(slot), resized(countersBySlot.get(slot), to.containerCounters));
   }
-  const slots = new Set(fitting.map(({ slot }) => slot));
+  const slots = new Set(fitting.flat().map(({ slot }) => slot));
   for (const [entries, map] of [
     [namespaces, to.mountNamespaces],
     [cgroups, to.cgroups],
@@ -194,10 +221,6 @@ function numbersIn(entries: MapEntries): readonly number[] {
 
 function valuesByNumber(entries: MapEntries): ReadonlyMap<number, Uint8Array> {
   return new Map(Array.from(pairsOf(entries), ([key, value]) => [readU32(key), value]));
-}
-
-function policyOf(content: Uint8Array): number {
-  return readU32(content, CONTAINER_LAYOUT.offsets.policy);
 }
 
 /** A copy as long as the map's values: later ABIs add fields at the end, where 0 means not known. */

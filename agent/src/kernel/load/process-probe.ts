@@ -3,6 +3,7 @@ import type { FileState } from '@runtime-enforcer/api/resources/file-state';
 import { toFileState } from '../exec-record.ts';
 import type { CountFailure } from '../failures.ts';
 import type { Native } from '../native.ts';
+import { readWritableMounts } from '../writable-mounts.ts';
 
 const PROGRAMS = ['read_serial', 'read_device', 'read_state'] as const;
 /** `O_PATH`: the file itself is not opened, so that nothing behind it can block. */
@@ -14,6 +15,8 @@ export interface ProcessProbe {
   namespaceSerial(pid: number, inodeNumber: number): number;
   /** The device of the process's root; 0 if it has ended or its root is no overlay. */
   rootDevice(pid: number): number;
+  /** See `findWritableMounts`. */
+  writableMounts(pid: number): readonly number[] | undefined;
   /** Undefined if the process has ended or `rootDevice` is 0. */
   executableState(pid: number, rootDevice: number): FileState | undefined;
 }
@@ -40,6 +43,7 @@ export function openProcessProbe(
   return {
     namespaceSerial: (pid, inodeNumber) => run('read_serial', `/proc/${pid}/ns/mnt`, inodeNumber),
     rootDevice: (pid) => run('read_device', `/proc/${pid}/root`),
+    writableMounts: readWritableMounts,
     executableState: (pid, device) => toFileState(run('read_state', `/proc/${pid}/exe`, device)),
     close: () => object.close(),
   };
