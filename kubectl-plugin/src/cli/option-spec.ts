@@ -28,6 +28,7 @@ export const DRY_RUN: OptionSpec = {
   help: 'preview the change: "server" (or no value) validates it on the server, "client" sends no write',
   completes: ['none', 'client', 'server'],
 };
+export const YES: OptionSpec = { flags: '-y, --yes', help: 'skip the confirmation prompt' };
 export const ALL_NAMESPACES: OptionSpec = { flags: '-A, --all-namespaces', help: 'include all namespaces' };
 export const NO_HEADERS: OptionSpec = { flags: '--no-headers', help: 'omit column headers' };
 export const SELECTOR: OptionSpec = { flags: '-l, --selector <selector>', help: 'filter by label selector' };

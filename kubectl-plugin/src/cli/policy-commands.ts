@@ -10,6 +10,7 @@ import {
   type OptionSpec,
   outputOption,
   SELECTOR,
+  YES,
 } from './option-spec.ts';
 
 const POLICY: OperandSpec = { name: 'POLICY', completes: 'policies' };
@@ -74,8 +75,9 @@ export const POLICY_COMMANDS: CommandSpec = {
     {
       name: 'protect',
       summary: 'Switch a policy to protect mode, which denies unlisted executables',
+      details: 'Lists the recorded executables that it will deny, and asks on a terminal.',
       operands: [POLICY],
-      options: [ONE_CONTAINER, DRY_RUN, ...WAIT],
+      options: [ONE_CONTAINER, YES, DRY_RUN, ...WAIT],
       examples: [
         ['policy protect deploy-web', 'Switch the mode without restarting pods'],
         ['policy protect deploy-web --wait', 'Wait until every node enforces the new mode'],
@@ -196,12 +198,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       details:
         'Reads the images of all pods and stored revisions. Lists the paths and asks for confirmation first.',
       operands: [POLICY],
-      options: [
-        { flags: '-y, --yes', help: 'skip the confirmation prompt' },
-        IGNORE,
-        DRY_RUN,
-        ...IMAGE_OPTIONS,
-      ],
+      options: [YES, IGNORE, DRY_RUN, ...IMAGE_OPTIONS],
       examples: [['policy prune deploy-web --dry-run', 'List the paths of images that are no longer used']],
       load: async () => (await import('../commands/policy-prune.ts')).prunePolicy,
     },

@@ -126,7 +126,7 @@ describe('runProgram', () => {
     ['polcy list', "unknown command 'polcy' (Did you mean policy?)"],
     ['policy lst', "unknown command 'lst' (Did you mean list?)"],
     ['list', "unknown command 'list' (Did you mean proposal list or policy list?)"],
-    ['protect web', "unknown command 'protect' (Did you mean policy protect?)"],
+    ['protect web', "unknown command 'web' (Did you mean policy protect?)"],
     ['policy list --outptu x', "unknown option '--outptu' (Did you mean --output?)"],
     ['policy protect', "missing required argument 'POLICY'"],
     ['policy protect a b', 'too many arguments'],

@@ -93,7 +93,11 @@ function usageError(error: CommanderError, program: Command, args: readonly stri
   const [message = '', ...more] = error.message.replace(USAGE_PREFIX, '').split('\n');
   const command = commandOf(program, args);
   const remedy = `see ${fullName(command)} --help`;
-  const elsewhere = error.code === 'commander.unknownCommand' ? findInGroups(command, message) : [];
+  // `protect web` means `policy protect web`.
+  const elsewhere =
+    error.code === 'commander.unknownCommand' && (command === program || more.length === 0)
+      ? [...findInGroups(command, message), ...findInGroups(program, `'${command.name()}'`)]
+      : [];
   if (elsewhere.length === 0) return new UsageError([message, ...more].join(' '), remedy);
   return new UsageError(`${message} (Did you mean ${elsewhere.join(' or ')}?)`, remedy);
 }

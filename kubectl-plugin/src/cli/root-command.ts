@@ -8,11 +8,12 @@ import {
   NO_HEADERS,
   type OptionSpec,
   outputOption,
+  YES,
 } from './option-spec.ts';
 import { POLICY_COMMANDS } from './policy-commands.ts';
 import { PROPOSAL_COMMANDS, createPromoteCommand } from './proposal-commands.ts';
+import { DEFAULT_POLICY_COMMANDS, PROTECT_COMMANDS } from './protect-commands.ts';
 
-const YES: OptionSpec = { flags: '-y, --yes', help: 'skip the confirmation prompt' };
 const WAIT: readonly OptionSpec[] = [
   { flags: '--wait', help: 'wait for the rollout to finish' },
   { flags: '--timeout <time>', help: 'how long to wait (default 5m)' },
@@ -22,38 +23,8 @@ export const ROOT: CommandSpec = {
   name: 'kubectl runtime-enforcer',
   summary: 'Decide which executables the containers of a cluster may start',
   subcommands: [
-    {
-      name: 'protect-namespace',
-      summary: 'Allow only the unchanged files of the images in a namespace',
-      details:
-        'Creates or updates the policy namespace-default, which applies to every pod that names no policy, without a restart. It also allows executable ConfigMap, Secret and projected volumes. Waits for all nodes, unless -o is given.',
-      operands: [{ name: 'NAMESPACE', completes: 'namespaces' }],
-      options: [
-        {
-          flags: '--mode <mode>',
-          help: '"monitor" (default for a new policy) or "protect"',
-          completes: ['monitor', 'protect'],
-        },
-        { flags: '--no-wait', help: 'do not wait for the nodes' },
-        { flags: '--timeout <time>', help: 'how long to wait (default 2m)' },
-        DRY_RUN,
-        outputOption('json', 'yaml'),
-      ],
-      examples: [
-        ['protect-namespace shop', 'Report programs that are not from the images'],
-        ['protect-namespace shop --mode protect', 'Deny them'],
-      ],
-      load: async () => (await import('../commands/protect-namespace.ts')).protectNamespace,
-    },
-    {
-      name: 'unprotect-namespace',
-      summary: 'Remove the default policy of a namespace',
-      details: 'Deletes the policy namespace-default. Other policies only stop being the default.',
-      operands: [{ name: 'NAMESPACE', completes: 'namespaces' }],
-      options: [DRY_RUN],
-      examples: [['unprotect-namespace shop', 'Release the pods that name no policy']],
-      load: async () => (await import('../commands/protect-namespace.ts')).unprotectNamespace,
-    },
+    ...PROTECT_COMMANDS,
+    ...DEFAULT_POLICY_COMMANDS,
     createPromoteCommand(''),
     PROPOSAL_COMMANDS,
     POLICY_COMMANDS,
@@ -80,7 +51,8 @@ export const ROOT: CommandSpec = {
     {
       name: 'bind',
       summary: 'Bind a workload to a policy',
-      details: 'Labels the pod template, which replaces the pods. Asks for confirmation first.',
+      details:
+        'Labels the pod template, which replaces the pods. Says what protection they lose, and asks for confirmation first.',
       operands: [
         { name: 'WORKLOAD', completes: 'workloads' },
         { name: 'POLICY', completes: 'policies' },

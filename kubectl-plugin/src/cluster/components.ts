@@ -2,7 +2,7 @@ import type { VersionInfo } from '@kubernetes/client-node';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { activeCondition, labelsOf, type Pod, textOf, unchecked } from '../base/kube-types.ts';
-import { listObjects, PODS } from './objects.ts';
+import { ignoreForbidden, listObjects, PODS } from './objects.ts';
 
 type ComponentName = 'agent' | 'controller' | 'debugger';
 
@@ -15,6 +15,15 @@ export async function findComponents(client: ApiClient): Promise<Record<Componen
   const pods = await listObjects(client, PODS, undefined, PRODUCT_SELECTOR);
   const select = (name: ComponentName) => pods.filter((pod) => labelsOf(pod).get(COMPONENT_LABEL) === name);
   return { agent: select('agent'), controller: select('controller'), debugger: select('debugger') };
+}
+
+/** The chart's `admission.exemptNamespaces`, from the arguments of the controller. Empty if the user may not see it. */
+export async function findExemptNamespaces(client: ApiClient): Promise<readonly string[]> {
+  const pods = await listObjects(client, PODS, undefined, componentSelector('controller')).catch(
+    ignoreForbidden,
+  );
+  const args = (pods?.[0]?.spec?.containers ?? []).flatMap((container) => container.args ?? []);
+  return args.flatMap((arg) => /^--exempt-namespaces=(.+)/.exec(arg)?.[1]?.split(',') ?? []);
 }
 
 export async function fetchServerVersion(client: ApiClient): Promise<string> {

@@ -1,5 +1,14 @@
 import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/schema/field-error';
-import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import {
+  CLUSTER_WORKLOAD_POLICIES,
+  WORKLOAD_POLICIES,
+  WORKLOAD_POLICY_PROPOSALS,
+} from '@runtime-enforcer/api/resources/api-paths';
+import {
+  type ClusterWorkloadPolicy,
+  parseClusterWorkloadPolicy,
+} from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { clusterPolicyStatus } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   parseWorkloadPolicyProposal,
@@ -13,9 +22,14 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { ContendedError, optimisticUpdate } from '@runtime-enforcer/kube/optimistic-update';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
-import { collectionPath, objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
+import {
+  collectionPath,
+  objectPath,
+  type ObjectReference,
+  type Resource,
+} from '@runtime-enforcer/kube/resource-path';
 import { compareText } from '../output/named.ts';
-import type { Node, Pod, Stored } from '../base/kube-types.ts';
+import { type Node, type Pod, recordOf, type Stored } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from './connection.ts';
 
@@ -31,8 +45,15 @@ export interface NamedResource<T extends KubeObject = Stored> extends TypedResou
 
 export const POLICIES: NamedResource = { ...WORKLOAD_POLICIES, singular: 'workloadpolicy' };
 export const PROPOSALS: NamedResource = { ...WORKLOAD_POLICY_PROPOSALS, singular: 'workloadpolicyproposal' };
+export const CLUSTER_POLICIES: NamedResource = {
+  ...CLUSTER_WORKLOAD_POLICIES,
+  singular: 'clusterworkloadpolicy',
+};
 export const PODS: NamedResource<Pod> = { group: '', version: 'v1', plural: 'pods', singular: 'pod' };
 export const NODES: TypedResource<Node> = { group: '', version: 'v1', plural: 'nodes' };
+
+/** Without it, an earlier CRD would silently drop fields such as `allPods` and `extendsDefault`. */
+const STRICT = { fieldValidation: 'Strict' };
 
 /** `workloadpolicy.runtimeenforcer.kubewarden.io`, as `-o name` writes it. */
 export function typeName({ singular, group }: NamedResource): string {
@@ -44,11 +65,14 @@ export interface NamespacedName {
   readonly name: string;
 }
 
+/** Without a namespace, it names a cluster-scoped object. */
+type ObjectName = Pick<ObjectReference, 'namespace' | 'name'>;
+
 /** Returns undefined if the object does not exist. */
 export async function findObject<T extends KubeObject = Stored>(
   client: ApiClient,
   resource: NamedResource<T>,
-  { namespace, name }: NamespacedName,
+  { namespace, name }: ObjectName,
 ): Promise<T | undefined> {
   const path = objectPath({ resource, namespace, name });
   try {
@@ -65,7 +89,7 @@ export async function findObject<T extends KubeObject = Stored>(
 export async function getObject<T extends KubeObject = Stored>(
   client: ApiClient,
   resource: NamedResource<T>,
-  target: NamespacedName,
+  target: ObjectName,
 ): Promise<T> {
   const object = await findObject(client, resource, target);
   if (object === undefined) throw notFound(resource, target);
@@ -74,8 +98,10 @@ export async function getObject<T extends KubeObject = Stored>(
 
 export function notFound(
   { singular, plural }: NamedResource<KubeObject>,
-  { namespace, name }: NamespacedName,
+  { namespace, name }: ObjectName,
 ): PluginError {
+  if (namespace === undefined)
+    return new PluginError(`${singular} ${quote(name)} not found`, `list them with: kubectl get ${plural}`);
   return new PluginError(
     `${singular} ${quote(name)} not found in namespace ${quote(namespace)}`,
     `list them with: kubectl get ${plural} -n ${namespace}`,
@@ -103,11 +129,17 @@ export async function listObjects<T extends KubeObject = Stored>(
 export async function updateObject(
   { client }: Connection,
   resource: NamedResource,
-  target: NamespacedName,
+  target: ObjectName,
   change: (current: KubeObject) => KubeObject | undefined,
 ): Promise<KubeObject> {
+  const request: ApiClient['request'] = async (given) =>
+    await client.request(given.method === 'PUT' ? { ...given, query: { ...given.query, ...STRICT } } : given);
   try {
-    return await optimisticUpdate({ client, reference: { resource, ...target }, change });
+    return await optimisticUpdate({
+      client: { ...client, request },
+      reference: { resource, ...target },
+      change,
+    });
   } catch (error) {
     if (isMissingObject(error)) throw notFound(resource, target);
     if (!(error instanceof ContendedError)) throw error;
@@ -116,9 +148,23 @@ export async function updateObject(
   }
 }
 
+export async function createObject(client: ApiClient, resource: Resource, body: KubeObject): Promise<void> {
+  const path = collectionPath(resource, body.metadata.namespace);
+  await client.request({ method: 'POST', path, query: STRICT, body });
+}
+
+/** Replaces fields of the spec, and keeps those that this version does not know. */
+export function withSpec(object: KubeObject, fields: object): KubeObject {
+  return { ...object, spec: { ...recordOf(object['spec']), ...fields } };
+}
+
 /** Parses a policy. Its status may be a newer version's; one that cannot be read at all is omitted. */
 export function policyOf(object: KubeObject): WorkloadPolicy {
   return readable(object, parseWorkloadPolicy, workloadPolicyStatus);
+}
+
+export function clusterPolicyOf(object: KubeObject): ClusterWorkloadPolicy {
+  return readable(object, parseClusterWorkloadPolicy, clusterPolicyStatus);
 }
 
 export function proposalOf(object: KubeObject): WorkloadPolicyProposal {

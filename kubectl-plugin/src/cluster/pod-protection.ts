@@ -1,26 +1,22 @@
-import {
-  readPolicyBinding,
-  containerMode,
-  findNamespaceDefaults,
-  isBoundByDefault,
-  isRestricted,
-} from '@runtime-enforcer/api/policy/binding';
+import { isProductPod, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { CONTAINER_EVENT, containerFieldPath } from '@runtime-enforcer/api/resources/container-event';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { issueOnNode } from '@runtime-enforcer/api/policy/explain';
-import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload-state';
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { containerNames } from './workloads.ts';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 
-/** A pod with a policy, by its label or as the namespace's default, and its enforcement state. */
+/** A pod with a policy, and its enforcement state. */
 export interface PodProtection {
   readonly namespace: string;
   readonly podName: string;
   readonly nodeName: string;
   readonly workloadKind: string;
   readonly workloadName: string;
+  /** The policy that it names, or else the first that applies. */
   readonly policyName: string;
   readonly policy: WorkloadPolicy | undefined;
   /** The current mode of its checked containers; `mixed` if they differ. Undefined without a policy. */
@@ -30,11 +26,17 @@ export interface PodProtection {
 
 /**
  * `enforced`: the node has a ready agent and reports no error for the policy. `notEnforced`: a known cause
- * prevents it. `finished`: the pod has terminated. `pending`: the pod is not scheduled.
+ * prevents it, or the node has not confirmed it. `finished`: the pod has terminated. `pending`: the pod is not scheduled.
  */
 export type Enforcement =
   | { readonly state: 'enforced' | 'finished' | 'pending' }
   | { readonly state: 'notEnforced'; readonly why: string };
+
+export interface JudgedPod extends PodProtection, PodVerdict {
+  readonly mode: PodVerdict['mode'];
+  /** It names a policy, or one applies to it. */
+  readonly isBound: boolean;
+}
 
 export interface ProtectionFacts {
   readonly pods: readonly Pod[];
@@ -68,63 +70,80 @@ const UNCHECKED_REASONS: ReadonlySet<string> = new Set([
 /** Extracts the agent's reason from the runtime's error message. */
 const REFUSAL = /was prevented from starting by runtime-enforcer: (.*?)(?:; NRI_FAILOPEN=|$)/s;
 
-/** The product's own pods are never bound. */
-export function isProductPod(pod: Pod, namespaces: ProtectionFacts['productNamespaces']): boolean {
-  return (
-    labelsOf(pod).get(PRODUCT_LABEL) === PRODUCT && namespaces?.has(pod.metadata.namespace ?? '') === true
-  );
+/** Evaluates every pod that names a policy or has one applied to it, in input order. */
+export function podProtections(facts: ProtectionFacts): readonly JudgedPod[] {
+  return judgePods(facts).filter(({ isBound }) => isBound);
 }
 
-/** Evaluates every pod that names a policy or is bound by its namespace's default, in input order. */
-export function podProtections(facts: ProtectionFacts): readonly PodProtection[] {
-  const { pods, policies, agentNodes, containerEvents } = facts;
-  const defaults = findNamespaceDefaults(policies.values());
-  return pods.flatMap((pod): readonly PodProtection[] => {
+/** Evaluates every pod, in input order. */
+export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
+  const { pods, policies, agentNodes, productNamespaces = new Set(), containerEvents } = facts;
+  const byNamespace = Map.groupBy(policies.values(), ({ metadata }) => metadata.namespace);
+  const summaries = new Map(
+    Array.from(byNamespace, ([namespace, own]) => [namespace, summarizePolicies(own)]),
+  );
+  const nowMs = Date.now();
+  return pods.map((pod): JudgedPod => {
     const labels = labelsOf(pod);
     const binding = readPolicyBinding(labels);
     const { name: podName, namespace = '' } = pod.metadata;
-    const fallback = isProductPod(pod, facts.productNamespaces) ? undefined : defaults.get(namespace);
-    let policyName = binding.kind === 'policy' ? binding.policyName : '';
-    if (binding.kind === 'unlabelled' || binding.kind === 'empty') {
-      if (!fallback || !containerNames(pod).some((each) => isRestricted(fallback.spec, each))) return [];
-      policyName = fallback.metadata.name;
-    }
-    const policy = policies.get(`${namespace}/${policyName}`);
-    const { kind, name } = workloadFromPod(podName, labels);
     const nodeName = pod.spec?.nodeName ?? '';
-    const base = {
+    const labelled = binding.kind === 'policy' ? binding.policyName : undefined;
+    const named =
+      labelled === undefined ? undefined : policies.get(toPolicyKey({ namespace, name: labelled }));
+    const verdict = judgePod(
+      {
+        labels,
+        containers: activeContainers(pod),
+        isProductPod: isProductPod({ namespace, labels }, productNamespaces),
+        node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent: agentNodes?.has(nodeName) },
+        problem: refusalOf(pod) ?? reportedProblem(pod, containerEvents),
+        nowMs,
+      },
+      named,
+      summaries.get(namespace) ?? {},
+    );
+    const policy = labelled === undefined ? verdict.policies[0]?.policy : named;
+    const { kind, name } = workloadFromPod(podName, labels);
+    return {
       namespace,
       podName,
       nodeName,
       workloadKind: kind,
       workloadName: name,
-      policyName,
+      policyName: labelled ?? policy?.metadata.name ?? '',
       policy,
-      mode: policy && modeOf(pod, policy, fallback),
+      ...verdict,
+      mode: verdict.mode ?? named?.spec.mode,
+      isBound: verdict.state !== 'exempt' && (verdict.state !== 'withoutPolicy' || policy !== undefined),
+      enforcement: enforcementOf(pod, verdict),
     };
-    if (binding.kind === 'invalid') {
-      return [{ ...base, enforcement: { state: 'notEnforced', why: binding.message } }];
-    }
-    const why = refusalOf(pod) ?? reportedProblem(pod, containerEvents);
-    const enforcement = enforcementOf(pod, nodeName, policy, agentNodes);
-    const isRunning = enforcement.state !== 'finished' && why !== undefined;
-    return [{ ...base, enforcement: isRunning ? { state: 'notEnforced', why } : enforcement }];
   });
 }
 
-function modeOf(
-  pod: Pod,
-  { spec }: WorkloadPolicy,
-  fallback: WorkloadPolicy | undefined,
-): PolicyMode | 'mixed' {
-  const moment = { labels: labelsOf(pod), nowMs: Date.now() };
-  const modes = containerNames(pod).flatMap((container) => {
-    const deciding =
-      fallback && isBoundByDefault({ ...moment, container }, spec, fallback.spec) ? fallback.spec : spec;
-    return isRestricted(deciding, container) ? [containerMode(deciding, container, moment)] : [];
-  });
-  const [mode = spec.mode, other] = new Set(modes);
-  return other === undefined ? mode : 'mixed';
+/** The names of the policies that a pod uses. The one that it names counts even if it is missing. */
+export function policyNamesOf({ policyName, policies }: JudgedPod): readonly string[] {
+  return [...new Set([policyName, ...policies.map(({ policy }) => policy.metadata.name)])].filter(Boolean);
+}
+
+/** How many unfinished pods use each policy. */
+export function countPodsByPolicy(pods: readonly JudgedPod[]): ReadonlyMap<PolicyKey, number> {
+  const counts = new Map<PolicyKey, number>();
+  for (const pod of pods.filter(({ enforcement }) => enforcement.state !== 'finished')) {
+    for (const name of policyNamesOf(pod)) {
+      const key = toPolicyKey({ namespace: pod.namespace, name });
+      counts.set(key, (counts.get(key) ?? 0) + 1);
+    }
+  }
+  return counts;
+}
+
+/** A debug container stays in the spec after it has ended, and never starts again. */
+function activeContainers(pod: Pod): readonly string[] {
+  const ended = (pod.status?.ephemeralContainerStatuses ?? [])
+    .filter(({ state }) => state?.terminated !== undefined)
+    .map(({ name }) => name);
+  return containerNames(pod).filter((name) => !ended.includes(name));
 }
 
 function refusalOf(pod: Pod): string | undefined {
@@ -175,25 +194,8 @@ function containerStatuses({ status = {} }: Pod) {
   return [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
 }
 
-function enforcementOf(
-  pod: Pod,
-  nodeName: string,
-  policy: WorkloadPolicy | undefined,
-  agentNodes: ReadonlySet<string> | undefined,
-): Enforcement {
+function enforcementOf(pod: Pod, { state, note }: PodVerdict): Enforcement {
   if (isFinished(pod)) return { state: 'finished' };
-  if (policy === undefined) return { state: 'notEnforced', why: 'the policy does not exist' };
-  if (nodeName === '') return { state: 'pending' };
-  if (agentNodes?.has(nodeName) === false) {
-    return { state: 'notEnforced', why: 'no agent is ready on the node' };
-  }
-  const issue = issueOnNode(policy, nodeName);
-  if (issue !== undefined) {
-    const message = issue.message === undefined ? '' : `: ${issue.message}`;
-    return { state: 'notEnforced', why: `the node reports ${issue.code}${message}` };
-  }
-  if (policy.status?.phase === undefined) {
-    return { state: 'notEnforced', why: 'no node has reported the policy yet' };
-  }
-  return { state: 'enforced' };
+  if (state === 'notEnforceable' || state === 'unknown') return { state: 'notEnforced', why: note };
+  return { state: pod.spec?.nodeName ? 'enforced' : 'pending' };
 }

@@ -6,7 +6,7 @@ import type {
   V1Volume,
 } from '@kubernetes/client-node';
 import { posix } from 'node:path';
-import { containersOf, hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { listOf, numberOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 
 const EXECUTE_BITS = 0o111;
@@ -87,21 +87,13 @@ export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(`${directory}/`);
 }
 
-/** The mounts of volumes that an init container can write to, each with the programs on it that the pod's spec names. */
-export function mountsFilledByInit(
-  podSpec: unknown,
-): readonly (VolumeMount & { readonly programs: readonly string[] })[] {
+/** The mounts of volumes that an init container can write to before their container starts. */
+export function mountsFilledByInit(podSpec: unknown): readonly VolumeMount[] {
   const initNames = new Set(listOf(unchecked<V1PodSpec>(podSpec).initContainers).map(({ name }) => name));
   const mounts = volumeMounts(podSpec);
   // Init containers run in order, so the first one that can write fills the volume.
   const writerOf = (volume: string): string | undefined =>
     mounts.find((each) => each.volume === volume && each.isWritable && initNames.has(each.container))
       ?.container;
-  return mounts
-    .filter(({ container, volume }) => ![undefined, container].includes(writerOf(volume)))
-    .map((mount) => {
-      const [command] = listOf(unchecked<V1Container>(containersOf(podSpec).get(mount.container)).command);
-      const commands = [String(command), ...(hookCommands(podSpec).get(mount.container) ?? [])];
-      return { ...mount, programs: commands.filter((each) => isWithin(each, mount.path)) };
-    });
+  return mounts.filter(({ container, volume }) => ![undefined, container].includes(writerOf(volume)));
 }

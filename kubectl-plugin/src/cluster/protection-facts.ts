@@ -1,5 +1,6 @@
 import { toError } from '@runtime-enforcer/api/base/errors';
-import { findNamespaceDefaults } from '@runtime-enforcer/api/policy/binding';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { AGENT_COMPONENT, CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -9,31 +10,53 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { reportError } from '../base/error-text.ts';
 import { type Event } from '../base/kube-types.ts';
-import type { ContainerEvent, ProtectionFacts } from './pod-protection.ts';
+import {
+  type ContainerEvent,
+  countPodsByPolicy,
+  podProtections,
+  type ProtectionFacts,
+} from './pod-protection.ts';
 import { findComponents, isReady, nodeOf } from './components.ts';
 import type { Connection } from './connection.ts';
 import { ignoreForbidden, listObjects, PODS, POLICIES, policyOf } from './objects.ts';
 
-/** Fetches bound pods, policies, agents and Events. `note` receives policies that cannot be parsed. */
+/** Fetches pods, policies, agents and Events. `note` receives policies that cannot be parsed. */
 export async function fetchProtectionFacts(
   { client }: Connection,
   namespace: string | undefined,
   note: (line: string) => void,
 ): Promise<ProtectionFacts> {
-  const [objects, agents, containerEvents] = await Promise.all([
+  const [objects, pods, agents, containerEvents] = await Promise.all([
     listObjects(client, POLICIES, namespace),
+    listObjects(client, PODS, namespace),
     findAgents(client),
     findContainerEvents(client, namespace),
   ]);
   const { policies, errors } = parsePolicies(objects);
   for (const error of errors.values()) note(reportError(error).text);
-  const pods = await listObjects(client, PODS, namespace, boundPodSelector(policies.values()));
   return { pods, policies, ...agents, containerEvents };
 }
 
-/** The label selector for pods that can have one of these policies. A default also binds pods without the label. */
+/** How many pods use each policy. Undefined if listing pods or policies is forbidden. */
+export async function fetchPodCounts(
+  client: Connection['client'],
+  namespace: string | undefined,
+): Promise<ReadonlyMap<PolicyKey, number> | undefined> {
+  const [objects, agents] = await Promise.all([
+    listObjects(client, POLICIES, namespace).catch(ignoreForbidden),
+    findAgents(client),
+  ]);
+  if (objects === undefined) return undefined;
+  const { policies } = parsePolicies(objects);
+  const pods = await listObjects(client, PODS, namespace, boundPodSelector(policies.values())).catch(
+    ignoreForbidden,
+  );
+  return pods && countPodsByPolicy(podProtections({ pods, policies, ...agents }));
+}
+
+/** The label selector for pods that can have one of these policies. Some policies also bind pods without the label. */
 export function boundPodSelector(policies: Iterable<WorkloadPolicy>): string | undefined {
-  return findNamespaceDefaults(policies).size === 0 ? POLICY_LABEL : undefined;
+  return [...policies].some(isImplicit) ? undefined : POLICY_LABEL;
 }
 
 /** Returns the valid policies and the errors of the others, both by `namespace/name`. */

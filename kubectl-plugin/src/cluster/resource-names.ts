@@ -1,9 +1,16 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { isDnsLabel, objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { UsageError } from '../base/plugin-error.ts';
 
 const POLICY_TYPES = new Set(['workloadpolicy', 'workloadpolicies', 'wp']);
 const PROPOSAL_TYPES = new Set(['workloadpolicyproposal', 'workloadpolicyproposals', 'wpp']);
+
+/** Parses `NAME` or `ns/NAME`. Throws a UsageError. */
+export function namespaceName(operand: string): string {
+  const name = operand.replace(/^(namespaces?|ns)\//, '');
+  if (!isDnsLabel(name)) throw new UsageError(`invalid namespace ${quote(operand)}`);
+  return name;
+}
 
 /** Parses `NAME` or `wp/NAME`. Throws a UsageError. */
 export function policyName(operand: string): string {

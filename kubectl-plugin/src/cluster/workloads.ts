@@ -26,13 +26,18 @@ export interface WorkloadResource extends NamedResource<Workload> {
 
 export const POD_TEMPLATE = ['spec', 'template'];
 
+export const CRON_JOBS: WorkloadResource = {
+  ...workload('CronJob', 'cj', 'batch'),
+  template: ['spec', 'jobTemplate', 'spec', 'template'],
+};
+
 export const WORKLOADS: readonly WorkloadResource[] = [
   workload('Deployment', 'deploy', 'apps'),
   workload('StatefulSet', 'sts', 'apps'),
   workload('DaemonSet', 'ds', 'apps'),
   workload('ReplicaSet', 'rs', 'apps'),
   workload('Job', 'job', 'batch'),
-  { ...workload('CronJob', 'cj', 'batch'), template: ['spec', 'jobTemplate', 'spec', 'template'] },
+  CRON_JOBS,
 ];
 
 function workload(kind: string, short: string, group: string): WorkloadResource {

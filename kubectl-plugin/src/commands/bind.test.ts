@@ -29,6 +29,41 @@ it('warns about a container without rules, and not about one with default rules'
   expect((await waited('deployment/web', {}, { defaultRules })).stderr).not.toContain('warning');
 });
 
+describe('binding to a policy that is weaker than the default', () => {
+  async function bindUnder(protection: string) {
+    const cluster = createFakeCluster();
+    const spec = { mode: 'monitor', rulesByContainer: { app: { executables: { allowed: ['/srv/api'] } } } };
+    cluster.put(POLICIES, {
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'api' },
+      spec,
+    });
+    cluster.put(parseWorkload('sts/api').resource, {
+      metadata: { name: 'api' },
+      spec: { template: { spec: { containers: [{ name: 'app' }, { name: 'proxy' }] } } },
+    });
+    const protect = async () => await cluster.run(`${protection} shop --mode protect --no-wait`);
+    await protect();
+    const declined = await cluster.run('bind sts/api api', 'n');
+    await cluster.run('bind sts/api api --yes');
+    return { declined, again: await protect() };
+  }
+
+  it('says what the containers lose, before it asks', async () => {
+    const { declined, again } = await bindUnder('protect-namespace');
+    expect(declined.stderr).toMatch(/warning: container app: .*no longer denied.*\(drift\)/);
+    expect(declined.stderr).toContain(
+      'container proxy is not in policy api and is restricted only by namespace-default',
+    );
+    expect(again.stderr).toContain('StatefulSet shop/api names a policy that replaces the default');
+  });
+
+  it('loses nothing under a policy for all pods', async () => {
+    expect((await bindUnder('protect namespace')).declined.stderr).not.toContain('container app');
+  });
+});
+
 describe('bind --wait', () => {
   const replicas = { replicas: 3, updatedReplicas: 3 };
   const scheduled = { desiredNumberScheduled: 3, updatedNumberScheduled: 3 };

@@ -1,12 +1,23 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../cluster/connection.ts';
 import { findCustomWorkload } from '../cluster/custom-workloads.ts';
-import { getObject, getPolicy, type NamespacedName } from '../cluster/objects.ts';
+import {
+  getObject,
+  getPolicy,
+  ignoreForbidden,
+  listObjects,
+  type NamespacedName,
+  POLICIES,
+} from '../cluster/objects.ts';
+import { parsePolicies } from '../cluster/protection-facts.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { changeTemplate } from '../cluster/template-change.ts';
 import {
@@ -80,9 +91,19 @@ async function change(
       'change the label in the manifest and recreate the Job',
     );
   }
-  if (policy !== undefined) {
-    for (const line of warnings(await getPolicy(connection, policy), object, resource)) terminal.note(line);
-  }
+  const wanted = policy === undefined ? undefined : await getPolicy(connection, policy);
+  const others = await listObjects(connection.client, POLICIES, connection.namespace).catch(ignoreForbidden);
+  if (others === undefined)
+    terminal.note('warning: you may not list policies, so what the pods lose is not known');
+  const policies = others ? [...parsePolicies(others).policies.values()] : wanted ? [wanted] : [];
+  const labelled = (name: string | undefined) => ({
+    labels: new Map(name === undefined ? [] : [[POLICY_LABEL, name]]),
+    policies,
+  });
+  const containers = containerNames(templateOf(object, resource));
+  const losses = describePodLosses(labelled(before), labelled(policy), containers);
+  for (const line of [...(wanted ? warnings(wanted, object, containers, policies) : []), ...losses])
+    terminal.note(escapeUnprintable(`warning: ${line}`));
   const from = before === undefined ? '' : ` (currently bound to ${quote(before)})`;
   const what = policy === undefined ? `unbind ${title}` : `bind ${title} to ${quote(policy)}`;
   terminal.note(`This will ${what}${from}.`);
@@ -103,27 +124,28 @@ async function change(
   return EXIT_OK;
 }
 
-function warnings(policy: WorkloadPolicy, object: KubeObject, resource: WorkloadResource): readonly string[] {
-  const { name } = policy.metadata;
-  const containers = containerNames(templateOf(object, resource));
-  const unlisted = containers.filter((container) => rulesOf(policy.spec, container) === undefined);
-  const unused = [...policy.spec.rulesByContainer.keys()].filter(
-    (container) => !containers.includes(container),
-  );
-  const free =
-    policy.spec.unlistedContainers === 'allow'
-      ? 'stays unrestricted, unless the namespace has a default'
-      : 'may start nothing';
+function warnings(
+  { metadata: { name }, spec }: WorkloadPolicy,
+  object: KubeObject,
+  containers: readonly string[],
+  policies: readonly WorkloadPolicy[],
+): readonly string[] {
+  const unlisted = containers.filter((container) => rulesOf(spec, container) === undefined);
+  const unused = [...spec.rulesByContainer.keys()].filter((container) => !containers.includes(container));
+  const effectOn = (container: string): string => {
+    if (spec.unlistedContainers === 'deny') return 'may start nothing';
+    const { applied } = selectAmong({ container, labels: new Map([[POLICY_LABEL, name]]) }, policies);
+    const names = applied.map(({ policy }) => policy.metadata.name);
+    return names.length === 0 ? 'stays unrestricted' : `is restricted only by ${names.join(' and ')}`;
+  };
   const owner = ownerOf(object);
   return [
-    ...(owner === ''
-      ? []
-      : [`warning: ${owner} owns this workload and may remove the label again; ${OTHER_WAYS}`]),
-    ...unlisted.map((container) => `warning: container ${container} is not in policy ${name} and ${free}`),
-    ...unused.map(
-      (container) => `warning: policy ${name} names container ${container}, which the pods do not have`,
+    ...(owner === '' ? [] : [`${owner} owns this workload and may remove the label again; ${OTHER_WAYS}`]),
+    ...unlisted.map(
+      (container) => `container ${container} is not in policy ${name} and ${effectOn(container)}`,
     ),
-  ].map(escapeUnprintable);
+    ...unused.map((container) => `policy ${name} names container ${container}, which the pods do not have`),
+  ];
 }
 
 async function confirmed({ terminal }: CommandContext): Promise<boolean> {

@@ -1,5 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import {
   getObject,
@@ -9,6 +11,7 @@ import {
   PROPOSALS,
   typeName,
 } from '../cluster/objects.ts';
+import { fetchPodCounts } from '../cluster/protection-facts.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { formatAge } from '../base/duration.ts';
@@ -29,7 +32,14 @@ import { UsageError } from '../base/plugin-error.ts';
 export const listPolicies: RunCommand = async (...given) => await list(POLICIES, policyColumns, ...given);
 export const listProposals: RunCommand = async (...given) => await list(PROPOSALS, proposalColumns, ...given);
 
-type Columns = (now: Date) => readonly Column<Stored>[];
+interface Listing {
+  readonly client: ApiClient;
+  /** Undefined for all. */
+  readonly namespace: string | undefined;
+  readonly objects: readonly Stored[];
+}
+
+type Columns = (listing: Listing) => readonly Column<Stored>[] | Promise<readonly Column<Stored>[]>;
 
 async function list(
   resource: NamedResource,
@@ -41,18 +51,19 @@ async function list(
   const everywhere = options.flag('all-namespaces');
   if (everywhere && names.length > 0) throw new UsageError('names cannot be combined with --all-namespaces');
   const { client, namespace } = await connect();
+  const scope = everywhere ? undefined : namespace;
   const selector = options.text('selector');
   const objects =
     names.length > 0
       ? await Promise.all(names.map(async (name) => await getObject(client, resource, { namespace, name })))
-      : await listObjects(client, resource, everywhere ? undefined : namespace, selector);
+      : await listObjects(client, resource, scope, selector);
   const place: readonly Column<Stored>[] = everywhere
     ? [{ title: 'NAMESPACE', cell: (object) => object.metadata.namespace ?? '' }]
     : [];
   if (format.kind === 'table') {
     printTable(terminal, format.wide, {
       rows: objects,
-      columns: [...place, ...columns(now())],
+      columns: [...place, ...(await columns({ client, namespace: scope, objects })), ageColumn(now())],
       headers: !options.flag('no-headers'),
       empty: everywhere ? 'No resources found' : `No resources found in namespace ${quote(namespace)}.`,
     });
@@ -60,7 +71,11 @@ async function list(
   return EXIT_OK;
 }
 
-function policyColumns(now: Date): readonly Column<Stored>[] {
+async function policyColumns({ client, namespace, objects }: Listing): Promise<readonly Column<Stored>[]> {
+  const counts = objects.length === 0 ? undefined : await fetchPodCounts(client, namespace);
+  const podsOf = ({ metadata: { namespace: own = '', name } }: Stored) =>
+    counts === undefined ? '<unknown>' : String(counts.get(toPolicyKey({ namespace: own, name })) ?? 0);
+  const managerOf = (policy: Stored) => labelsOf(policy).get(CLUSTER_POLICY_LABEL) ?? '';
   return [
     nameColumn,
     { title: 'MODE', cell: (policy) => textOf(uncheckedPolicy(policy).spec?.mode) },
@@ -74,13 +89,14 @@ function policyColumns(now: Date): readonly Column<Stored>[] {
     },
     { title: 'ACTIVE VIOLATIONS', cell: (policy) => textOf(statusOf(policy).activeViolationCount) },
     { title: 'TOTAL VIOLATIONS', cell: (policy) => textOf(statusOf(policy).violationCount) },
+    { title: 'PODS', cell: podsOf },
+    ...(objects.some((each) => managerOf(each) !== '') ? [{ title: 'CLUSTER POLICY', cell: managerOf }] : []),
     { title: 'CONTAINERS', wide: true, cell: (policy) => containerNames(policy).join(',') },
     { title: 'PATHS', wide: true, cell: (policy) => String(pathCount(policy)) },
-    ageColumn(now),
   ];
 }
 
-function proposalColumns(now: Date): readonly Column<Stored>[] {
+function proposalColumns(): readonly Column<Stored>[] {
   return [
     nameColumn,
     { title: 'WORKLOAD', cell: ownerOf },
@@ -88,7 +104,6 @@ function proposalColumns(now: Date): readonly Column<Stored>[] {
     { title: 'PATHS', cell: (proposal) => String(pathCount(proposal)) },
     { title: 'PROMOTE', cell: (proposal) => labelsOf(proposal).get(PROMOTE_LABEL) ?? '' },
     { title: 'FULL', wide: true, cell: (proposal) => findCondition(proposal, 'Full')?.status ?? '' },
-    ageColumn(now),
   ];
 }
 

@@ -1,13 +1,14 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL, MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { getObject, POLICIES, updateObject } from '../cluster/objects.ts';
+import { getObject, POLICIES, policyOf, updateObject, withSpec } from '../cluster/objects.ts';
+import { confirmPreview, previewDenials } from '../cluster/protection-preview.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { recordOf, textOf, uncheckedPolicy } from '../base/kube-types.ts';
+import { labelsOf, textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { named } from '../output/named.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { waitInForce } from './wait-in-force.ts';
@@ -31,6 +32,7 @@ async function setMode(
   const change = (policy: KubeObject): KubeObject | undefined =>
     container === undefined ? withMode(policy, mode) : withContainerMode(policy, container, mode);
   const current = await getObject(connection.client, POLICIES, place);
+  refuseManaged(current, mode);
   for (const [each, rules] of Object.entries(uncheckedPolicy(current).spec?.rulesByContainer ?? {})) {
     const own = textOf(rules?.mode);
     if (container === undefined && own !== '' && own !== mode)
@@ -38,10 +40,15 @@ async function setMode(
         `warning: container ${quote(each)} stays in ${quote(own)} mode; change it with --container`,
       );
   }
-  if (change(current) === undefined) {
+  const next = change(current);
+  if (next === undefined) {
     terminal.write(`${title} is already in "${mode}" mode.\n`);
     await waitInForce(context, connection, place, options);
     return EXIT_OK;
+  }
+  if (mode === 'protect') {
+    previewDenials(terminal, [[policyOf(current), policyOf(next).spec]]);
+    await confirmPreview(terminal, options);
   }
   if (dryRun !== 'client') await updateObject(connection, POLICIES, place, change);
   terminal.write(`${dryRun === 'none' ? 'Successfully' : 'Would'} set ${title} to "${mode}" mode.\n`);
@@ -59,9 +66,13 @@ export const setMonitorWindow: RunCommand = async (context, [operand = ''], opti
   const allowPodMonitorUntil = durationMs === 0 ? undefined : end;
   const connection = await context.connect({ dryRun: dryRun === 'server' });
   const place = { namespace: connection.namespace, name };
-  await updateObject(connection, POLICIES, place, (policy) =>
-    dryRun === 'client' ? undefined : withSpec(policy, { allowPodMonitorUntil }),
-  );
+  await updateObject(connection, POLICIES, place, (policy) => {
+    if (durationMs > 0 && uncheckedPolicy(policy).spec?.binding?.allPods === true)
+      throw new PluginError(
+        `${named('WorkloadPolicy', place)} applies to all pods, and no label of a pod weakens it`,
+      );
+    return dryRun === 'client' ? undefined : withSpec(policy, { allowPodMonitorUntil });
+  });
   const effect = durationMs === 0 ? 'treated like all others' : `only monitored until ${end}`;
   context.terminal.write(
     `Pods of ${named('WorkloadPolicy', place)} with the label ${MODE_LABEL}=monitor ${dryRun === 'none' ? 'are' : 'would be'} ${effect}.\n`,
@@ -88,6 +99,14 @@ function withContainerMode(policy: KubeObject, container: string, mode: PolicyMo
     : withSpec(policy, { rulesByContainer: { ...all, [container]: { ...rules, mode: own } } });
 }
 
-function withSpec(policy: KubeObject, fields: object): KubeObject {
-  return { ...policy, spec: { ...recordOf(policy['spec']), ...fields } };
+/** Admission refuses the change too, but cannot name the command. */
+function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
+  const manager = labelsOf(policy).get(CLUSTER_POLICY_LABEL);
+  if (manager === undefined) return;
+  const message = `WorkloadPolicy ${quote(policy.metadata.name)} is managed by ClusterWorkloadPolicy ${quote(manager)}`;
+  const command = `kubectl runtime-enforcer protect cluster --name ${manager} --mode ${mode}`;
+  throw new PluginError(
+    message,
+    `an administrator can add an exception with that mode, or switch all namespaces: ${command}`,
+  );
 }

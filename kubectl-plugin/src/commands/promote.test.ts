@@ -50,6 +50,7 @@ describe('promote', () => {
     cluster.written = () => setTimeout(() => promote(cluster, 'protect'), 100);
     const { code, stdout, stderr } = await cluster.run('promote deploy-web --mode protect');
     expect(stderr).not.toContain('refused');
+    expect(stderr).toMatch(/kubectl runtime-enforcer bind deployment\/web deploy-web -n shop\n$/);
     expect(stdout).toContain('WorkloadPolicy "deploy-web" in namespace "shop" has been created.\n');
     expect(code).toBe(0);
   });

@@ -5,6 +5,7 @@ import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-erro
 import {
   PROMOTE_LABEL,
   PROMOTED_FROM_LABEL,
+  POLICY_LABEL,
   POLICY_NAME_ANNOTATION,
 } from '@runtime-enforcer/api/resources/api-names';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
@@ -12,9 +13,12 @@ import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import {
   promote as policyFrom,
   PROMOTION_FAILED_CONDITION,
+  proposalWorkload,
   shortName,
 } from '@runtime-enforcer/api/learning/promotion';
 import { reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Connection } from '../cluster/connection.ts';
@@ -43,6 +47,7 @@ import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { activeCondition, labelsOf, textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { counted, named } from '../output/named.ts';
+import { shellWord } from '../output/shell-word.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import {
   coverageNotes,
@@ -150,10 +155,23 @@ async function promoteOne(
     return;
   }
   terminal.write(`Promoted ${title} to WorkloadPolicy in "${mode}" mode.\n`);
-  if (waitMs === 0) return;
-  const before = failureOf(current);
-  requireMode(await waitForPolicy(connection, name, { waitMs, before, note: terminal.note }), asked);
-  terminal.write(`${named('WorkloadPolicy', policy.value.metadata)} has been created.\n`);
+  if (waitMs > 0) {
+    const before = failureOf(current);
+    requireMode(await waitForPolicy(connection, name, { waitMs, before, note: terminal.note }), asked);
+    terminal.write(`${named('WorkloadPolicy', policy.value.metadata)} has been created.\n`);
+  }
+  terminal.note(escapeUnprintable(describeNextStep(proposal, policy.value)));
+}
+
+function describeNextStep(proposal: WorkloadPolicyProposal, { metadata, spec }: WorkloadPolicy): string {
+  const { name, namespace } = metadata;
+  const workload = proposalWorkload(proposal);
+  if (spec.binding.autoBind) return 'Next, restart the workload: its new pods are bound to the policy.';
+  // Their pod templates cannot be changed.
+  if (workload === undefined || workload.kind === 'Job' || workload.kind === 'Pod')
+    return `Next, create the workload again with the pod label ${POLICY_LABEL}=${name}.`;
+  const operand = shellWord(`${workload.kind.toLowerCase()}/${workload.name}`);
+  return `Next, bind the workload: kubectl runtime-enforcer bind ${operand} ${name} -n ${namespace}`;
 }
 
 /** Returns whether learning has gaps. */

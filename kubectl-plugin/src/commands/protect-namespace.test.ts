@@ -51,9 +51,7 @@ describe('protect-namespace', () => {
       allowed: ['/start.sh'],
       allowedPatterns: ['/run/probes/**', '/start.sh/**', '/var/run/probes/**'],
     });
-    expect(result.stderr).toContain(
-      'container app starts /tools/wrapper from volume tools, which an init container fills',
-    );
+    expect(result.stderr).toContain('Pod shop/web: container app starts /tools/wrapper from volume tools');
   });
 
   it.each(['--dry-run', '--dry-run=client'])('writes nothing with %s', async (flag) => {
@@ -72,6 +70,27 @@ describe('protect-namespace', () => {
       executables: { allowed: ['/tools/wrapper'] },
     });
     expect(spec()?.defaultRules?.executables?.allowed).toEqual(['/start.sh', '/shared/tool']);
+  });
+
+  it('does not add a pattern again that the user removed, and adds that of a new volume', async () => {
+    const { cluster, spec } = await protectedCluster();
+    await cluster.run('policy deny namespace-default * /run/probes/** /var/run/probes/** --pattern');
+    const containers = [{ name: 'app', volumeMounts: [{ name: 'probes', mountPath: '/hooks' }] }];
+    cluster.put(PODS, { metadata: { name: 'new' }, spec: { ...POD.spec, containers } });
+    const { stdout } = await cluster.run('protect-namespace shop --mode protect --no-wait');
+    expect(spec()?.defaultRules?.executables?.allowedPatterns).toEqual(['/start.sh/**', '/hooks/**']);
+    expect(stdout).not.toContain('probes');
+    cluster.put(PODS, { ...POD, spec: { ...POD.spec, nodeName: '' } });
+    expect((await cluster.run('explain web /run/probes/dropped')).code).toBe(3);
+  });
+
+  it('adds no pattern over a writable volume to the policy of an earlier version', async () => {
+    const { cluster, spec } = await protectedCluster('--dry-run');
+    cluster.put(POLICIES, { ...createNamespacePolicy('shop'), metadata: { name: NAMESPACE_POLICY } });
+    const containers = [{ name: 'app', volumeMounts: [{ name: 'tools', mountPath: '/run/probes' }] }];
+    cluster.put(PODS, { metadata: { name: 'writer' }, spec: { ...POD.spec, containers } });
+    await cluster.run('protect-namespace shop --no-wait');
+    expect(spec()?.defaultRules?.executables?.allowedPatterns).toEqual(['/start.sh/**']);
   });
 
   it('is known to explain and status', async () => {

@@ -1,37 +1,41 @@
 import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
-import type { Connection } from '../cluster/connection.ts';
-import {
-  getObject,
-  ignoreForbidden,
-  listObjects,
-  PODS,
-  POLICIES,
-  policyOf,
-  updateObject,
-} from '../cluster/objects.ts';
-import { parsePolicies } from '../cluster/protection-facts.ts';
-import { templateOf, WORKLOADS } from '../cluster/workloads.ts';
-import { dryRunOf, modeOf, type CommandContext, type RunCommand } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
+import { labelsOf } from '../base/kube-types.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { type CommandContext, dryRunOf, modeOf, type RunCommand } from '../cluster/command-context.ts';
 import {
   createNamespacePolicy,
+  hasImageFiles,
   NAMESPACE_POLICY,
   planVolumes,
   withVolumePlan,
 } from '../cluster/namespace-policy.ts';
-import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
+import {
+  createObject,
+  getObject,
+  listObjects,
+  POLICIES,
+  policyOf,
+  updateObject,
+} from '../cluster/objects.ts';
+import { findAgents, parsePolicies } from '../cluster/protection-facts.ts';
+import {
+  confirmPreview,
+  previewDenials,
+  previewSpecs,
+  type PreviewTarget,
+} from '../cluster/protection-preview.ts';
+import { namespaceName } from '../cluster/resource-names.ts';
+import { groupByWorkload, listWorkloads } from '../cluster/workload-pods.ts';
+import { containerNames } from '../cluster/workloads.ts';
 import { named } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
-import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { remedyNotes } from '../cluster/violation-remedies.ts';
 import { violationColumns } from './violation-table.ts';
 import { waitUntilInForce } from './wait-in-force.ts';
@@ -39,86 +43,70 @@ import { waitUntilInForce } from './wait-in-force.ts';
 /** `protect-namespace NAMESPACE`: creates or updates the default policy that allows only the files of the images. */
 export const protectNamespace: RunCommand = async (context, [operand = ''], options) => {
   const { terminal } = context;
-  const place = { namespace: namespaceName(operand), name: NAMESPACE_POLICY };
+  const namespace = namespaceName(operand);
+  const target = { namespace, name: NAMESPACE_POLICY };
   const dryRun = dryRunOf(options);
   const mode = modeOf(options);
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml']);
   const waitMs = parseDuration(options.text('timeout') ?? '2m', '--timeout');
   const connection = await context.connect({ dryRun: dryRun === 'server' });
-  const existing = findOwnPolicy(await listObjects(connection.client, POLICIES, place.namespace));
-  const plan = planVolumes(await listPodSpecs(context, connection, place.namespace));
-  for (const warning of plan.warnings) terminal.note(`warning: ${warning}`);
-
+  const { client } = connection;
+  const [objects, listed, { productNamespaces }] = await Promise.all([
+    listObjects(client, POLICIES, namespace),
+    listWorkloads(client, namespace),
+    findAgents(client),
+  ]);
+  const policies = [...parsePolicies(objects).policies.values()];
+  const existing = findOwnPolicy(objects, policies);
+  for (const plural of listed.forbidden)
+    terminal.note(`warning: you may not list ${plural}, so scripts on their volumes are not allowed`);
+  const plan = planVolumes(listed.of(namespace));
   const change = (current: KubeObject): KubeObject => withVolumePlan(current, plan, mode);
-  const body = change(existing ?? createNamespacePolicy(place.namespace));
-  if (dryRun !== 'client') {
-    // Without strict validation, an earlier CRD would drop the fields that protect.
-    const create = {
-      path: collectionPath(POLICIES, place.namespace),
-      query: { fieldValidation: 'Strict' },
-      body,
-    };
-    if (existing === undefined) await connection.client.request({ method: 'POST', ...create });
-    else await updateObject(connection, POLICIES, place, change);
+  const body = change(existing ?? createNamespacePolicy(namespace));
+  const policy = policyOf(body);
+
+  const { allowed = [], allowedPatterns = [] } = policy.spec.defaultRules?.executables ?? {};
+  const inPolicy = new Set([...allowed, ...allowedPatterns]);
+  const scripts = [...plan.paths, ...plan.patterns].filter((entry) => inPolicy.has(entry));
+  const preview = { ...listed.of(namespace), policy, policies };
+  const risks = scripts.flatMap((entry) => plan.risks.get(entry) ?? []);
+  for (const warning of [...plan.warnings, ...risks, ...weakerWorkloads(preview)])
+    terminal.note(`warning: ${warning}`);
+  previewSpecs(terminal, [preview], productNamespaces);
+  terminal.note(
+    `To cover pods that name a policy too: kubectl runtime-enforcer protect namespace ${namespace} --convert`,
+  );
+  const previous = existing && policyOf(existing);
+  if (policy.spec.mode === 'protect' && previous?.spec.mode !== 'protect') {
+    previewDenials(terminal, previous ? [[previous, policy.spec]] : []);
+    await confirmPreview(terminal, options);
   }
+
+  if (dryRun !== 'client')
+    await (existing
+      ? updateObject(connection, POLICIES, target, change)
+      : createObject(client, POLICIES, body));
   if (isDataFormat(format)) {
     printData(terminal, format, body);
     return EXIT_OK;
   }
   const verb = existing === undefined ? 'create' : 'update';
   const done = dryRun === 'none' ? `Successfully ${verb}d` : `Would ${verb}`;
-  terminal.write(`${done} ${named('WorkloadPolicy', place)} in "${policyOf(body).spec.mode}" mode.\n`);
-  const scripts = [...plan.entries.paths, ...plan.entries.patterns].join(', ');
-  terminal.write(
-    `It allows the unchanged files of each image${escapeUnprintable(scripts && `, and on volumes: ${scripts}`)}\n`,
-  );
+  terminal.write(`${done} ${named('WorkloadPolicy', target)} in "${policy.spec.mode}" mode.\n`);
+  const onVolumes = scripts.length === 0 ? '' : `, and on volumes: ${scripts.join(', ')}`;
+  terminal.write(`It allows the unchanged files of each image${escapeUnprintable(onVolumes)}\n`);
   if (dryRun !== 'none' || options.flag('no-wait')) return EXIT_OK;
-  await waitUntilInForce(context, connection, place, waitMs);
-  printViolations(context, policyOf(await getObject(connection.client, POLICIES, place)));
+  await waitUntilInForce(context, connection, target, waitMs);
+  printViolations(context, policyOf(await getObject(client, POLICIES, target)));
   return EXIT_OK;
 };
-
-/** `unprotect-namespace NAMESPACE`: ends every default, and deletes the policy of `protect-namespace`. */
-export const unprotectNamespace: RunCommand = async ({ terminal, connect }, [operand = ''], options) => {
-  const namespace = namespaceName(operand);
-  const dryRun = dryRunOf(options);
-  const connection = await connect({ dryRun: dryRun === 'server' });
-  const { client } = connection;
-  const defaults = (await listObjects(client, POLICIES, namespace)).filter(
-    (policy) => uncheckedPolicy(policy).spec?.binding?.namespaceDefault === true,
-  );
-  if (defaults.length === 0) terminal.write(`Namespace ${quote(namespace)} has no default policy.\n`);
-  // Newest first, so that no superseded policy becomes the default in between.
-  for (const { metadata } of defaults.toReversed().sort((one, other) => createdAt(other) - createdAt(one))) {
-    const place = { namespace, name: metadata.name };
-    const title = named('WorkloadPolicy', place);
-    // The deletion guard refuses to delete a default while it has pods.
-    if (dryRun !== 'client') await updateObject(connection, POLICIES, place, withoutDefault);
-    terminal.write(`${title} ${dryRun === 'none' ? 'is no longer' : 'would no longer be'} the default.\n`);
-    if (place.name !== NAMESPACE_POLICY) continue;
-    const pods = await listObjects(client, PODS, namespace, `${POLICY_LABEL}=${place.name}`).catch(
-      ignoreForbidden,
-    );
-    if (pods !== undefined && pods.length > 0) {
-      terminal.note('The policy is kept, because pods name it in their label.');
-      continue;
-    }
-    if (dryRun === 'none')
-      await client.request({ method: 'DELETE', path: objectPath({ resource: POLICIES, ...place }) });
-    terminal.write(`${dryRun === 'none' ? 'Successfully deleted' : 'Would delete'} it.\n`);
-  }
-  return EXIT_OK;
-};
-
-function namespaceName(operand: string): string {
-  const name = operand.replace(/^(namespaces?|ns)\//, '');
-  if (!isDnsLabel(name)) throw new UsageError(`invalid namespace ${quote(operand)}`);
-  return name;
-}
 
 /** Throws a PluginError if another policy is the default, or has the name for another purpose. */
-function findOwnPolicy(objects: readonly KubeObject[]): KubeObject | undefined {
-  const current = findNamespaceDefault(parsePolicies(objects).policies.values())?.metadata;
+function findOwnPolicy(
+  objects: readonly KubeObject[],
+  policies: readonly WorkloadPolicy[],
+): KubeObject | undefined {
+  const current = findNamespaceDefault(policies)?.metadata;
   if (current !== undefined && current.name !== NAMESPACE_POLICY) {
     throw new PluginError(
       `${named('WorkloadPolicy', current)} is already the default`,
@@ -126,30 +114,38 @@ function findOwnPolicy(objects: readonly KubeObject[]): KubeObject | undefined {
     );
   }
   const own = objects.find(({ metadata }) => metadata.name === NAMESPACE_POLICY);
-  if (own === undefined || policyOf(own).spec.defaultRules?.executables.imageFiles === 'All') return own;
+  if (own === undefined) return undefined;
+  const { metadata, spec } = policyOf(own);
+  if (spec.binding.allPods === true) {
+    throw new PluginError(
+      `${named('WorkloadPolicy', metadata)} was converted, and applies to all pods`,
+      `change it with: kubectl runtime-enforcer protect namespace ${metadata.namespace}`,
+    );
+  }
+  if (hasImageFiles(spec.defaultRules)) return own;
   throw new PluginError(
-    `${named('WorkloadPolicy', policyOf(own).metadata)} exists with other rules`,
+    `${named('WorkloadPolicy', metadata)} exists with other rules`,
     'set defaultRules.executables.imageFiles: All in it, or delete it',
   );
 }
 
-/** Templates count too, because a CronJob or a workload without replicas has no pod now. */
-async function listPodSpecs(
-  { terminal }: CommandContext,
-  { client }: Connection,
-  namespace: string,
-): Promise<unknown[]> {
-  // ReplicaSets hold the templates of earlier revisions.
-  const resources = [{ ...PODS, template: [] }, ...WORKLOADS.filter(({ kind }) => kind !== 'ReplicaSet')];
-  const lists = resources.map(async (resource) => {
-    const objects = await listObjects(client, resource, namespace).catch(ignoreForbidden);
-    if (objects === undefined)
-      terminal.note(
-        `warning: you may not list ${resource.plural}, so scripts on their volumes are not allowed`,
-      );
-    return (objects ?? []).map((object) => templateOf(object, resource).spec);
+/** The workloads whose own policy replaces the default with less. */
+function weakerWorkloads(target: PreviewTarget): readonly string[] {
+  const { name, namespace } = target.policy.metadata;
+  const policies = [...target.policies.filter(({ metadata }) => metadata.name !== name), target.policy];
+  return [...groupByWorkload(target)].flatMap(([key, { pods, template }]) => {
+    const losses = (template === undefined ? pods : [template, ...pods]).flatMap((pod) =>
+      describePodLosses(
+        { labels: new Map(), policies },
+        { labels: labelsOf(pod), policies },
+        containerNames(pod),
+      ),
+    );
+    const title = key.replace('/', ` ${namespace}/`);
+    return [...new Set(losses)].map((loss) =>
+      escapeUnprintable(`${title} names a policy that replaces the default; ${loss}`),
+    );
   });
-  return (await Promise.all(lists)).flat();
 }
 
 function printViolations(
@@ -168,13 +164,4 @@ function printViolations(
   terminal.note(`To watch for violations: kubectl runtime-enforcer violations -w -n ${namespace}`);
   if (spec.mode === 'monitor')
     terminal.note(`To deny them: kubectl runtime-enforcer protect-namespace ${namespace} --mode protect`);
-}
-
-function createdAt({ metadata }: KubeObject): number {
-  return Date.parse(String(metadata['creationTimestamp'])) || 0;
-}
-
-function withoutDefault(policy: KubeObject): KubeObject {
-  const { namespaceDefault: _, ...binding } = uncheckedPolicy(policy).spec?.binding ?? {};
-  return { ...policy, spec: { ...recordOf(policy['spec']), binding } };
 }

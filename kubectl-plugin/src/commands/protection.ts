@@ -5,7 +5,10 @@ import { EXIT_OK } from '../base/exit-code.ts';
 import { compareText } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { type PodProtection, podProtections } from '../cluster/pod-protection.ts';
+import { ignoreForbidden, listObjects } from '../cluster/objects.ts';
+import { type JudgedPod, podProtections, policyNamesOf } from '../cluster/pod-protection.ts';
+import { toWorkloadObject } from '../cluster/workload-pods.ts';
+import { CRON_JOBS } from '../cluster/workloads.ts';
 
 /** One workload under one policy. */
 interface WorkloadRow {
@@ -33,8 +36,15 @@ export const showProtection: RunCommand = async ({ terminal, connect }, _operand
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
   const facts = await fetchProtectionFacts(connection, namespace, terminal.note);
   const rows = new Map<string, WorkloadRow>();
-  for (const pod of podProtections(facts)) {
-    const row = rowOf(pod);
+  // A CronJob has no pod between its runs.
+  const cronJobs = (await listObjects(connection.client, CRON_JOBS, namespace).catch(ignoreForbidden)) ?? [];
+  const templates = cronJobs.map((each) => toWorkloadObject(each, CRON_JOBS).template);
+  const scheduled = podProtections({ ...facts, pods: templates }).map((pod) => ({
+    ...pod,
+    workloadKind: CRON_JOBS.kind,
+    workloadName: pod.podName.slice(pod.podName.indexOf('/') + 1),
+  }));
+  for (const row of [...podProtections(facts), ...scheduled].flatMap(rowsOf)) {
     // During a rollout a workload has pods of two policies, and two workloads of different kinds may share a name.
     const key = JSON.stringify([row.workload, row.kind, row.policy, row.mode]);
     if (!rows.has(key)) rows.set(key, row);
@@ -59,19 +69,18 @@ export const showProtection: RunCommand = async ({ terminal, connect }, _operand
   return EXIT_OK;
 };
 
-function rowOf({
-  namespace,
-  workloadName,
-  workloadKind,
-  policyName,
-  policy,
-  mode,
-}: PodProtection): WorkloadRow {
-  return {
-    workload: `${namespace}/${workloadName}`,
-    kind: workloadKind,
-    policy: policyName,
-    mode: mode === undefined ? 'Unknown' : MODES[mode],
-    status: policy === undefined ? 'Missing' : (policy.status?.phase ?? ''),
-  };
+function rowsOf(pod: JudgedPod): readonly WorkloadRow[] {
+  const names = policyNamesOf(pod);
+  return (names.length > 0 ? names : ['']).map((name) => {
+    const applied = pod.policies.find(({ policy }) => policy.metadata.name === name);
+    const policy = applied?.policy ?? pod.policy;
+    const mode = applied?.mode ?? policy?.spec.mode;
+    return {
+      workload: `${pod.namespace}/${pod.workloadName}`,
+      kind: pod.workloadKind,
+      policy: name,
+      mode: mode === undefined ? 'Unknown' : MODES[mode],
+      status: policy === undefined ? 'Missing' : (policy.status?.phase ?? ''),
+    };
+  });
 }

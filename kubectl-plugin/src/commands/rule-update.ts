@@ -14,7 +14,6 @@ import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { type CommandContext, type CommandOptions, dryRunOf } from '../cluster/command-context.ts';
-import type { Connection } from '../cluster/connection.ts';
 import { addExceptions, toExceptions } from '../cluster/policy-exceptions.ts';
 import { ignoreForbidden, getObject, POLICIES, policyOf, updateObject } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
@@ -93,7 +92,7 @@ export async function updateRules(
       );
     }
   } else if (dryRun !== 'client') {
-    await updateObject(withStrictWrites(connection), POLICIES, place, (latest) => {
+    await updateObject(connection, POLICIES, place, (latest) => {
       const edited = edit(latest);
       return edited.changed.size === 0 ? undefined : edited.object;
     });
@@ -123,16 +122,6 @@ export async function updateRules(
   }
   await waitInForce(context, connection, place, options);
   return EXIT_OK;
-}
-
-/** A CRD that lacks `extendsDefault` would drop it, and leave the container with nothing but the new entries. */
-function withStrictWrites(connection: Connection): Connection {
-  const { client } = connection;
-  const request: typeof client.request = async (given) =>
-    await client.request(
-      given.method === 'PUT' ? { ...given, query: { ...given.query, fieldValidation: 'Strict' } } : given,
-    );
-  return { ...connection, client: { ...client, request } };
 }
 
 function* findWarnings(

@@ -1,4 +1,6 @@
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { type PolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -6,6 +8,7 @@ import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-ch
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { getObject, POLICIES, policyOf, proposalOf, PROPOSALS, typeName } from '../cluster/objects.ts';
+import { fetchPodCounts } from '../cluster/protection-facts.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
@@ -21,7 +24,8 @@ export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operan
   const name = policyName(operand);
   const { client, namespace } = await connect();
   const object = await getObject(client, POLICIES, { namespace, name });
-  if (format.kind === 'table') describePolicy(terminal, policyOf(object), now());
+  if (format.kind === 'table')
+    describePolicy(terminal, policyOf(object), await fetchPodCounts(client, namespace), now());
   else printObjects(terminal, format, { objects: [object], single: true, type: typeName(POLICIES) });
   return EXIT_OK;
 };
@@ -36,12 +40,22 @@ export const showProposal: RunCommand = async ({ terminal, connect }, [operand =
   return EXIT_OK;
 };
 
-function describePolicy(terminal: Terminal, { metadata, spec, status }: WorkloadPolicy, now: Date): void {
+function describePolicy(
+  terminal: Terminal,
+  shown: WorkloadPolicy,
+  podCounts: ReadonlyMap<PolicyKey, number> | undefined,
+  now: Date,
+): void {
+  const { metadata, spec, status } = shown;
   const { bold, yellow } = terminal.colors;
   const line = (text: string) => terminal.write(`${escapeUnprintable(text)}\n`);
   line(`Name:        ${metadata.name}`);
   line(`Namespace:   ${metadata.namespace}`);
+  const manager = managerOf(shown);
+  if (manager !== undefined) line(`Managed by:  ClusterWorkloadPolicy ${manager}`);
   line(`Mode:        ${spec.mode}`);
+  if (podCounts !== undefined) line(`Pods:        ${podCounts.get(toPolicyKey(metadata)) ?? 'none uses it'}`);
+  if (spec.binding.allPods === true) line('All pods:    it applies in addition to their own policies');
   const others = spec.unlistedContainers === 'allow' ? 'anything' : 'nothing';
   const effect =
     spec.defaultRules === undefined ? `may start ${others}` : `have the rules of ${OTHER_CONTAINERS}`;

@@ -1,7 +1,20 @@
-import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';
-import { createFakeCluster } from '../testing/fake-cluster.ts';
+import { CRON_JOBS } from '../cluster/workloads.ts';
+import { createFakeCluster, type FakeCluster } from '../testing/fake-cluster.ts';
+
+function putPolicy(cluster: FakeCluster, name: string, mode: string): void {
+  const status = { phase: 'Ready', observedGeneration: 1, totalNodes: 1 };
+  const spec = { mode, defaultRules: {} };
+  cluster.put(POLICIES, {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name },
+    spec,
+    status,
+  });
+}
 
 function clusterOfTwo() {
   const cluster = createFakeCluster();
@@ -21,6 +34,53 @@ function clusterOfTwo() {
 }
 
 describe('status', () => {
+  it('counts every pod in one state, and keeps the previous fields', async () => {
+    const cluster = createFakeCluster();
+    const putPod = (name: string, labels: object, more: object = {}) =>
+      cluster.put(PODS, {
+        metadata: { name, labels },
+        spec: { nodeName: 'node-1', containers: [{ name: 'app' }] },
+        ...more,
+      });
+    for (const mode of ['protect', 'monitor']) {
+      putPolicy(cluster, mode, mode);
+      putPod(mode, { [POLICY_LABEL]: mode });
+    }
+    const agent = { [PRODUCT_LABEL]: PRODUCT, 'app.kubernetes.io/component': 'agent' };
+    putPod('agent', agent, { status: { conditions: [{ type: 'Ready', status: 'True' }] } });
+    putPod('free', {});
+    putPod('done', {}, { status: { phase: 'Succeeded' } });
+    putPod('lost', { [POLICY_LABEL]: 'absent' });
+    putPod(
+      'silent',
+      { [POLICY_LABEL]: 'protect' },
+      { spec: { nodeName: 'node-2', containers: [{ name: 'app' }] } },
+    );
+    expect((await cluster.run('status')).stdout).toContain(
+      '1 protected, 1 monitored, 1 without a policy, 1 exempt, 1 not enforceable, 1 unknown',
+    );
+    expect(JSON.parse((await cluster.run('status -o json')).stdout)).toMatchObject({
+      pods: { enforced: 2, notEnforced: 2, pending: 0, finished: 0, withoutPolicy: 1 },
+    });
+    expect((await cluster.run('status --pods')).stdout).toMatch(/silent .* unknown: no agent is ready/);
+  });
+
+  it('lists a CronJob between its runs, and does not call its policy in force', async () => {
+    const cluster = createFakeCluster();
+    putPolicy(cluster, 'backup', 'protect');
+    const template = {
+      metadata: { labels: { [POLICY_LABEL]: 'backup' } },
+      spec: { containers: [{ name: 'app' }] },
+    };
+    cluster.put(CRON_JOBS, { metadata: { name: 'backup' }, spec: { jobTemplate: { spec: { template } } } });
+    expect((await cluster.run('policy show protection')).stdout).toMatch(
+      /shop\/backup +CronJob +backup +Protect/,
+    );
+    expect((await cluster.run('policy protect backup --wait')).stdout).toContain(
+      'loaded on all 1 node. No pod uses it.',
+    );
+  });
+
   it.each([
     ['', 'shop', 1],
     [' -n bank', 'bank', 1],

@@ -2,6 +2,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { PodState } from '@runtime-enforcer/api/status/workload-state';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { fetchServerVersion, findComponents, isReady, nodeOf } from '../cluster/components.ts';
 import { ignoreForbidden, listObjects, NODES, PROPOSALS } from '../cluster/objects.ts';
@@ -9,32 +10,34 @@ import { fetchProtectionFacts } from '../cluster/protection-facts.ts';
 import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf } from '../base/kube-types.ts';
-import { counted } from '../output/named.ts';
+import { counted, shortList } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { type PodProtection, podProtections, type ProtectionFacts } from '../cluster/pod-protection.ts';
+import { STATE_NAMES } from '../output/workload-row.ts';
+import { type JudgedPod, judgePods, policyNamesOf, type ProtectionFacts } from '../cluster/pod-protection.ts';
 
-/** `status`: prints a summary, or with `--pods` one line for each pod with a policy label. */
+/** `status`: prints a summary, or with `--pods` one line for each pod with a policy. */
 export const status: RunCommand = async (context, _operands, options) => {
   const { terminal } = context;
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
   const connection = await context.connect();
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
   const facts = await fetchProtectionFacts(connection, namespace, terminal.note);
-  const pods = podProtections(facts);
+  const judged = judgePods(facts);
   if (options.flag('pods')) {
+    const pods = judged.filter(({ isBound }) => isBound);
     if (isDataFormat(format)) printData(terminal, format, pods.map(plainPod));
     else {
       printTable(terminal, format.kind === 'table' && format.wide, {
         rows: pods,
         columns: podColumns(context),
         headers: !options.flag('no-headers'),
-        empty: `No pods with a policy label found${namespace === undefined ? '' : ` in namespace ${quote(namespace)}`}.`,
+        empty: `No pods with a policy found${namespace === undefined ? '' : ` in namespace ${quote(namespace)}`}.`,
       });
     }
     return EXIT_OK;
   }
-  const summary = await summarize(connection.client, namespace, facts, pods);
+  const summary = await summarize(connection.client, namespace, facts, judged);
   if (isDataFormat(format)) printData(terminal, format, summary);
   else terminal.write(summaryText(summary));
   return EXIT_OK;
@@ -46,7 +49,7 @@ async function summarize(
   client: ApiClient,
   namespace: string | undefined,
   { policies }: ProtectionFacts,
-  pods: readonly PodProtection[],
+  pods: readonly JudgedPod[],
 ) {
   const [version, proposals, components, nodes] = await Promise.all([
     fetchServerVersion(client),
@@ -59,8 +62,10 @@ async function summarize(
   const all = [...policies.values()];
   const sum = (count: (policy: WorkloadPolicy) => number | undefined) =>
     all.reduce((total, policy) => total + (count(policy) ?? 0), 0);
-  const podCount = (state: PodProtection['enforcement']['state']) =>
-    pods.filter(({ enforcement }) => enforcement.state === state).length;
+  const podCount = (state: JudgedPod['enforcement']['state']) =>
+    pods.filter(({ isBound, enforcement }) => isBound && enforcement.state === state).length;
+  const stateCount = (state: PodState) =>
+    pods.filter((pod) => pod.state === state && pod.enforcement.state !== 'finished').length;
   return {
     kubernetes: version,
     agents: agents && {
@@ -90,16 +95,31 @@ async function summarize(
       notEnforced: podCount('notEnforced'),
       pending: podCount('pending'),
       finished: podCount('finished'),
+      protected: stateCount('protected'),
+      monitored: stateCount('monitored'),
+      withoutPolicy: stateCount('withoutPolicy'),
+      exempt: stateCount('exempt'),
+      notEnforceable: stateCount('notEnforceable'),
+      unknown: stateCount('unknown'),
     },
   };
 }
+
+const SHOWN_STATES = [
+  'protected',
+  'monitored',
+  'withoutPolicy',
+  'exempt',
+  'notEnforceable',
+  'unknown',
+] as const;
 
 function summaryText(summary: Summary): string {
   const { agents, controllers, policies, violations, proposals, pods } = summary;
   const { all, protect, monitor, ready, failed } = policies;
   const unseen = 'not visible to you';
   const without =
-    agents === undefined || agents.without.length === 0 ? '' : `, none on ${shorten(agents.without)}`;
+    agents === undefined || agents.without.length === 0 ? '' : `, none on ${shortList(agents.without)}`;
   const onNodes = agents?.nodes === undefined ? '' : ` on ${counted(agents.nodes, 'node')}`;
   const lines: readonly (readonly [string, string])[] = [
     ['Kubernetes', summary.kubernetes],
@@ -109,44 +129,40 @@ function summaryText(summary: Summary): string {
     ['Policies', `${all} (${protect} protect, ${monitor} monitor; ${ready} ready, ${failed} failed)`],
     ['Proposals', `${proposals.all} (${proposals.promoting} being promoted)`],
     ['Violations', `${violations.active} active, ${violations.total} in total`],
-    [
-      'Pods',
-      `${pods.enforced} enforced, ${pods.notEnforced} not enforced, ${pods.pending} pending, ${pods.finished} finished`,
-    ],
+    ['Pods', SHOWN_STATES.map((state) => `${pods[state]} ${STATE_NAMES[state]}`).join(', ')],
   ];
   return lines.map(([name, text]) => `${`${name}:`.padEnd(12)}${escapeUnprintable(text)}\n`).join('');
 }
 
-const SHOWN_NODES = 5;
-
-function shorten(names: readonly string[]): string {
-  const more = names.length - SHOWN_NODES;
-  return names.slice(0, SHOWN_NODES).join(', ') + (more > 0 ? ` and ${more} more` : '');
-}
-
-function podColumns({ terminal }: CommandContext): readonly Column<PodProtection>[] {
+function podColumns({ terminal }: CommandContext): readonly Column<JudgedPod>[] {
   const { red, green } = terminal.colors;
   return [
     { title: 'NAMESPACE', cell: ({ namespace }) => namespace },
     { title: 'POD', cell: ({ podName }) => podName },
     { title: 'WORKLOAD', wide: true, cell: (pod) => `${pod.workloadKind}/${pod.workloadName}` },
     { title: 'NODE', cell: ({ nodeName }) => nodeName },
-    { title: 'POLICY', cell: ({ policyName }) => policyName },
+    { title: 'POLICY', cell: (pod) => policyNamesOf(pod).join(',') },
     { title: 'MODE', cell: ({ mode }) => mode ?? '' },
     {
       title: 'ENFORCED',
-      cell: ({ enforcement }) => {
-        if (enforcement.state === 'enforced') return 'yes';
-        return enforcement.state === 'notEnforced' ? `no: ${enforcement.why}` : enforcement.state;
+      cell: ({ enforcement, state, note }) => {
+        if (enforcement.state === 'enforced') return state === 'withoutPolicy' ? `partly: ${note}` : 'yes';
+        if (enforcement.state !== 'notEnforced') return enforcement.state;
+        return `${state === 'unknown' ? 'unknown' : 'no'}: ${enforcement.why}`;
       },
       paint: (text, { enforcement }) => {
-        if (enforcement.state === 'enforced') return green(text);
+        if (text === 'yes') return green(text);
         return enforcement.state === 'notEnforced' ? red(text) : text;
       },
     },
   ];
 }
 
-function plainPod({ policy: _policy, mode, ...pod }: PodProtection): Readonly<Record<string, unknown>> {
-  return { ...pod, mode: mode ?? null };
+function plainPod({ policy: _policy, isBound: _isBound, mode, policies, ...pod }: JudgedPod) {
+  const applied = policies.map((each) => ({
+    name: each.policy.metadata.name,
+    role: each.role,
+    mode: each.mode,
+  }));
+  return { ...pod, mode: mode ?? null, policies: applied };
 }

@@ -1,3 +1,4 @@
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import type { Connection } from '../cluster/connection.ts';
 import { createCommandOptions, type CommandContext } from '../cluster/command-context.ts';
@@ -12,7 +13,8 @@ async function waited(
   given: Readonly<Record<string, unknown>> = { wait: true },
 ) {
   const left = [...statuses];
-  const request = async () => {
+  const request = async ({ path }: { path: string }) => {
+    if (!path.endsWith('/web')) throw new ApiError(path, 403, {});
     const status = left.length > 1 ? left.shift() : left[0];
     return await Promise.resolve({
       apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',

@@ -1,5 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { fetchPodCounts } from '../cluster/protection-facts.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { getObject, type NamespacedName, POLICIES, policyOf } from '../cluster/objects.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
@@ -37,9 +39,11 @@ export async function waitUntilInForce(
   for (;;) {
     const object = await getObject(client, POLICIES, place);
     const { status } = policyOf(object);
-    const isCurrent = status?.observedGeneration === object.metadata['generation'];
+    const isCurrent = status?.observedGeneration === object.metadata.generation;
     if (isCurrent && status?.phase === 'Ready') {
-      terminal.write(`${title} is in force on all ${counted(status.totalNodes, 'node')}.\n`);
+      const nodes = `on all ${counted(status.totalNodes, 'node')}`;
+      const isUnused = (await fetchPodCounts(client, namespace))?.has(toPolicyKey(place)) === false;
+      terminal.write(`${title} is ${isUnused ? `loaded ${nodes}. No pod uses it` : `in force ${nodes}`}.\n`);
       return;
     }
     const isLastTry = performance.now() + POLL_MS > end;

@@ -10,6 +10,14 @@ export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
+const SHOWN_NAMES = 5;
+
+/** `a, b, c, d, e and 7 more`. */
+export function shortList(names: readonly string[]): string {
+  const more = names.length - SHOWN_NAMES;
+  return names.slice(0, SHOWN_NAMES).join(', ') + (more > 0 ? ` and ${more} more` : '');
+}
+
 /** Orders by code unit, independent of the locale. */
 export function compareText(one: string, other: string): number {
   return Number(one > other) - Number(one < other);

@@ -10,6 +10,7 @@ import type { Terminal } from '../base/terminal.ts';
 import { ROOT } from '../cli/root-command.ts';
 
 const NAMESPACE = 'shop';
+const CLUSTER_SCOPED = new Set(['namespaces', 'clusterworkloadpolicies']);
 
 /** An in-memory API server, with the plugin connected to it. */
 export interface FakeCluster {
@@ -31,7 +32,7 @@ export interface FakeCluster {
 export function createFakeCluster(): FakeCluster {
   const api = createMemoryApi();
   const pathOf = (resource: Resource, name: string, namespace = NAMESPACE): string =>
-    objectPath({ resource, namespace, name });
+    objectPath({ resource, name, ...(!CLUSTER_SCOPED.has(resource.plural) && { namespace }) });
 
   api.intercept = (moment, { method = 'GET', path, query = {}, body }) => {
     if (method === 'GET') return;

@@ -92,7 +92,9 @@ describe('policy protect and monitor', () => {
     });
     const { code, stdout, stderr } = await waiting;
     expect(stderr).toBe('Waiting: no node has reported the change.\n');
-    expect(stdout).toContain('WorkloadPolicy "waited" in namespace "shop" is in force on all 1 node.\n');
+    expect(stdout).toContain(
+      'WorkloadPolicy "waited" in namespace "shop" is loaded on all 1 node. No pod uses it.\n',
+    );
     expect(code).toBe(0);
     const late = await shell.plugin('policy allow waited app /b --wait --timeout 1s');
     expect(late.stdout).toContain('Successfully updated executables');

@@ -60,7 +60,7 @@ describe('bind and unbind', () => {
 
     const { code, stdout, stderr } = await shell.plugin('bind deploy/web web --yes');
     expect(stderr).toBe(
-      'warning: container sidecar is not in policy web and stays unrestricted, unless the namespace has a default\n' +
+      'warning: container sidecar is not in policy web and stays unrestricted\n' +
         'This will bind Deployment "web" in namespace "bound" to "web".\n' +
         'All of its 3 pods are replaced (RollingUpdate).\n',
     );
@@ -208,7 +208,9 @@ describe('protection status', () => {
     expect(stdout).toContain('Namespace:  bound\n');
     const pods = await shell.plugin('status --pods');
     expect(pods.stdout).toMatch(/bound +lost +node-1 +absent +<none> +no: the policy does not exist\n/);
-    expect(pods.stdout).toMatch(/bound +web-0 +node-1 +web +protect +no: no agent is ready on the node\n/);
+    expect(pods.stdout).toMatch(
+      /bound +web-0 +node-1 +web +protect +unknown: no agent is ready on the node\n/,
+    );
     const elsewhere = await shell.plugin('status --pods -n default');
     expect(elsewhere).toMatchObject({ code: 0, stdout: '' });
     expect((await shell.plugin('status --pods -n default -A')).stdout).toBe(pods.stdout);

@@ -98,6 +98,10 @@ describe('the documented sessions', () => {
     await enforcer('policy protect nothing', 1);
     await enforcer('protect-namespace shop --no-wait');
     await enforcer('unprotect-namespace shop');
+    await enforcer('protect namespace shop --no-wait');
+    await enforcer('unprotect namespace shop');
+    await enforcer('protect cluster -l stage=production --no-wait');
+    await enforcer('unprotect cluster');
     await enforcer('version');
     await checkSession('every command', session);
   });

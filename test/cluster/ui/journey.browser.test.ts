@@ -107,29 +107,26 @@ describe('a user of one namespace, with the keyboard alone', () => {
     }
   });
 
-  it.each(['Monitor', 'Protect'])(
-    'chooses "%s by default" for the namespace, and takes it back',
-    async (verb) => {
-      const mode = verb.toLowerCase();
-      const workload = `to-${mode}`;
-      await node.cluster.deployment(workload);
-      const { see, row, press, confirm, dialog, inspect } = await visit(browser, ui.url);
-      await see('Not covered', row(workload));
-      await press('shop');
-      await press(`${verb} by default`);
-      await see('imageFiles: All', dialog);
-      await see(`protect-namespace shop --mode ${mode}`, dialog);
-      expect(await specOf('namespace-default')).toBeUndefined();
-      await confirm(`${verb} by default`);
-      expect(await specOf('namespace-default')).toMatchObject({ mode, binding: { namespaceDefault: true } });
-      await node.loaded('namespace-default');
-      await see(new RegExp(`^${verb}ed$`), row(workload));
-      await see('Not covered', row('agent'));
-      await inspect('namespace-default');
-      await press('Remove default');
-      await confirm('Remove default');
-      expect(await specOf('namespace-default')).toBeUndefined();
-      await see('Not covered', row(workload));
-    },
-  );
+  it.each(['Monitor', 'Protect'])('chooses "%s namespace", and takes it back', async (verb) => {
+    const mode = verb.toLowerCase();
+    const workload = `to-${mode}`;
+    await node.cluster.deployment(workload);
+    const { see, row, press, confirm, dialog, inspect } = await visit(browser, ui.url);
+    await see('Without a policy', row(workload));
+    await press('shop');
+    await press(`${verb} namespace`);
+    await see('imageFiles: All', dialog);
+    await see(`protect namespace shop --mode ${mode}`, dialog);
+    expect(await specOf('only-images')).toBeUndefined();
+    await confirm(`${verb} namespace`);
+    expect(await specOf('only-images')).toMatchObject({ mode, binding: { allPods: true } });
+    await node.loaded('only-images');
+    await see(new RegExp(`^${verb}ed$`), row(workload));
+    await see('Exempt', row('agent'));
+    await inspect('namespace-policy');
+    await press('Remove');
+    await confirm('Remove');
+    expect(await specOf('only-images')).toBeUndefined();
+    await see('Without a policy', row(workload));
+  });
 });

@@ -11,11 +11,10 @@ const open = async () => await visit(example().browser, example().ui.url);
 describe('the views', () => {
   it('show what is unprotected first', async () => {
     const { page, see, row, press, type, inspect } = await open();
-    await see('5 of 9 workloads are not protected');
+    await see('4 of 8 workloads are not protected');
     const states = {
       ledger: 'Not enforceable',
-      agent: 'Not covered',
-      search: 'Not covered',
+      search: 'Without a policy',
       web: 'Learning',
       cart: 'Monitored',
       gateway: 'Protected',
@@ -27,6 +26,7 @@ describe('the views', () => {
           .nth(index + 1)
           .textContent(),
       ).toMatch(new RegExp(`^${name} .*${state}`));
+    await see('Exempt', row('agent'));
     await see('the allow-list map is full', row('node-1'));
     await row('/app/migrate')
       .getByRole('img', { name: /^First 2h3\dm ago, last 3\dm ago/ })
@@ -64,7 +64,7 @@ describe('the views', () => {
     await press('Violations');
     for (const text of ['Parent server', 'Denied 42×', 'and 1 more', 'registry.example/checkout:1.7'])
       await see(text, row('/usr/bin/curl'));
-    await see('Listing its path would not allow it.', row('/tmp/update'));
+    await see('It takes policy allow --from-violations --allow-drift.', row('/tmp/update'));
     await see('It was created in the container', row('/tmp/update'));
     await inspect('violations');
     await press('Allow', row('/usr/bin/curl'));
@@ -97,7 +97,7 @@ describe('the views', () => {
   it('offer to protect a namespace', async () => {
     const { see, press, inspect } = await open();
     await press('Namespaces');
-    await see('Default policy');
+    await see('Monitor cluster');
     await inspect('namespaces');
     await press('shop');
     await see('3 of 4 workloads are not protected');

@@ -91,7 +91,7 @@ const permissions = new Map<string, Promise<Permission>>();
 /** Why the user may not take an action. If the review fails, the action is offered and its preview decides. */
 export function useDenial(action: Action): string | undefined {
   const [permission, setPermission] = useState<Permission>({});
-  const key = JSON.stringify(action, ['kind', 'namespace', 'name', 'workload']);
+  const key = JSON.stringify(action, ['kind', 'namespace', 'name', 'workload', 'policies']);
   useEffect(() => {
     if (!permissions.has(key)) {
       const review = request<Permission>('permission', { method: 'POST', body: JSON.stringify({ action }) });

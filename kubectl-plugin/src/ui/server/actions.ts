@@ -21,6 +21,9 @@ import { shellWord } from '../../output/shell-word.ts';
 import { UsageError } from '../../base/plugin-error.ts';
 import type { Action } from './protocol.ts';
 
+/** The pods of a workload can have different policies of their own. */
+const MAX_POLICIES = 100;
+
 /** The commands validate these texts. */
 const argument = text({ max: MAX_PATH_TEXT_CHARACTERS });
 const mode = oneOf(POLICY_MODES);
@@ -33,13 +36,35 @@ const CHECKS: Readonly<Record<Action['kind'], Check<Action>>> = {
     { kind: oneOf(['editProposal']), ...entry, verb: oneOf(['allow', 'deny']), isPattern: flag },
     {},
   ),
-  allow: object({ kind: oneOf(['allow']), ...entry, addContainer: flag }, {}),
+  allow: object(
+    {
+      kind: oneOf(['allow']),
+      namespace: dnsLabel,
+      container: dnsLabel,
+      executable: argument,
+      policies: list(object({ name: objectName(), addContainer: flag, isManaged: flag }, {}), {
+        max: MAX_POLICIES,
+      }),
+    },
+    {},
+  ),
   promote: object({ kind: oneOf(['promote']), ...place, mode }, {}),
   setMode: object({ kind: oneOf(['setMode']), ...place, mode }, {}),
   bind: object({ kind: oneOf(['bind']), ...place, workload: argument }, {}),
-  acknowledge: object({ kind: oneOf(['acknowledge']), ...place, ids, reason: argument }, {}),
+  acknowledge: object(
+    {
+      kind: oneOf(['acknowledge']),
+      namespace: dnsLabel,
+      policies: list(object({ name: objectName(), ids }, {}), { max: MAX_POLICIES }),
+      reason: argument,
+    },
+    {},
+  ),
   protectNamespace: object({ kind: oneOf(['protectNamespace']), namespace: dnsLabel, mode }, {}),
+  convertDefault: object({ kind: oneOf(['convertDefault']), namespace: dnsLabel }, {}),
   unprotectNamespace: object({ kind: oneOf(['unprotectNamespace']), namespace: dnsLabel }, {}),
+  removeDefault: object({ kind: oneOf(['removeDefault']), namespace: dnsLabel }, {}),
+  protectCluster: object({ kind: oneOf(['protectCluster']), mode }, { name: objectName() }),
 };
 
 /** Validates an action that the page sent. Throws a UsageError. */
@@ -54,18 +79,36 @@ export function parseAction(json: unknown): Action {
 
 /** The arguments of each command that makes up an action. No value can become an option. Throws a UsageError. */
 export function toCommands(action: Action): readonly (readonly string[])[] {
+  // The page shows the progress of the nodes, so no command waits for them.
+  if (action.kind === 'protectCluster')
+    return [
+      [
+        'protect',
+        'cluster',
+        ...(action.name ? ['--name', action.name] : []),
+        '--mode',
+        action.mode,
+        '--no-wait',
+      ],
+    ];
   const where = ['-n', action.namespace];
   switch (action.kind) {
     case 'editProposal': {
       const operands = [action.name, action.container, parseExecutableArgument(action.executable)];
       return [['proposal', action.verb, ...operands, ...(action.isPattern ? ['--pattern'] : []), ...where]];
     }
-    case 'allow': {
-      const operands = [action.name, action.container, parseExecutableArgument(action.executable)];
-      return [
-        ['policy', 'allow', ...operands, ...(action.addContainer ? ['--add-container'] : []), ...where],
-      ];
-    }
+    case 'allow':
+      if (!action.executable.startsWith('/')) throw new UsageError('the executable is not an absolute path');
+      return action.policies.map(({ name, addContainer }) => [
+        'policy',
+        'allow',
+        name,
+        action.container,
+        action.executable,
+        '--from-violations',
+        ...(addContainer ? ['--add-container'] : []),
+        ...where,
+      ]);
     case 'promote':
       return [['promote', action.name, '--mode', action.mode, ...where]];
     case 'setMode':
@@ -75,18 +118,16 @@ export function toCommands(action: Action): readonly (readonly string[])[] {
       return [['bind', `${resource.singular}/${name}`, action.name, '--yes', ...where]];
     }
     case 'acknowledge':
-      return action.ids.map((id) => [
-        'policy',
-        'ack',
-        action.name,
-        String(id),
-        `--reason=${action.reason}`,
-        ...where,
-      ]);
+      return action.policies.flatMap(({ name, ids }) =>
+        ids.map((id) => ['policy', 'ack', name, String(id), `--reason=${action.reason}`, ...where]),
+      );
     case 'protectNamespace':
-      // The page shows the progress of the nodes.
-      return [['protect-namespace', action.namespace, '--mode', action.mode, '--no-wait']];
+      return [['protect', 'namespace', action.namespace, '--mode', action.mode, '--no-wait']];
+    case 'convertDefault':
+      return [['protect', 'namespace', action.namespace, '--convert', '--no-wait']];
     case 'unprotectNamespace':
+      return [['unprotect', 'namespace', action.namespace]];
+    case 'removeDefault':
       return [['unprotect-namespace', action.namespace]];
   }
 }

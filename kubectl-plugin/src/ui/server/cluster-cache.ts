@@ -11,10 +11,10 @@ import type { Event } from '../../base/kube-types.ts';
 import { componentSelector, isReady, nodeOf } from '../../cluster/components.ts';
 import { PODS, POLICIES, policyOf, proposalOf, PROPOSALS } from '../../cluster/objects.ts';
 import { toContainerEvents } from '../../cluster/protection-facts.ts';
+import { toWorkloadObject, workloadSelector } from '../../cluster/workload-pods.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
 import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';
 import { createResourceWatch } from './resource-watch.ts';
-import { TEMPLATE_HASH_LABEL, toWorkloadObject } from './workload-rows.ts';
 
 /** Changes within this time make one revision. */
 const DEBOUNCE_MS = 150;
@@ -78,15 +78,15 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
     transform: (object) => object as Event,
     fieldSelector: `source=${AGENT_COMPONENT}`,
   });
-  const workloads = WORKLOADS.map((resource) =>
-    createResourceWatch({
+  const workloads = WORKLOADS.map((resource) => {
+    const labelSelector = workloadSelector(resource);
+    return createResourceWatch({
       ...scoped,
       resource,
       transform: (object) => toWorkloadObject(object, resource),
-      // Each Deployment keeps ten old ReplicaSets.
-      ...(resource.kind === 'ReplicaSet' && { labelSelector: `!${TEMPLATE_HASH_LABEL}` }),
-    }),
-  );
+      ...(labelSelector !== undefined && { labelSelector }),
+    });
+  });
   const agents = createResourceWatch({
     client,
     resource: PODS,

@@ -1,11 +1,14 @@
-import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { nodeOf } from '../../cluster/components.ts';
-import type { NodeRow, StateCounts, ViolationGroup, WorkloadRow } from './protocol.ts';
+import { countPodsByPolicy } from '../../cluster/pod-protection.ts';
+import { judgeInNamespace, toWorkloadRows, type WorkloadFacts } from '../../cluster/workload-rows.ts';
+import type { WorkloadRow } from '../../output/workload-row.ts';
+import type { ImplicitPolicy, NodeRow, StateCounts, ViolationGroup } from './protocol.ts';
 import { groupViolations } from './violation-groups.ts';
-import { toWorkloadRows, type WorkloadFacts } from './workload-rows.ts';
 
 export interface NamespaceContents extends WorkloadFacts {
   /** One error for each policy or proposal that cannot be parsed. */
@@ -16,7 +19,9 @@ export interface NamespaceContents extends WorkloadFacts {
 export interface NamespaceModel extends NamespaceContents {
   readonly rows: readonly WorkloadRow[];
   readonly counts: StateCounts;
-  readonly defaultPolicy: WorkloadPolicy | undefined;
+  readonly implicit: readonly { readonly role: ImplicitPolicy['role']; readonly policy: WorkloadPolicy }[];
+  /** Undefined if the user may not see pods. */
+  readonly podCounts: ReadonlyMap<PolicyKey, number> | undefined;
   readonly violations: readonly ViolationGroup[];
   readonly nodeProblems: readonly NodeRow[];
 }
@@ -24,6 +29,12 @@ export interface NamespaceModel extends NamespaceContents {
 export function toNamespaceModel(contents: NamespaceContents): NamespaceModel {
   const { policies, pods = [], agentNodes } = contents;
   const rows = toWorkloadRows(contents);
+  const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);
+  const implicit = [
+    ['cluster', clusterWide],
+    ['namespace', namespaceWide],
+    ['default', namespaceDefault],
+  ] as const;
   const withoutAgent = pods
     .map(nodeOf)
     .filter((name) => name !== '' && agentNodes?.has(name) === false)
@@ -32,14 +43,23 @@ export function toNamespaceModel(contents: NamespaceContents): NamespaceModel {
     ...contents,
     rows,
     counts: countStates(rows),
-    defaultPolicy: findNamespaceDefault(policies),
-    violations: policies.flatMap(groupViolations),
+    implicit: implicit.flatMap(([role, policy]) => (policy ? [{ role, policy }] : [])),
+    podCounts: contents.pods && countPodsByPolicy(judgeInNamespace(contents, pods)),
+    violations: groupViolations(policies),
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
   };
 }
 
 export function countStates(rows: readonly WorkloadRow[]): StateCounts {
-  const counts = { notEnforceable: 0, notCovered: 0, learning: 0, monitored: 0, protected: 0 };
+  const counts = {
+    notEnforceable: 0,
+    unknown: 0,
+    withoutPolicy: 0,
+    learning: 0,
+    monitored: 0,
+    protected: 0,
+    exempt: 0,
+  };
   for (const { state } of rows) counts[state]++;
   return counts;
 }

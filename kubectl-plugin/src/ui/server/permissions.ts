@@ -1,7 +1,7 @@
 import type { V1SelfSubjectAccessReview } from '@kubernetes/client-node';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
-import { POLICIES, PROPOSALS } from '../../cluster/objects.ts';
+import { CLUSTER_POLICIES, POLICIES, PROPOSALS } from '../../cluster/objects.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
 import { unchecked } from '../../base/kube-types.ts';
 import type { Action, Permission } from './protocol.ts';
@@ -14,8 +14,9 @@ interface Write {
 
 /** Asks the API server whether the user may make the writes of an action. */
 export async function reviewPermission(client: ApiClient, action: Action): Promise<Permission> {
-  const { namespace } = action;
   for (const { verb, resource, name } of writesOf(action)) {
+    const namespace =
+      resource === CLUSTER_POLICIES || !('namespace' in action) ? undefined : action.namespace;
     const resourceAttributes = { verb, group: resource.group, resource: resource.plural, namespace, name };
     const review = await client.request({
       method: 'POST',
@@ -23,7 +24,9 @@ export async function reviewPermission(client: ApiClient, action: Action): Promi
       body: { spec: { resourceAttributes } },
     });
     if (unchecked<V1SelfSubjectAccessReview>(review).status?.allowed !== true)
-      return { denial: `You may not ${verb} ${resource.plural} in namespace ${namespace}.` };
+      return {
+        denial: `You may not ${verb} ${resource.plural}${namespace ? ` in namespace ${namespace}` : ''}.`,
+      };
   }
   return {};
 }
@@ -39,14 +42,25 @@ function writesOf(action: Action): readonly Write[] {
         { verb: 'create', resource: POLICIES },
       ];
     case 'allow':
-    case 'setMode':
+      return action.policies.map(({ name, isManaged }) =>
+        isManaged
+          ? { verb: 'update', resource: CLUSTER_POLICIES }
+          : { verb: 'update', resource: POLICIES, name },
+      );
     case 'acknowledge':
+      return action.policies.map(({ name }) => ({ verb: 'update', resource: POLICIES, name }));
+    case 'setMode':
       return [{ verb: 'update', resource: POLICIES, name: action.name }];
     case 'bind':
       return [{ verb: 'patch', ...parseWorkload(action.workload) }];
     case 'protectNamespace':
       return [{ verb: 'create', resource: POLICIES }];
+    case 'protectCluster':
+      return [{ verb: action.name === undefined ? 'create' : 'update', resource: CLUSTER_POLICIES }];
+    case 'convertDefault':
+      return [{ verb: 'update', resource: POLICIES }];
     case 'unprotectNamespace':
+    case 'removeDefault':
       return [
         { verb: 'update', resource: POLICIES },
         { verb: 'delete', resource: POLICIES },

@@ -1,36 +1,35 @@
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { execsOfViolations, simulate } from '@runtime-enforcer/api/learning/simulation';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { type DeniedExec, deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
+import { isReported } from '@runtime-enforcer/api/status/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { compareText, counted } from '../../output/named.ts';
 import { type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
-import type { DeniedExec, NodeRow, PolicyRow, PolicyView } from './protocol.ts';
-import { isReported } from './workload-rows.ts';
+import type { NodeRow, PolicyRow, PolicyView } from './protocol.ts';
 import { policyLines } from './write-diff.ts';
 
 /** More ready nodes than this are only counted. */
 const MAX_NAMED_NODES = 20;
 
-export function toPolicyView(
-  policy: WorkloadPolicy,
-  { rows, agentNodes }: NamespaceModel,
-  page: number,
-): PolicyView {
+export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page: number): PolicyView {
+  const { rows, agentNodes } = model;
   const { metadata, spec, status } = policy;
   const notReady = (status?.conditions ?? []).filter(
     (each) => each.type === 'Ready' && each.status === 'False',
   );
   return {
     kind: 'policy',
-    policy: toPolicyRow(policy),
+    policy: toPolicyRow(policy, model),
     warnings: [...notReady.map(({ message }) => message), ...pathWarnings(spec)],
     nodes: nodeRows(policy, agentNodes),
     workloads: toPaged(
-      rows.filter(({ policies }) => policies.includes(metadata.name)),
+      rows.filter(({ policies }) => policies.some(({ name }) => name === metadata.name)),
       page,
     ),
     unbound: rows.filter(({ unboundPolicy }) => unboundPolicy === metadata.name),
-    denied: deniedExecs(policy),
+    denied: deniedInProtectMode(policy),
     acknowledged: (status?.acknowledgedViolations ?? []).map(({ violation, reason, acknowledgedAt }) => ({
       executable: violation.executablePath,
       reason,
@@ -40,7 +39,7 @@ export function toPolicyView(
   };
 }
 
-export function toPolicyRow(policy: WorkloadPolicy): PolicyRow {
+export function toPolicyRow(policy: WorkloadPolicy, { podCounts }: NamespaceModel): PolicyRow {
   const { metadata, spec, status } = policy;
   const current = isReported(policy) ? status : undefined;
   return {
@@ -50,26 +49,15 @@ export function toPolicyRow(policy: WorkloadPolicy): PolicyRow {
     phase: current?.phase ?? 'Pending',
     readyNodes: current?.successfulNodes ?? 0,
     totalNodes: status?.totalNodes ?? 0,
+    pods: podCounts === undefined ? undefined : (podCounts.get(toPolicyKey(metadata)) ?? 0),
+    managedBy: managerOf(policy),
     violations: status?.violations.length ?? 0,
   };
 }
 
-/** The execs that `simulate --mode protect` shows as denied. An acknowledgement does not allow an executable. */
-export function deniedExecs({ spec, status }: WorkloadPolicy): readonly DeniedExec[] {
-  if (status === undefined) return [];
-  const records = [...status.violations, ...status.acknowledgedViolations.map(({ violation }) => violation)];
-  const running = records.filter(({ origin }) => origin === 'snapshot');
-  const { execs } = simulate({ ...spec, mode: 'protect' }, execsOfViolations(records));
-  return execs
-    .filter(({ decision }) => decision.outcome === 'violation' && decision.action === 'protect')
-    .map(({ containerName, executablePath, occurrences }) => ({
-      container: containerName,
-      executable: executablePath || 'further executables',
-      occurrences,
-      wasRunning: running.some(
-        (each) => each.containerName === containerName && each.executablePath === executablePath,
-      ),
-    }));
+/** The execs that `simulate --mode protect` shows as denied. */
+export function deniedInProtectMode(policy: WorkloadPolicy): readonly DeniedExec[] {
+  return deniedExecs({ ...policy, spec: { ...policy.spec, mode: 'protect' } });
 }
 
 /** A status only counts ready nodes. They are named if exactly that many other nodes have an agent. */

@@ -13,7 +13,7 @@ import {
 } from '../../cluster/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
 import type { LearnedContainer, LearnedEntry, ProposalView } from './protocol.ts';
-import { workloadKeyOf } from './workload-rows.ts';
+import { workloadKeyOf } from '../../cluster/workload-rows.ts';
 
 /** The findings of `proposal review`, by container. */
 export function toProposalView(

@@ -1,10 +1,11 @@
+import type { DeniedExec } from '@runtime-enforcer/api/status/denied-execs';
+import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { Observation } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { STATES, type WorkloadRow, type WorkloadState } from '../../output/workload-row.ts';
 
 // The messages between the plugin and its page. The plugin decides; the page only displays.
 
-/** From the least protected to the most. */
-export const STATES = ['notEnforceable', 'notCovered', 'learning', 'monitored', 'protected'] as const;
 export const VIEWS = [
   'overview',
   'violations',
@@ -15,7 +16,6 @@ export const VIEWS = [
   'namespace',
 ] as const;
 
-export type WorkloadState = (typeof STATES)[number];
 export type StateCounts = Readonly<Record<WorkloadState, number>>;
 
 export interface Place {
@@ -86,18 +86,6 @@ export interface Paged<Row> {
   readonly pages: number;
 }
 
-export interface WorkloadRow extends Place {
-  readonly kind: string;
-  readonly state: WorkloadState;
-  readonly note: string;
-  readonly pods: number;
-  /** The existing policies that its pods use. */
-  readonly policies: readonly string[];
-  readonly proposal: string | undefined;
-  /** A policy that was made for it, and that its pod template does not name. */
-  readonly unboundPolicy: string | undefined;
-}
-
 export interface NodeRow {
   readonly name: string;
   readonly code: string;
@@ -114,20 +102,26 @@ export interface OverviewView {
   readonly recent: Paged<ViolationGroup>;
 }
 
+export interface PolicyViolations {
+  readonly name: string;
+  readonly ids: readonly number[];
+}
+
 /** The violations of one executable in all pods of a workload. */
 export interface ViolationGroup {
   readonly key: string;
-  readonly policy: Place;
+  readonly namespace: string;
+  /** Each policy that objects; first the one that denied the exec. */
+  readonly policies: readonly PolicyViolations[];
   /** `Kind/name` */
   readonly workload: string;
   readonly container: string;
   readonly executable: string;
   readonly action: PolicyMode;
   readonly reason: string;
-  /** The cause and remedy, if the file is not from the image. */
-  readonly advice: string | undefined;
+  /** The causes and remedies, if listing the path is not enough. */
+  readonly advice: readonly string[];
   readonly danger: string | undefined;
-  readonly ids: readonly number[];
   readonly occurrences: number;
   readonly firstSeen: string;
   readonly lastSeen: string;
@@ -150,21 +144,16 @@ export interface PolicyRow extends Place {
   readonly phase: string;
   readonly readyNodes: number;
   readonly totalNodes: number;
+  /** The pods that use it; undefined if the user may not see pods. */
+  readonly pods: number | undefined;
+  /** The name of its ClusterWorkloadPolicy. */
+  readonly managedBy: string | undefined;
   readonly violations: number;
 }
 
 export interface PoliciesView {
   readonly kind: 'policies';
   readonly policies: Paged<PolicyRow>;
-}
-
-/** A recorded exec that protect mode denies. */
-export interface DeniedExec {
-  readonly container: string;
-  readonly executable: string;
-  readonly occurrences: number;
-  /** An agent found it among the running processes. */
-  readonly wasRunning: boolean;
 }
 
 export interface PolicyView {
@@ -213,21 +202,28 @@ export interface ProposalView {
   readonly containers: readonly LearnedContainer[];
 }
 
+/** A policy that applies without being named. */
+export interface ImplicitPolicy extends PolicyRow {
+  readonly role: Exclude<PolicyRole, 'named'>;
+}
+
 export interface NamespaceRow {
   readonly name: string;
   readonly counts: StateCounts;
-  readonly defaultPolicy: PolicyRow | undefined;
+  readonly policies: readonly ImplicitPolicy[];
 }
 
 export interface NamespacesView {
   readonly kind: 'namespaces';
+  /** The page shows the whole cluster, and no cluster policy applies. */
+  readonly offersCluster: boolean;
   readonly namespaces: Paged<NamespaceRow>;
 }
 
 export interface NamespaceView extends NamespaceRow {
   readonly kind: 'namespace';
   readonly workloads: Paged<WorkloadRow>;
-  readonly denied: readonly DeniedExec[];
+  readonly policies: readonly (ImplicitPolicy & { readonly denied: readonly DeniedExec[] })[];
 }
 
 interface Entry extends Place {
@@ -235,15 +231,23 @@ interface Entry extends Place {
   readonly executable: string;
 }
 
+interface AllowingPolicy {
+  readonly name: string;
+  readonly addContainer: boolean;
+  /** The change is an exception in its cluster policy. */
+  readonly isManaged: boolean;
+}
+
 /** A change of the cluster. `name` is that of the proposal or policy. */
 export type Action = Readonly<
   | (Entry & { kind: 'editProposal'; verb: 'allow' | 'deny'; isPattern: boolean })
-  | (Entry & { kind: 'allow'; addContainer: boolean })
+  | (Omit<Entry, 'name'> & { kind: 'allow'; policies: readonly AllowingPolicy[] })
   | (Place & { kind: 'promote' | 'setMode'; mode: PolicyMode })
   | (Place & { kind: 'bind'; workload: string })
-  | (Place & { kind: 'acknowledge'; ids: readonly number[]; reason: string })
+  | { kind: 'acknowledge'; namespace: string; policies: readonly PolicyViolations[]; reason: string }
   | { kind: 'protectNamespace'; namespace: string; mode: PolicyMode }
-  | { kind: 'unprotectNamespace'; namespace: string }
+  | { kind: 'convertDefault' | 'unprotectNamespace' | 'removeDefault'; namespace: string }
+  | { kind: 'protectCluster'; name?: string; mode: PolicyMode }
 >;
 
 export interface DiffLine {

@@ -14,10 +14,10 @@ const POLICY = objectPath({ resource: POLICIES, ...WEB });
 const PROPOSAL = objectPath({ resource: PROPOSALS, ...WEB });
 const ALLOW: Action = {
   kind: 'allow',
-  ...WEB,
+  namespace: 'shop',
   container: 'app',
   executable: '/bin/a b',
-  addContainer: false,
+  policies: [{ name: 'web', addContainer: false, isManaged: false }],
 };
 
 function createScene() {
@@ -46,10 +46,20 @@ function withPaths(kind: string, allowed: readonly string[], spec = {}) {
 describe('an action', () => {
   it('writes nothing in its preview, and then what the preview showed', async () => {
     const { api, run } = createScene();
-    const before = api.put(POLICY, withPaths('WorkloadPolicy', ['/app'], { mode: 'protect' }));
+    const violation = {
+      id: 0,
+      podName: 'web-0',
+      containerName: 'app',
+      nodeName: 'node-1',
+      executablePath: '/bin/a b',
+      action: 'protect',
+      lastObservedTimestamp: '2026-01-01T00:00:00Z',
+    };
+    const status = { violations: [violation] };
+    const before = api.put(POLICY, { ...withPaths('WorkloadPolicy', ['/app'], { mode: 'protect' }), status });
     const { commands, diff, changes } = await run(ALLOW);
     expect(commands).toEqual([
-      "kubectl runtime-enforcer policy allow web app '/bin/a b' -n shop --context prod",
+      "kubectl runtime-enforcer policy allow web app '/bin/a b' --from-violations -n shop --context prod",
     ]);
     expect(diff.filter(isChanged).map(({ text }) => text.trim())).toEqual(['- /bin/a b']);
     expect(api.get(POLICY)).toEqual(before);
@@ -70,11 +80,15 @@ describe('an action', () => {
     expect(api.get(PROPOSAL)).toEqual(learned);
   });
 
-  it.each(['kind', 'namespace', 'name', 'container', 'executable'])(
+  it.each(['kind', 'namespace', 'policies', 'container', 'executable'])(
     'rejects an option as its %s',
     (field) => {
       expect(toCommands(parseAction(ALLOW))).toHaveLength(1);
-      expect(() => toCommands(parseAction({ ...ALLOW, [field]: '--foreign-root' }))).toThrow();
+      const value =
+        field === 'policies'
+          ? [{ name: '--foreign-root', addContainer: false, isManaged: false }]
+          : '--foreign-root';
+      expect(() => toCommands(parseAction({ ...ALLOW, [field]: value }))).toThrow();
     },
   );
 });

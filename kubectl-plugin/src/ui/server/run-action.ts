@@ -48,7 +48,7 @@ export async function runAction(
       lastRead.set(path, response);
       return response;
     }
-    // `unprotect-namespace` deletes a policy after its update. Admission refuses a dry run of that deletion.
+    // `unprotect` deletes a policy after its update. Admission refuses a dry run of that deletion.
     if (method === 'DELETE' && confirmedPaths.has(path)) return await client.request(given);
     const diff = diffOfWrite(given, lastRead.get(path));
     const digest = hash('sha256', JSON.stringify([method, path, diff.filter(isChanged)]));
@@ -71,14 +71,15 @@ export async function runAction(
     note: (text) => void notes.push(...text.split('\n')),
     ask: () => Promise.resolve(undefined),
   };
+  const namespace = 'namespace' in action ? action.namespace : 'default';
   const connection = {
     client: { ...client, request },
-    namespace: action.namespace,
+    namespace,
     close: () => Promise.resolve(),
   };
   const context: CommandContext = {
     terminal,
-    flags: { namespace: action.namespace },
+    flags: { namespace },
     connect: () => Promise.resolve(connection),
     now: () => new Date(),
     interruption: () => signal,

@@ -1,20 +1,19 @@
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { compareText, counted, named } from '../../output/named.ts';
+import { STATES, type WorkloadRow } from '../../output/workload-row.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
 import { countStates, distinctNodes, type NamespaceModel } from './namespace-model.ts';
 import { matching, toPaged } from './paging.ts';
-import { deniedExecs, toPolicyRow, toPolicyView } from './policy-view.ts';
+import { deniedInProtectMode, toPolicyRow, toPolicyView } from './policy-view.ts';
 import { toProposalView } from './proposal-view.ts';
 import {
   type Frame,
   type OverviewView,
   type Paged,
   type Route,
-  STATES,
   type View,
   type ViolationGroup,
-  type WorkloadRow,
   type NamespaceRow,
 } from './protocol.ts';
 
@@ -40,7 +39,7 @@ export function toFrame(
     violations: (namespaces ?? []).reduce((sum, { violations }) => sum + violations.length, 0),
     view: isOutside
       ? { kind: 'missing', message: `This page shows only namespace ${session.scope}.` }
-      : toView(snapshot, route),
+      : toView(snapshot, route, session.scope),
   };
 }
 
@@ -53,7 +52,7 @@ function* noticesOf({ namespaces, forbidden }: ClusterSnapshot): Generator<strin
     yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read.`;
 }
 
-function toView({ namespaces, agentNodes }: ClusterSnapshot, route: Route): View {
+function toView({ namespaces, agentNodes }: ClusterSnapshot, route: Route, scope: string): View {
   if (namespaces === undefined) return { kind: 'loading' };
   const models = namespaces.filter(({ name }) => route.namespace === '' || name === route.namespace);
   const model = models.find(({ name }) => name === route.namespace);
@@ -63,7 +62,9 @@ function toView({ namespaces, agentNodes }: ClusterSnapshot, route: Route): View
     case 'violations':
       return { kind: 'violations', groups: violationPage(models, route) };
     case 'policies': {
-      const all = models.flatMap(({ policies }) => policies.map(toPolicyRow).sort(byName));
+      const all = models.flatMap((each) =>
+        each.policies.map((policy) => toPolicyRow(policy, each)).sort(byName),
+      );
       const rows = matching(all, route.search, (row) => [row.namespace, row.name, row.mode, row.phase]);
       return { kind: 'policies', policies: toPaged(rows, route.page) };
     }
@@ -87,18 +88,26 @@ function toView({ namespaces, agentNodes }: ClusterSnapshot, route: Route): View
     }
     case 'namespaces': {
       const rows = matching(namespaceRows(models), route.search, ({ name }) => [name]);
-      return { kind: 'namespaces', namespaces: toPaged(rows, route.page) };
+      const hasCluster = namespaces.some(({ implicit }) => implicit.some(({ role }) => role === 'cluster'));
+      return {
+        kind: 'namespaces',
+        offersCluster: scope === '' && !hasCluster,
+        namespaces: toPaged(rows, route.page),
+      };
     }
     case 'namespace': {
-      const policy = model?.defaultPolicy;
       const rows = model?.rows ?? [];
       return {
         kind: 'namespace',
         name: route.namespace,
         counts: countStates(rows),
         workloads: workloadPage(rows, route),
-        defaultPolicy: policy && toPolicyRow(policy),
-        denied: policy ? deniedExecs(policy) : [],
+        policies:
+          model?.implicit.map(({ role, policy }) => ({
+            ...toPolicyRow(policy, model),
+            role,
+            denied: deniedInProtectMode(policy),
+          })) ?? [],
       };
     }
   }
@@ -119,20 +128,25 @@ function toOverview(models: readonly NamespaceModel[], route: Route): Omit<Overv
 
 /** The namespaces with the most unprotected workloads come first. */
 function namespaceRows(models: readonly NamespaceModel[]): readonly NamespaceRow[] {
-  const unprotected = ({ rows, counts }: NamespaceModel) => rows.length - counts.protected;
+  const unprotected = ({ rows, counts }: NamespaceModel) => rows.length - counts.protected - counts.exempt;
   return models
     .filter(({ rows, policies }) => rows.length + policies.length > 0)
     .sort((one, other) => unprotected(other) - unprotected(one))
-    .map(({ name, counts, defaultPolicy }) => ({
-      name,
-      counts,
-      defaultPolicy: defaultPolicy && toPolicyRow(defaultPolicy),
+    .map((model) => ({
+      name: model.name,
+      counts: model.counts,
+      policies: model.implicit.map(({ role, policy }) => ({ ...toPolicyRow(policy, model), role })),
     }));
 }
 
 /** The least protected workloads come first. */
 function workloadPage(rows: readonly WorkloadRow[], { search, state, page }: Route): Paged<WorkloadRow> {
-  const found = matching(rows, search, (row) => [row.namespace, row.kind, row.name, ...row.policies]);
+  const found = matching(rows, search, (row) => [
+    row.namespace,
+    row.kind,
+    row.name,
+    ...row.policies.map(({ name }) => name),
+  ]);
   const states = state === '' ? STATES : [state];
   return toPaged(
     states.flatMap((each) => found.filter((row) => row.state === each)),
@@ -147,9 +161,9 @@ function violationPage(
 ): Paged<ViolationGroup> {
   const all = models
     .flatMap(({ violations }) => violations)
-    .filter(({ policy }) => name === '' || policy.name === name);
+    .filter(({ policies }) => name === '' || policies.some((policy) => policy.name === name));
   const found = matching(all, search, (group) => [
-    group.policy.namespace,
+    group.namespace,
     group.workload,
     group.executable,
     ...group.pods,
@@ -157,7 +171,7 @@ function violationPage(
   ]);
   const byWorkload = Map.groupBy(
     newestFirst(found, 'firstSeen'),
-    ({ policy, workload }) => `${policy.namespace}/${workload}`,
+    ({ namespace, workload }) => `${namespace}/${workload}`,
   );
   return toPaged([...byWorkload.values()].flat(), page);
 }

@@ -13,29 +13,40 @@ const RECORD = {
 };
 const CHANGED = { reason: 'Changed', fileState: 'Created' };
 
+function violated(name: string, executables: object, ...records: object[]) {
+  const spec = { mode: 'protect', defaultRules: { executables } };
+  const status = { violations: records.map((record) => ({ ...RECORD, ...record })) };
+  return policyOf({ apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name }, spec, status });
+}
+
 describe('allowing a violation', () => {
   it.each([
     [{}, {}, 'offered'],
     [{}, { allowed: ['/x'] }, 'allows it now'],
     [CHANGED, { imageFiles: 'All' }, 'offered'],
-    [CHANGED, { drift: 'Deny' }, 'would not allow it'],
-    [{ reason: 'Memfd', executablePath: '/memfd:x' }, {}, 'would not allow it'],
-    [{ executablePath: '' }, {}, 'would not allow it'],
-    [{ reason: 'ForeignMount', foreignRoot: true }, {}, 'host file'],
+    [{ ...CHANGED, loadedAs: 'Library' }, { drift: 'Deny' }, 'offered'],
+    [CHANGED, { drift: 'Deny' }, '--allow-drift'],
+    [{ reason: 'Memfd', executablePath: '/memfd:x' }, {}, 'No change'],
+    [{ executablePath: '' }, {}, 'No change'],
+    [{ reason: 'ForeignMount', foreignRoot: true }, {}, '--foreign-root'],
   ])('%j under the rules %j: %s', (record, executables, expected) => {
-    const spec = { mode: 'protect', defaultRules: { executables } };
-    const status = { violations: [{ ...RECORD, ...record }] };
-    const policy = policyOf({
-      apiVersion: API_VERSION,
-      kind: 'WorkloadPolicy',
-      metadata: { name: 'web' },
-      spec,
-      status,
-    });
-    expect(
-      groupViolations(policy)
-        .map(({ notAllowable = 'offered' }) => notAllowable)
-        .join(),
-    ).toContain(expected);
+    const groups = groupViolations([violated('web', executables, record)]);
+    expect(groups.map(({ notAllowable = 'offered' }) => notAllowable).join()).toContain(expected);
   });
+});
+
+it('shows an exec that violates two policies once, and allows it in both', () => {
+  const own = violated('web', {}, { id: 4, action: 'monitor', occurrences: 2 });
+  const common = violated('only-images', { imageFiles: 'All' }, { ...CHANGED, id: 7, occurrences: 2 });
+  expect(groupViolations([own, common])).toMatchObject([
+    {
+      action: 'protect',
+      occurrences: 2,
+      policies: [
+        { name: 'only-images', ids: [7] },
+        { name: 'web', ids: [4] },
+      ],
+      allow: { policies: [{ name: 'only-images' }, { name: 'web' }] },
+    },
+  ]);
 });

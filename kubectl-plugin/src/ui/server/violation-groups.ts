@@ -1,45 +1,57 @@
-import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';
 import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
-import { parseExecutablePath, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
-import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
-import { isHostFile, mergeViolation, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { describeRemedy, findRemedy } from '@runtime-enforcer/api/policy/remedy';
+import { mergeViolation, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { consentFor } from '../../cluster/violation-remedies.ts';
+import { distinctViolations, workloadOfViolation } from '../../cluster/workload-rows.ts';
 import type { ViolationGroup } from './protocol.ts';
 
-/** Merges the active violations of a policy that differ only in their pod. */
-export function groupViolations(policy: WorkloadPolicy): readonly ViolationGroup[] {
-  const { namespace, name } = policy.metadata;
-  const groups = Map.groupBy(policy.status?.violations ?? [], (each) =>
+/** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. */
+export function groupViolations(policies: readonly WorkloadPolicy[]): readonly ViolationGroup[] {
+  const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) =>
     JSON.stringify([
       namespace,
-      name,
-      workloadOf(each),
-      each.containerName,
-      each.executablePath,
-      each.action,
-      each.reason,
+      policy,
+      workloadOfViolation(record),
+      record.containerName,
+      record.executablePath,
+      record.action,
+      record.reason,
     ]),
   );
-  return Array.from(groups, ([key, records]): ViolationGroup => {
+  return Array.from(groups, ([key, rows]): ViolationGroup => {
+    const records = rows.map(({ record }) => record);
     const merged = records.reduce((known, repeat) => mergeViolation(known, repeat));
-    const container = merged.containerName;
-    const parsed = parseExecutablePath(merged.executablePath);
-    const path = parsed.ok ? parsed.value : undefined;
+    const { containerName: container, executablePath: executable } = merged;
+    // The policy that denied the exec comes first.
+    const all = [...rows, ...rows.flatMap(({ others }) => others)];
+    const objections = Array.from(
+      Map.groupBy(all, ({ source }) => source),
+      ([policy, own]) => ({
+        policy,
+        ids: own.map(({ record }) => record.id),
+        record: own.map(({ record }) => record).reduce((known, repeat) => mergeViolation(known, repeat)),
+      }),
+    );
+    const open = objections.filter(
+      ({ policy, record }) => findRemedy(policy.spec, record).kind !== 'allowed',
+    );
+    const namespace = rows[0]?.namespace ?? '';
     const distinct = (field: 'parentName' | 'podName' | 'image') =>
       [...new Set(records.flatMap((each) => each[field] ?? []))].sort();
     return {
       key,
-      policy: { namespace, name },
-      workload: workloadOf(merged),
+      namespace,
+      policies: objections.map(({ policy, ids }) => ({ name: policy.metadata.name, ids })),
+      workload: workloadOfViolation(merged),
       container,
-      executable: merged.executablePath || 'further executables',
+      executable: executable || 'further executables',
       action: merged.action,
       reason: merged.reason ?? 'Unlisted',
-      advice: describeRemedy(merged, policy.spec),
-      danger: dangerOf(merged.executablePath)?.why,
-      ids: records.map(({ id }) => id),
+      advice: [...new Set(open.flatMap(({ policy, record }) => describeRemedy(record, policy.spec) ?? []))],
+      danger: dangerOf(executable)?.why,
       occurrences: merged.occurrences,
       firstSeen: merged.firstObservedTimestamp,
       lastSeen: merged.lastObservedTimestamp,
@@ -49,31 +61,27 @@ export function groupViolations(policy: WorkloadPolicy): readonly ViolationGroup
       allow: {
         kind: 'allow',
         namespace,
-        name,
         container,
-        executable: path ?? '',
-        addContainer: rulesOf(policy.spec, container) === undefined,
+        executable,
+        policies: open.map(({ policy }) => ({
+          name: policy.metadata.name,
+          addContainer: rulesOf(policy.spec, container) === undefined,
+          isManaged: managerOf(policy) !== undefined,
+        })),
       },
-      notAllowable: whyNotAllowable(policy, merged, path),
+      notAllowable:
+        open.length === 0
+          ? 'The policy allows it now.'
+          : open.map(({ policy, record }) => findObstacle(policy, record)).find(Boolean),
     };
   });
 }
 
-function workloadOf({ workloadKind, workloadName, podName }: ViolationRecord): string {
-  return workloadKind && workloadName ? `${workloadKind}/${workloadName}` : `Pod/${podName}`;
-}
-
-function whyNotAllowable(
-  { spec }: WorkloadPolicy,
-  record: ViolationRecord,
-  path: ExecutablePath | undefined,
-): string | undefined {
-  if (decideRecorded(spec, record).outcome !== 'violation') return 'The policy allows it now.';
-  const listed = withExecutables(rulesOf(spec, record.containerName), {
-    allowed: path === undefined ? [] : [path],
-  });
-  const rulesByContainer = new Map([[record.containerName, listed]]);
-  if (decideRecorded({ ...spec, rulesByContainer }, record).outcome !== 'violation') return undefined;
-  if (isHostFile(record)) return 'It is a host file. Only policy allow --foreign-root allows it.';
-  return 'Listing its path would not allow it.';
+/** The page offers no remedy that gives up more than some files. */
+function findObstacle({ spec }: WorkloadPolicy, record: ViolationRecord): string | undefined {
+  const remedy = findRemedy(spec, record);
+  if (remedy.kind !== 'change') return 'No change of the policy allows it.';
+  const consent = consentFor(remedy.settings);
+  if (consent === 'none') return undefined;
+  return `That would allow much more. It takes policy ${consent === 'unavailable' ? 'set' : `allow --from-violations --${consent}`}.`;
 }

@@ -1,4 +1,9 @@
-import { PROMOTE_LABEL, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import {
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  PROMOTE_LABEL,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { clusterWorkloadPolicyObject } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { decidePromotion } from '@runtime-enforcer/api/learning/promotion';
 import {
   workloadPolicyObject,
@@ -9,7 +14,7 @@ import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { diffArrays } from 'diff';
-import { policyOf, proposalOf } from '../../cluster/objects.ts';
+import { clusterPolicyOf, policyOf, proposalOf } from '../../cluster/objects.ts';
 import { recordOf, textOf, textsOf, uncheckedPolicy } from '../../base/kube-types.ts';
 import type { DiffLine } from './protocol.ts';
 
@@ -50,6 +55,8 @@ export function policyLines({ metadata, spec }: WorkloadPolicy): string[] {
 function objectLines(json: unknown): string[] {
   if (!isKubeObject(json)) return [];
   if (json.kind === WORKLOAD_POLICY_KIND) return policyLines(policyOf(json));
+  if (json.kind === CLUSTER_WORKLOAD_POLICY_KIND)
+    return toLines(clusterWorkloadPolicyObject(clusterPolicyOf(json)));
   return toLines({ spec: workloadPolicyProposalObject(proposalOf(json))['spec'] });
 }
 

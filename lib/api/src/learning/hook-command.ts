@@ -73,15 +73,19 @@ function wordsOf(container: Readonly<Record<string, unknown>>): string[] {
   return handlers.flatMap((handler) => {
     const exec = isObject(handler) ? handler['exec'] : undefined;
     const command: unknown = isObject(exec) ? exec['command'] : undefined;
-    const [program, ...rest] = Array.isArray(command) ? (command as unknown[]) : [];
-    if (typeof program !== 'string' || program === '') return [];
-    const isShell = baseName(program) === 'sh' || SHELLS.has(baseName(program));
-    const option = rest.findIndex(
-      (word) => typeof word === 'string' && /^-[a-z]+$/.test(word) && word.includes('c'),
-    );
-    const script = isShell && option >= 0 ? rest[option + 1] : undefined;
-    return typeof script === 'string' ? [program, ...programsOfScript(script)] : [program];
+    return Array.isArray(command) ? programsOfCommand(command) : [];
   });
+}
+
+/** The program of a command line, and those that it names in an inline shell script. */
+export function programsOfCommand([program, ...rest]: readonly unknown[]): string[] {
+  if (typeof program !== 'string' || program === '') return [];
+  const isShell = baseName(program) === 'sh' || SHELLS.has(baseName(program));
+  const option = rest.findIndex(
+    (word) => typeof word === 'string' && /^-[a-z]+$/.test(word) && word.includes('c'),
+  );
+  const script = isShell && option >= 0 ? rest[option + 1] : undefined;
+  return typeof script === 'string' ? [program, ...programsOfScript(script)] : [program];
 }
 
 /** The first word of each simple command. Misses commands within quotations and those that other programs start. */

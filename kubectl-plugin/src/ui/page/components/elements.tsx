@@ -61,7 +61,7 @@ export function Warnings({ texts }: { texts: readonly string[] }) {
   return (
     <>
       {texts.map((text) => (
-        <p class="callout amber">{toSentence(text)}</p>
+        <p class="callout amber lines">{toSentence(text)}</p>
       ))}
     </>
   );

@@ -1,5 +1,6 @@
+import type { DeniedExec } from '@runtime-enforcer/api/status/denied-execs';
 import { counted } from '../../../output/named.ts';
-import type { DeniedExec, NodeRow, PolicyRow } from '../../server/protocol.ts';
+import type { NodeRow, PolicyRow } from '../../server/protocol.ts';
 import { toHref } from '../routing.ts';
 import { ActionButton } from './action-button.tsx';
 import { Badge, Card, type Tone, toSentence } from './elements.tsx';
@@ -19,13 +20,13 @@ export function Mode({ mode }: Pick<PolicyRow, 'mode'>) {
   );
 }
 
-export function Rollout({ phase, readyNodes, totalNodes }: PolicyRow) {
+export function Rollout({ phase, readyNodes, totalNodes, pods }: PolicyRow) {
   return (
     <>
       <Badge tone={TONES[phase] ?? 'amber'}>{phase}</Badge>{' '}
       {totalNodes > 0 && (
         <span class="muted">
-          in force on {readyNodes} of {counted(totalNodes, 'node')}
+          {pods === 0 ? 'loaded' : 'in force'} on {readyNodes} of {counted(totalNodes, 'node')}
         </span>
       )}
     </>
@@ -48,31 +49,29 @@ export function NodeList({ nodes, empty }: { nodes: readonly NodeRow[]; empty: s
   );
 }
 
-export function ModeSwitch({ policy: { namespace, name, mode }, denied }: PolicyProps) {
-  if (mode === 'protect')
-    return (
-      <ActionButton
-        label="Switch to monitor"
-        subject={name}
-        action={{ kind: 'setMode', namespace, name, mode: 'monitor' }}
-        explanation="Violations are reported, and no longer denied. No pod restarts."
-      />
-    );
+export function Usage({ pods }: Pick<PolicyRow, 'pods'>) {
+  if (pods === undefined) return <span class="muted">Unknown</span>;
+  return pods === 0 ? <Badge tone="amber">Unused</Badge> : <>{counted(pods, 'pod')}</>;
+}
+
+/** A managed policy has the mode of its cluster policy. The preview lists what protect mode denies. */
+export function ModeSwitch({ namespace, name, mode: current, managedBy }: PolicyRow) {
+  const mode = current === 'protect' ? 'monitor' : 'protect';
+  const effect =
+    mode === 'protect'
+      ? 'Violations are denied from the next exec on. Running programs are not stopped, and no pod restarts.'
+      : 'Violations are reported, and no longer denied. No pod restarts.';
   return (
     <ActionButton
-      look="primary"
-      label="Switch to protect"
-      subject={name}
-      action={{ kind: 'setMode', namespace, name, mode: 'protect' }}
-      explanation="Violations are denied from the next exec on. Running programs are not stopped, and no pod restarts."
-      details={
-        <div>
-          <h3>Would be denied</h3>
-          <div class="card">
-            <DeniedList denied={denied} />
-          </div>
-        </div>
+      {...(mode === 'protect' && { look: 'primary' })}
+      label={`Switch ${managedBy ? 'cluster ' : ''}to ${mode}`}
+      subject={managedBy ?? name}
+      action={
+        managedBy
+          ? { kind: 'protectCluster', name: managedBy, mode }
+          : { kind: 'setMode', namespace, name, mode }
       }
+      explanation={managedBy ? `This changes every namespace of the cluster policy. ${effect}` : effect}
     />
   );
 }

@@ -2,12 +2,13 @@ import { useState } from 'preact/hooks';
 import type { DiffLine, Outcome } from '../../server/protocol.ts';
 import { Warnings, toSentence } from './elements.tsx';
 
-/** An indented warning stays among the notes, because it continues the previous one. */
 const WARNING = 'warning: ';
 const UNFOLDED_NOTES = 2;
 
 /** The warnings, the changes and the command of an action. */
-export function Preview({ outcome: { error, notes, output, diff, commands } }: { outcome: Outcome }) {
+export function Preview({ outcome: { error, notes: lines, output, diff, commands } }: { outcome: Outcome }) {
+  // An indented line continues the previous one.
+  const notes = lines.length === 0 ? [] : lines.join('\n').split(/\n(?! )/);
   const remarks = [
     ...notes.filter((note) => !note.startsWith(WARNING)),
     ...(diff.length === 0 ? output : []),
@@ -23,7 +24,7 @@ export function Preview({ outcome: { error, notes, output, diff, commands } }: {
       <Warnings
         texts={notes.filter((note) => note.startsWith(WARNING)).map((note) => note.replace(WARNING, ''))}
       />
-      <Notes lines={remarks} />
+      <Notes lines={remarks.flatMap((remark) => remark.split('\n'))} />
       {diff.length > 0 && (
         <div>
           <h3>Preview</h3>

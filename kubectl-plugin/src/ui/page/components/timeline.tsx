@@ -24,11 +24,17 @@ export function Timeline({ groups }: { groups: readonly ViolationGroup[] }) {
         return (
           <li key={group.key}>
             <div>
-              <a href={toHref({ view: 'violations', ...group.policy })}>
+              <a
+                href={toHref({
+                  view: 'violations',
+                  namespace: group.namespace,
+                  name: group.policies[0]?.name ?? '',
+                })}
+              >
                 <code>{group.executable}</code>
               </a>
               <small>
-                {group.workload} in {group.policy.namespace}
+                {group.workload} in {group.namespace}
               </small>
             </div>
             <Verdict {...group} />

@@ -26,13 +26,15 @@ export function Overview({ view, route }: { view: OverviewView; route: Route }) 
             <NodeList nodes={nodes.rows} empty="No problem is reported." />
             <More paged={nodes} />
           </Card>
-          <Card title="Namespaces" lead="Open one to protect it by default">
+          <Card title="Namespaces" lead="Open one to protect all its pods">
             <ul class="rows">
               {namespaces.rows.map(({ name, counts }) => (
                 <li key={name}>
                   <NamespaceLink namespace={name} />
                   <small>
-                    {counts.protected} of {totalOf(counts)} protected
+                    {totalOf(counts) === 0 && counts.exempt > 0
+                      ? 'Exempt'
+                      : `${counts.protected} of ${totalOf(counts)} protected`}
                   </small>
                   <StateBar counts={counts} />
                 </li>

@@ -1,8 +1,9 @@
-import type { PoliciesView, PolicyView, WorkloadRow } from '../../server/protocol.ts';
+import type { WorkloadRow } from '../../../output/workload-row.ts';
+import type { PoliciesView, PolicyView } from '../../server/protocol.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import { Ago, Card, Heading, NamespaceLink, PolicyLink, Warnings } from '../components/elements.tsx';
 import { Search, Table } from '../components/lists.tsx';
-import { DeniedCard, Mode, ModeSwitch, NodeList, Rollout } from '../components/policy-status.tsx';
+import { DeniedCard, Mode, ModeSwitch, NodeList, Rollout, Usage } from '../components/policy-status.tsx';
 import { WorkloadTable } from '../components/workloads.tsx';
 import { toHref } from '../routing.ts';
 
@@ -18,9 +19,15 @@ export function Policies({ view }: { view: PoliciesView }) {
           empty="No policy found. Promote a proposal or protect a namespace to create one."
           keyOf={({ namespace, name }) => `${namespace}/${name}`}
           columns={{
-            Policy: ({ namespace, name }) => <PolicyLink namespace={namespace} name={name} />,
+            Policy: ({ namespace, name, managedBy }) => (
+              <>
+                <PolicyLink namespace={namespace} name={name} />{' '}
+                {managedBy && <small>Managed by {managedBy}</small>}
+              </>
+            ),
             Namespace: ({ namespace }) => <NamespaceLink namespace={namespace} />,
             Mode: ({ mode }) => <Mode mode={mode} />,
+            Pods: (row) => <Usage {...row} />,
             Nodes: (row) => <Rollout {...row} />,
             Violations: ({ namespace, name, violations }) =>
               violations === 0 ? (
@@ -44,15 +51,16 @@ export function Policy({ view }: { view: PolicyView }) {
         above={
           <>
             Policy in <NamespaceLink namespace={policy.namespace} />
+            {policy.managedBy && `, managed by ClusterWorkloadPolicy ${policy.managedBy}`}
           </>
         }
         lead={
           <>
-            <Mode mode={policy.mode} /> <Rollout {...policy} />
+            <Mode mode={policy.mode} /> <Rollout {...policy} /> · <Usage {...policy} />
           </>
         }
       >
-        <ModeSwitch policy={policy} denied={denied} />
+        <ModeSwitch {...policy} />
       </Heading>
       {view.unbound.map((workload) => (
         <Unbound workload={workload} policy={policy.name} />

@@ -9,14 +9,13 @@ import {
   Names,
   NamespaceLink,
   PolicyLink,
-  Warnings,
   toSentence,
 } from '../components/elements.tsx';
 import { Pager, Search } from '../components/lists.tsx';
 import { Verdict } from '../components/timeline.tsx';
 
 export function Violations({ view: { groups }, route }: { view: ViolationsView; route: Route }) {
-  const byWorkload = Map.groupBy(groups.rows, ({ policy, workload }) => JSON.stringify([policy, workload]));
+  const byWorkload = Map.groupBy(groups.rows, ({ namespace, workload }) => `${namespace}/${workload}`);
   return (
     <>
       <Heading
@@ -38,13 +37,13 @@ export function Violations({ view: { groups }, route }: { view: ViolationsView; 
 
 function WorkloadViolations({ groups }: { groups: readonly ViolationGroup[] }) {
   if (groups[0] === undefined) return null;
-  const { workload, policy } = groups[0];
+  const { workload, namespace } = groups[0];
   return (
     <Card
       title={workload}
       lead={
         <>
-          Policy <PolicyLink {...policy} /> in <NamespaceLink namespace={policy.namespace} />
+          In <NamespaceLink namespace={namespace} />
         </>
       }
     >
@@ -58,7 +57,7 @@ function WorkloadViolations({ groups }: { groups: readonly ViolationGroup[] }) {
 }
 
 function Violation({ group }: { group: ViolationGroup }) {
-  const { executable, container, policy, danger, reason } = group;
+  const { executable, container, namespace, policies, danger, reason } = group;
   return (
     <li>
       <div>
@@ -67,13 +66,21 @@ function Violation({ group }: { group: ViolationGroup }) {
           {reason !== 'Unlisted' && <Badge tone="gray">{reason}</Badge>}
           {danger && <Badge tone="amber">{danger}</Badge>}
         </p>
-        {group.advice && <p class="muted">{toSentence(group.advice)}.</p>}
+        {group.advice.map((text) => (
+          <p class="muted">{toSentence(text)}.</p>
+        ))}
         <Facts
           facts={{
             'First seen': <Ago time={group.firstSeen} />,
             'Last seen': <Ago time={group.lastSeen} />,
             Parent: <Names names={group.parents} />,
             Container: container,
+            Violates: policies.map(({ name }, index) => (
+              <>
+                {index > 0 && ', '}
+                <PolicyLink namespace={namespace} name={name} />
+              </>
+            )),
             Pod: <Names names={group.pods} />,
             Image: <Names names={group.images} />,
           }}
@@ -85,13 +92,12 @@ function Violation({ group }: { group: ViolationGroup }) {
           subject={executable}
           action={group.allow}
           obstacle={group.notAllowable}
-          explanation={`Container ${container} may then start it in every pod of policy ${policy.name}.`}
-          details={danger && <Warnings texts={[`This program ${danger}.`]} />}
+          explanation={`Container ${container} may then start it in every pod of ${policies.map(({ name }) => name).join(' and ')} in this namespace.`}
         />
         <ActionButton
           label="Acknowledge"
           subject={executable}
-          action={{ kind: 'acknowledge', ...policy, ids: group.ids, reason: '' }}
+          action={{ kind: 'acknowledge', namespace, policies, reason: '' }}
           input={{ field: 'reason', label: 'Reason' }}
           explanation="The violation leaves this list, and your reason is recorded. The allow-list does not change."
         />

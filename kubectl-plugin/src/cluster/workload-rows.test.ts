@@ -1,14 +1,16 @@
-import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describe, expect, it } from 'vitest';
-import { policyOf } from '../../cluster/objects.ts';
-import { parseWorkload } from '../../cluster/workloads.ts';
-import { toWorkloadObject, toWorkloadRows, type WorkloadFacts } from './workload-rows.ts';
+import { policyOf } from './objects.ts';
+import { parseWorkload } from './workloads.ts';
+import { toWorkloadObject } from './workload-pods.ts';
+import { toWorkloadRows, type WorkloadFacts } from './workload-rows.ts';
 
 const namespace = 'shop';
 const BOUND = { [POLICY_LABEL]: 'deploy-web' };
 const PROTECTING = policy('deploy-web', { mode: 'protect', rulesByContainer: { app: {} } });
 const DEFAULT = policy('default', { mode: 'monitor', binding: { namespaceDefault: true }, defaultRules: {} });
+const ALL_PODS = policy('all', { mode: 'protect', binding: { allPods: true }, defaultRules: {} });
 
 function policy(name: string, spec: object) {
   return policyOf({
@@ -63,12 +65,12 @@ describe('the state of a workload', () => {
     [
       'an unfinished rollout',
       { pods: [pod('a', BOUND), pod('b')] },
-      { state: 'notCovered', note: 'some pods have no policy' },
+      { state: 'withoutPolicy', note: 'some pods have no policy' },
     ],
     [
       'an unlisted sidecar',
       { pods: withSidecar },
-      { state: 'notCovered', note: 'unrestricted containers: proxy' },
+      { state: 'withoutPolicy', note: 'unrestricted containers: proxy' },
     ],
     [
       'a sidecar under the default',
@@ -78,22 +80,50 @@ describe('the state of a workload', () => {
     [
       'only the default',
       { pods: [pod('a')], policies: [DEFAULT] },
-      { state: 'monitored', policies: ['default'] },
+      { state: 'monitored', policies: [{ name: 'default', role: 'default' }] },
     ],
     ['a missing policy', { pods: [pod('a', BOUND)], policies: [] }, { state: 'notEnforceable' }],
-    ['no agent', { pods: [pod('a', BOUND)], agentNodes: new Set() }, { state: 'notEnforceable' }],
+    ['no agent', { pods: [pod('a', BOUND)], agentNodes: new Set() }, { state: 'unknown' }],
+    [
+      'its own policy in monitor mode, under one for all pods',
+      {
+        pods: withSidecar,
+        policies: [policy('deploy-web', { mode: 'monitor', defaultRules: {} }), ALL_PODS],
+      },
+      {
+        state: 'protected',
+        policies: [
+          { name: 'deploy-web', role: 'named', mode: 'monitor' },
+          { name: 'all', role: 'namespace', mode: 'protect' },
+        ],
+      },
+    ],
+    [
+      'a pod of the product',
+      {
+        pods: [pod('a', { [PRODUCT_LABEL]: PRODUCT })],
+        policies: [ALL_PODS],
+        productNamespaces: new Set([namespace]),
+      },
+      { state: 'exempt', policies: [] },
+    ],
+    [
+      "a tenant's pod with the label of the product",
+      { pods: [pod('a', { [PRODUCT_LABEL]: PRODUCT })] },
+      { state: 'withoutPolicy' },
+    ],
     ['no pods', { workloads: [workload('deploy/web', BOUND)] }, { state: 'protected', pods: 0 }],
     [
       'an unused policy',
       { workloads: [workload('deploy/web')] },
-      { state: 'notCovered', unboundPolicy: 'deploy-web' },
+      { state: 'withoutPolicy', unboundPolicy: 'deploy-web' },
     ],
   ])('with %s', (_, facts, expected) => {
     expect(rowsOf(facts)).toMatchObject([{ kind: 'Deployment', name: 'web', ...expected }]);
   });
 
   it.each([
-    ['running', 'notCovered'],
+    ['running', 'withoutPolicy'],
     ['terminated', 'protected'],
   ])('with a %s debug container is %s', (phase, state) => {
     const { metadata } = pod('a', BOUND);

@@ -1,0 +1,69 @@
+import { posix } from 'node:path';
+import type { V1Container, V1PodSpec } from '@kubernetes/client-node';
+import { containersOf, hookCommands, programsOfCommand } from '@runtime-enforcer/api/learning/hook-command';
+import { type Container, listOf, textOf, unchecked } from '../base/kube-types.ts';
+import { mountOf, type VolumeMount } from './pod-volumes.ts';
+
+/** These start the program that follows their options. */
+const WRAPPER = /(?:^|\/)(?:env|nohup|nice|timeout|setsid|stdbuf|tini|dumb-init|catatonit|gosu|su-exec)$/;
+const WRAPPED = /^\.{0,2}\/|^(?:ba|da|a)?sh$/;
+const HOST_PROGRAM = /(?:^|\/)nsenter$|^\/proc\/1\/root\//;
+const JAVA_AGENT = /(?<=-agentpath:)\/[^\s=]+/g;
+
+/** A file on a volume that a pod's spec starts or loads. */
+export interface VolumeStart {
+  readonly path: string;
+  readonly loadedAs: 'Program' | 'Library';
+  readonly mount: VolumeMount;
+}
+
+export interface ContainerStarts {
+  readonly container: string;
+  readonly fromVolumes: readonly VolumeStart[];
+  readonly usesHostFiles: boolean;
+}
+
+/** What the commands, probes, hooks and variables of a pod's spec start from outside the images. */
+export function findSpecStarts(podSpec: unknown): readonly ContainerStarts[] {
+  const hooks = hookCommands(podSpec);
+  const { hostPID } = unchecked<V1PodSpec>(podSpec);
+  return Array.from(containersOf(podSpec), ([container, json]) => {
+    const spec = unchecked<V1Container>(json);
+    const command = listOf(spec.command).map(textOf);
+    const words = command.length === 0 ? [] : [...command, ...listOf(spec.args).map(textOf)];
+    const programs = [...programsOf(words), ...(hooks.get(container) ?? [])];
+    const onVolumes = (names: readonly string[], loadedAs: VolumeStart['loadedAs']) =>
+      [...new Set(names.flatMap((name) => toAbsolute(name, spec) ?? []))].flatMap((path) => {
+        const mount = mountOf(podSpec, container, path);
+        return mount === undefined ? [] : [{ path, loadedAs, mount }];
+      });
+    return {
+      container,
+      fromVolumes: [...onVolumes(programs, 'Program'), ...onVolumes(preloadedBy(spec), 'Library')],
+      usesHostFiles: hostPID === true && programs.some((program) => HOST_PROGRAM.test(program)),
+    };
+  });
+}
+
+function programsOf(words: readonly string[]): readonly string[] {
+  const programs: string[] = [];
+  let start = 0;
+  while (start >= 0 && WRAPPER.test(words[start] ?? '')) {
+    programs.push(words[start] ?? '');
+    start = words.findIndex((word, index) => index > start && (WRAPPED.test(word) || WRAPPER.test(word)));
+  }
+  return start < 0 ? programs : [...programs, ...programsOfCommand(words.slice(start))];
+}
+
+function preloadedBy({ env }: Container): readonly string[] {
+  return listOf(env).flatMap(({ name, value }) =>
+    name === 'LD_PRELOAD' ? textOf(value).split(/[:\s]+/) : (textOf(value).match(JAVA_AGENT) ?? []),
+  );
+}
+
+/** Undefined if the path depends on the image or on a variable. */
+function toAbsolute(name: string, { workingDir }: Container): string | undefined {
+  const directory = name.startsWith('/') ? '/' : textOf(workingDir);
+  if (!name.includes('/') || name.includes('$') || !directory.startsWith('/')) return undefined;
+  return posix.resolve(directory, name);
+}

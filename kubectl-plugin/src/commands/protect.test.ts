@@ -1,0 +1,231 @@
+import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
+import { describe, expect, it } from 'vitest';
+import { CLUSTER_POLICIES, clusterPolicyOf, PODS, POLICIES } from '../cluster/objects.ts';
+import { createFakeCluster, type FakeCluster } from '../testing/fake-cluster.ts';
+
+const SETTINGS = { imageFiles: 'All', drift: 'Deny', readOnlyVolumes: 'Allow' };
+const MINER = {
+  id: 0,
+  podName: 'web',
+  containerName: 'app',
+  nodeName: 'node-1',
+  executablePath: '/tmp/miner',
+  action: 'monitor',
+  reason: 'Changed',
+  fileState: 'Created',
+  occurrences: 3,
+  lastObservedTimestamp: '2026-01-01T00:00:00Z',
+};
+
+const specOf = (cluster: FakeCluster, name = 'only-images') => cluster.get(POLICIES, name)?.['spec'];
+const clusterPolicy = (cluster: FakeCluster) => cluster.get(CLUSTER_POLICIES, 'only-images');
+
+function putPod(cluster: FakeCluster, name: string, container: object = {}, spec: object = {}): void {
+  cluster.put(PODS, { metadata: { name }, spec: { containers: [{ name: 'app', ...container }], ...spec } });
+}
+
+describe('protect namespace', () => {
+  it('creates a policy for all pods of each namespace, and keeps its mode when it runs again', async () => {
+    const cluster = createFakeCluster();
+    expect((await cluster.run('protect namespace shop --dry-run')).stdout).toContain('Would create');
+    expect(specOf(cluster)).toBeUndefined();
+    const { stdout, stderr } = await cluster.run('protect namespace shop ns/bank --no-wait');
+    expect(stdout).toContain(
+      'Successfully created WorkloadPolicy "only-images" in namespace "bank" in "monitor"',
+    );
+    expect(stderr).toContain('protect namespace shop bank --mode protect');
+    expect(specOf(cluster)).toMatchObject({
+      binding: { allPods: true },
+      defaultRules: { executables: SETTINGS },
+    });
+    await cluster.run('protect namespace shop --mode protect --no-wait');
+    await cluster.run('protect namespace shop --no-wait');
+    expect(specOf(cluster)).toMatchObject({ mode: 'protect' });
+    expect((await cluster.run('policy canary only-images')).stderr).toContain('no label of a pod weakens it');
+    expect((await cluster.run('unprotect namespace shop')).stdout).toContain('Successfully deleted');
+    expect(specOf(cluster)).toBeUndefined();
+  });
+
+  it.each(['protect namespace shop --mode protect --no-wait', 'policy protect only-images'])(
+    '"%s" shows what it denies, asks on a terminal, and continues elsewhere',
+    async (command) => {
+      const cluster = createFakeCluster();
+      await cluster.run('protect namespace shop --no-wait');
+      cluster.put(POLICIES, { ...cluster.get(POLICIES, 'only-images'), status: { violations: [MINER] } });
+      const declined = await cluster.run(command, 'n');
+      expect(declined.stderr).toContain('/tmp/miner (container app, namespace shop, seen 3 times)');
+      expect(declined.code).toBe(1);
+      expect(specOf(cluster)).toMatchObject({ mode: 'monitor' });
+      expect((await cluster.run(command)).stderr).toContain('warning: protect mode denies');
+      expect(specOf(cluster)).toMatchObject({ mode: 'protect' });
+    },
+  );
+
+  it.each([
+    [' --convert', undefined],
+    ['', 'y'],
+  ])('converts a default with its exceptions, and without the patterns for volumes', async (flag, answer) => {
+    const cluster = createFakeCluster();
+    const volumes = [{ name: 'probes', configMap: { defaultMode: 0o755 } }];
+    putPod(cluster, 'web', { volumeMounts: [{ name: 'probes', mountPath: '/probes' }] }, { volumes });
+    await cluster.run('protect-namespace shop --mode protect --no-wait');
+    await cluster.run('policy allow namespace-default * /data/tool');
+    expect((await cluster.run('protect namespace shop --dry-run')).stderr).toContain('With --convert');
+    expect((await cluster.run(`protect namespace shop --no-wait${flag}`, answer)).stdout).toContain(
+      'converted',
+    );
+    expect(specOf(cluster)).toBeUndefined();
+    expect(specOf(cluster, 'namespace-default')).toMatchObject({
+      mode: 'protect',
+      defaultRules: { executables: { ...SETTINGS, allowed: ['/data/tool'], allowedPatterns: [] } },
+    });
+    expect(specOf(cluster, 'namespace-default')).toHaveProperty('binding', {
+      autoBind: false,
+      allPods: true,
+    });
+  });
+
+  it('does not take over a policy that only has its name', async () => {
+    const cluster = createFakeCluster();
+    const spec = { mode: 'monitor' };
+    cluster.put(POLICIES, {
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'only-images' },
+      spec,
+    });
+    expect((await cluster.run('protect namespace bank shop')).stderr).toContain('does not apply to all pods');
+    expect((await cluster.run('policy list -A -o name')).stdout.trim().split('\n')).toHaveLength(1);
+  });
+});
+
+describe('the preview', () => {
+  function clusterWithVolumes(): FakeCluster {
+    const cluster = createFakeCluster();
+    const add = (name: string, source: object, mountPath: string, container: object) =>
+      putPod(
+        cluster,
+        name,
+        { volumeMounts: [{ name: 'files', mountPath }], ...container },
+        { volumes: [{ name: 'files', ...source }] },
+      );
+    add('builder', { image: {} }, '/kit', { command: ['/kit/make'] });
+    add('game', { persistentVolumeClaim: {} }, '/srv', {
+      command: ['tini', '--'],
+      args: ['/srv/play', '/srv/map'],
+    });
+    add('traced', { csi: { readOnly: true } }, '/trace', {
+      env: [{ name: 'LD_PRELOAD', value: 'libm.so:/trace/hook.so' }],
+    });
+    add('step', { emptyDir: {} }, '/var/run/ci', {
+      livenessProbe: { exec: { command: ['sh', '-c', '/var/run/ci/alive'] } },
+    });
+    putPod(cluster, 'tuner', { command: ['nsenter', '-t', '1', '-m', 'sysctl'] }, { hostPID: true });
+    const mounts = ['/a', '/b', '/c'].map((mountPath) => ({ name: 'scratch', mountPath }));
+    putPod(
+      cluster,
+      'quiet',
+      { volumeMounts: mounts },
+      { initContainers: [{ name: 'fill', volumeMounts: mounts }] },
+    );
+    return cluster;
+  }
+  const warned = (text: string) =>
+    Array.from(text.matchAll(/^warning: Pod shop\/(\w+)/gm), ([, name]) => name);
+
+  it.each([
+    ['protect-namespace shop', ['builder', 'game', 'step', 'traced', 'tuner']],
+    ['protect namespace shop', ['game', 'step', 'tuner']],
+  ])('of "%s" names each workload with a command that allows it', async (command, workloads) => {
+    const cluster = clusterWithVolumes();
+    const { stderr } = await cluster.run(`${command} --no-wait`);
+    expect(warned(stderr)).toEqual(workloads);
+    expect(stderr.split('\n').filter((line) => line.includes('quiet'))).toHaveLength(1);
+    expect(stderr).toContain(' app /var/run/ci/alive /run/ci/alive -n shop');
+    expect(stderr).not.toContain('/srv/map');
+    for (const [, remedy = ''] of stderr.matchAll(/^ {2}kubectl runtime-enforcer (.*)/gm))
+      expect(await cluster.run(remedy), remedy).toMatchObject({ code: 0 });
+    expect(warned((await cluster.run(`${command} --no-wait`)).stderr)).toEqual([]);
+  });
+
+  it('is cautious about kube-system', async () => {
+    const { stderr } = await createFakeCluster().run('protect namespace kube-system --dry-run');
+    expect(stderr).toContain('warning: kube-system runs the network');
+  });
+});
+
+describe('protect cluster', () => {
+  function clusterOfThree(): FakeCluster {
+    const cluster = createFakeCluster();
+    for (const [name, stage] of [
+      ['shop', 'live'],
+      ['lab', 'test'],
+      ['kube-system', 'live'],
+    ])
+      cluster.put(NAMESPACES, { metadata: { name, labels: { stage } } });
+    return cluster;
+  }
+
+  it('creates one policy, and says which namespaces a narrower selector releases', async () => {
+    const cluster = clusterOfThree();
+    expect((await cluster.run('protect cluster --no-wait')).stderr).not.toContain('warning');
+    expect(clusterPolicy(cluster)?.['spec']).toEqual({
+      mode: 'monitor',
+      namespaceSelector: {},
+      executables: SETTINGS,
+    });
+    const declined = await cluster.run('protect cluster -l stage=live --no-wait', 'n');
+    expect(declined.stderr).toContain('the policy no longer applies to 1 namespace: lab');
+    expect(clusterPolicy(cluster)).toHaveProperty('spec.namespaceSelector', {});
+    await cluster.run('protect cluster -l stage=live --no-wait');
+    await cluster.run('protect cluster --mode protect --no-wait');
+    expect(clusterPolicy(cluster)?.['spec']).toMatchObject({
+      mode: 'protect',
+      namespaceSelector: { matchExpressions: [{ key: 'stage', operator: 'In', values: ['live'] }] },
+    });
+    expect((await cluster.run('unprotect cluster', 'n')).code).toBe(1);
+    expect((await cluster.run('unprotect cluster')).stdout).toContain('Successfully deleted');
+    expect(clusterPolicy(cluster)).toBeUndefined();
+  });
+
+  it.each(['size>3', 'a=(', '=b'])('rejects the selector %s', async (selector) => {
+    expect(await clusterOfThree().run(`protect cluster -l ${selector}`)).toMatchObject({ code: 2 });
+  });
+
+  it('fails if no controller reports the policy', async () => {
+    const { code, stderr } = await clusterOfThree().run('protect cluster --timeout 10ms');
+    expect(stderr).toContain('check the controller');
+    expect(code).toBe(1);
+  });
+
+  it('has managed policies that the other commands show as such', async () => {
+    const cluster = clusterOfThree();
+    await cluster.run('protect cluster --no-wait');
+    const managed = toManagedPolicy(
+      clusterPolicyOf(clusterPolicy(cluster) ?? { metadata: { name: '' } }),
+      'shop',
+    );
+    cluster.put(POLICIES, { ...workloadPolicyObject(managed), status: { violations: [MINER] } });
+    putPod(cluster, 'web');
+    cluster.put(PODS, {
+      metadata: { name: 'db', labels: { [POLICY_LABEL]: 'absent' } },
+      spec: { containers: [{ name: 'db' }] },
+    });
+    expect((await cluster.run('policy list')).stdout).toMatch(
+      /PODS +CLUSTER POLICY.*\ncluster-policy .* 2 +only-images/,
+    );
+    expect((await cluster.run('policy show cluster-policy')).stdout).toContain(
+      'Managed by:  ClusterWorkloadPolicy only-images',
+    );
+    expect((await cluster.run('status --pods')).stdout).toMatch(/db .* absent,cluster-policy /);
+    expect((await cluster.run('unprotect namespace shop')).stderr).toContain('"only-images" still applies');
+    const { code, stderr } = await cluster.run('policy protect cluster-policy');
+    expect(code).toBe(1);
+    const [, remedy = ''] = /kubectl runtime-enforcer (.*)/.exec(stderr) ?? [];
+    expect((await cluster.run(`${remedy} --no-wait`)).stderr).toContain('/tmp/miner');
+    expect(clusterPolicy(cluster)).toHaveProperty('spec.mode', 'protect');
+  });
+});

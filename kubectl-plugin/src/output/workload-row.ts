@@ -1,0 +1,35 @@
+import type { PodPolicy, PodState } from '@runtime-enforcer/api/status/workload-state';
+
+/** `learning`: without a policy, and with a proposal. */
+export type WorkloadState = PodState | 'learning';
+
+/** The words of the commands and the page, from the least protected state to the most. */
+export const STATE_NAMES: Readonly<Record<WorkloadState, string>> = {
+  notEnforceable: 'not enforceable',
+  unknown: 'unknown',
+  withoutPolicy: 'without a policy',
+  learning: 'learning',
+  monitored: 'monitored',
+  protected: 'protected',
+  exempt: 'exempt',
+};
+
+export const STATES = Object.keys(STATE_NAMES) as readonly WorkloadState[];
+
+export interface WorkloadPolicyUse extends Pick<PodPolicy, 'role' | 'mode'> {
+  readonly name: string;
+}
+
+export interface WorkloadRow {
+  readonly namespace: string;
+  readonly kind: string;
+  readonly name: string;
+  readonly state: WorkloadState;
+  readonly note: string;
+  readonly pods: number;
+  /** The existing policies that its pods use. */
+  readonly policies: readonly WorkloadPolicyUse[];
+  readonly proposal: string | undefined;
+  /** A policy that was made for it, and that its pod template does not name. */
+  readonly unboundPolicy: string | undefined;
+}
