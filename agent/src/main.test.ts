@@ -106,10 +106,6 @@ describe('agent reports a usage error in one line with exit code 2', () => {
       ['--kubeconfig', 'a', '--health-probe-bind-address', '8081'],
       '--health-probe-bind-address "8081": expected HOST:PORT',
     ],
-    [
-      ['--kubeconfig', 'a', '--otlp-protocol', 'http'],
-      '--otlp-protocol "http" is not known; expected grpc or',
-    ],
     [['chek'], 'unknown command "chek"; expected one of check'],
     [
       ['frobnicate'],

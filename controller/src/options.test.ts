@@ -124,7 +124,6 @@ describe('readControllerOptions', () => {
     [['--metrics-bind-address=8443'], 'expected HOST:PORT'],
     [['--webhook-bind-address=0'], '--webhook-bind-address "0": expected HOST:PORT'],
     [['--enable-http2'], 'HTTP/2 is not supported'],
-    [['--otlp-protocol=carrier-pigeon'], '--otlp-protocol "carrier-pigeon"'],
     [['--leader-elect', '--leader-elect-renew-deadline=15s'], 'must be whole seconds and longer than'],
   ])('rejects %j', (args, words) => {
     expect(() => read(args)).toThrow(words);

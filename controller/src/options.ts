@@ -11,7 +11,7 @@ import {
 import { LEASE_TIMINGS, type LeaseTimings } from '@runtime-enforcer/kube/lease-elector';
 import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import { LOG_LEVELS, type LogLevel } from '@runtime-enforcer/telemetry/logger';
-import { type OtlpOptions, readOtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
+import { type InvalidOtlpOptions, type OtlpOptions, readOtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
 import {
   type Address,
   expected,
@@ -23,7 +23,6 @@ import {
   parseFlags,
   parseOptionalAddress,
   parsePort,
-  withUsageError,
 } from '@runtime-enforcer/flags/command-line';
 import { UNKNOWN_POLICY_ACTIONS, type UnknownPolicyAction } from './admission/policy-label.ts';
 
@@ -157,7 +156,7 @@ export interface ControllerOptions {
     readonly authorityLifetimeMs: number;
     readonly lifetimeMs: number;
   };
-  readonly otlp?: OtlpOptions;
+  readonly otlp?: OtlpOptions | InvalidOtlpOptions;
   /** The controller's own pod. */
   readonly podName?: string;
   readonly podNamespace?: string;
@@ -188,7 +187,7 @@ export function readControllerOptions(
   const agentCertificateDirectory = flags.text('wp-status-reconciler-agent-grpc-mtls-cert-dir');
   const agentServerName = flags.text('wp-status-reconciler-agent-grpc-server-name');
   const generatedCertificates = readGeneratedCertificates(flags);
-  const otlp = withUsageError(() => readOtlpOptions(flags.given, environment));
+  const otlp = readOtlpOptions(flags.given, environment);
   const { POD_NAME: podName, POD_NAMESPACE: podNamespace } = environment;
   flags.parse('wp-status-reconciler-agent-label-selector', parseLabelSelector);
   return {

@@ -7,13 +7,11 @@ import { type CertificateStore, createCertificateStore } from '@runtime-enforcer
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createClusterAccess } from '@runtime-enforcer/kube/cluster-access';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
-import { openCollectorTls } from '@runtime-enforcer/telemetry/collector-tls';
-import { describeError } from '@runtime-enforcer/api/base/errors';
+import { openCollectorExport } from '@runtime-enforcer/telemetry/collector-export';
+import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
 import { createHealthEndpoint } from '@runtime-enforcer/telemetry/health-endpoint';
-import { createLogExport, type LogExport } from '@runtime-enforcer/telemetry/log-export';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createMetricsEndpoint } from '@runtime-enforcer/telemetry/metrics-endpoint';
-import type { OtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
 import type { Admit } from './admission/admission-review.ts';
 import { createAdmissionServer } from './admission/admission-server.ts';
 import { reviewAllowLists } from './admission/allow-lists.ts';
@@ -124,11 +122,14 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     promotionDepth: () => tasks.promotionDepth(),
   });
   const { agentCertificateDirectory: directory, agentServerName, ...asked } = options.status;
-  const collector = options.otlp && (await createCollectorExport(options.otlp, log));
+  const resource = { 'service.name': 'runtime-enforcer-controller', 'service.version': PRODUCT_VERSION };
+  const collector = options.otlp && (await openCollectorExport({ settings: options.otlp, scope: STATUS_SCOPE, resource, log }));
   if (collector !== undefined) {
-    stops.push(async () => await collector.stop());
-    observeExportLosses(metrics.registry, collector);
+    stops.push(async () => await collector.stop(EXPORT_STOP_MS));
+    observeExportSettings(metrics.registry, collector.isMisconfigured);
   }
+  const exporter = collector?.exporter;
+  if (exporter !== undefined) observeExportLosses(metrics.registry, exporter);
   if (directory === undefined)
     log.warn({}, 'calls to agents are disabled; every status shows all nodes as missing');
   const agentCertificates =
@@ -148,7 +149,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
       ...(agentServerName !== undefined && { agentServerName }),
       ...(agentCertificates && { certificates: agentCertificates }),
       metrics: createStatusMetrics(metrics.registry, () => tasks.statusGauges()),
-      ...(collector && { emit: (event) => collector.emit(event) }),
+      ...(exporter && { emit: (event) => exporter.emit(event) }),
     },
   });
   const leadership = createLeadership({
@@ -207,35 +208,6 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     await Promise.all([leadership.stop(), server.drain(shutdownDelayMs)]);
   });
   leadership.start();
-}
-
-/** Sends events to an OpenTelemetry collector. */
-interface CollectorExport extends Pick<LogExport, 'emit' | 'counts'> {
-  stop(): Promise<void>;
-}
-
-/** @throws Error naming the flag */
-async function createCollectorExport(otlp: OtlpOptions, log: Logger): Promise<CollectorExport> {
-  const tls = await openCollectorTls(otlp, log);
-  try {
-    const exporter = createLogExport({
-      target: { ...otlp, ...(tls && { tls }) },
-      scope: STATUS_SCOPE,
-      resource: { 'service.name': 'runtime-enforcer-controller', 'service.version': PRODUCT_VERSION },
-      log,
-    });
-    return {
-      emit: (event) => exporter.emit(event),
-      counts: () => exporter.counts(),
-      async stop() {
-        await exporter.stop(EXPORT_STOP_MS);
-        tls?.stop();
-      },
-    };
-  } catch (cause) {
-    tls?.stop();
-    throw new Error(`--otlp-endpoint: ${describeError(cause)}`, { cause });
-  }
 }
 
 /** All webhooks by their path in the chart's webhook configurations. */

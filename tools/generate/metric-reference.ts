@@ -2,6 +2,7 @@ import { startMetrics } from '@runtime-enforcer/agent/base/metrics';
 import { createControllerMetrics, observeExportLosses } from '@runtime-enforcer/controller/metrics';
 import { createStatusMetrics } from '@runtime-enforcer/controller/status/status-metrics';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
+import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
 import { Registry } from 'prom-client';
 import { toCodeList, toPage, toSentence } from './markdown.ts';
 
@@ -28,12 +29,14 @@ export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly 
       metrics.observeReports(UNREAD);
       metrics.observeServer(UNREAD);
       metrics.observeCertificate(UNREAD);
+      metrics.observeExport(UNREAD);
       metrics.stop();
     }),
     controller: registeredBy(() => {
       const { registry } = createControllerMetrics(UNREAD);
       createStatusMetrics(registry, UNREAD);
       observeExportLosses(registry, UNREAD);
+      observeExportSettings(registry, UNREAD);
       observeCertificateEnds(registry, UNREAD);
     }),
   };

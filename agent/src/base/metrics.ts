@@ -1,6 +1,7 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { RpcServer } from '@runtime-enforcer/rpc/rpc-server';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
+import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
 import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
 import { observeLoopDelay } from '@runtime-enforcer/telemetry/loop-delay-metric';
 import { Counter, Gauge, Registry, Histogram } from 'prom-client';
@@ -104,6 +105,7 @@ export interface AgentMetrics {
   setRole(role: AgentRole): void;
   /** Adds the expiry time of the gRPC certificate. */
   observeCertificate(end: () => Date | undefined): void;
+  observeExport(isMisconfigured: () => boolean): void;
   observe(source: MetricsSource): void;
   observeReports(source: ReportSource): void;
   observeServer(counters: RpcServer['counters']): void;
@@ -158,6 +160,7 @@ export function startMetrics(): AgentMetrics {
     failures,
     setRole: (role) => void (currentRole = role),
     observeCertificate: (end) => observeCertificateEnds(registry, { grpc: end }),
+    observeExport: (isMisconfigured) => observeExportSettings(registry, isMisconfigured),
     observeReports: (source) => observeReports(addOwned, source),
     observe(source) {
       observeEnforcer(addOwned, source);

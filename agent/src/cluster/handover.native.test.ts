@@ -251,3 +251,13 @@ it('stands by after a slow handover', { timeout: TEST_MS }, async () => {
   expect(old.log()).not.toContain('failed to stop');
   expect(await old.probe('/healthz')).toBe('200 ok\n');
 });
+
+it.each([
+  ['is not known', { OTEL_EXPORTER_OTLP_ENDPOINT: '127.0.0.1:1', OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json' }],
+  ['ca.crt: cannot be read', { OTEL_EXPORTER_OTLP_ENDPOINT: '127.0.0.1:1', OTEL_EXPORTER_OTLP_CERTIFICATE: '/none/ca.crt' }],
+])('is enforced by an agent whose export setting %s', { timeout: TEST_MS }, async (problem, environment) => {
+  const agent = await startAgent('only', environment);
+  await isReady(agent);
+  expect(await agent.metrics()).toContain('runtime_enforcer_export_misconfigured 1');
+  expect(agent.log()).toContain(problem);
+});

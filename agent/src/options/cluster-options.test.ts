@@ -56,7 +56,8 @@ it('reads the collector from the environment, and prefers flags', () => {
     caFile: '/certs/ca.crt',
   });
   expect(read(['--otlp-endpoint='], environment)?.otlp).toBeUndefined();
-  expect(() => read(['--otlp-endpoint', 'a:1', '--otlp-client-cert', 'b'])).toThrow('must be set together');
+  expect(read(['--otlp-endpoint', 'a:1', '--otlp-client-cert', 'b'])?.otlp).toEqual({
+ problem: '--otlp-client-cert and --otlp-client-key must be set together' });
 });
 
 it('reads the pod and node names', () => {

@@ -14,7 +14,7 @@ import {
   parsePort,
   withUsageError,
 } from '@runtime-enforcer/flags/command-line';
-import { type OtlpOptions, readOtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
+import { type InvalidOtlpOptions, type OtlpOptions, readOtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
 import { parseLearningSelector } from './learning-selector.ts';
 
 export const CLUSTER_FLAGS = {
@@ -60,7 +60,7 @@ export interface ClusterOptions {
   readonly grpcControllerName: string;
   readonly grpcDebuggerName: string;
   readonly journalDirectory?: string;
-  readonly otlp?: OtlpOptions;
+  readonly otlp?: OtlpOptions | InvalidOtlpOptions;
   readonly ownPod?: OwnPod;
 }
 
@@ -86,7 +86,7 @@ export function readClusterOptions(
     parseLearningSelector(flags.text('learning-namespace-selector')),
   );
   const healthAddress = flags.parse('health-probe-bind-address', parseOptionalAddress);
-  const otlp = withUsageError(() => readOtlpOptions(flags.given, environment));
+  const otlp = readOtlpOptions(flags.given, environment);
   const grpcCertificateDirectory = flags.isTrue('grpc-mtls-enabled') && flags.text('grpc-mtls-cert-dir');
   if (grpcCertificateDirectory === '') {
     throw new UsageError(

@@ -25,6 +25,26 @@
 {{- join "," $pairs | quote }}
 {{- end }}
 
+{{/* Fails for settings of an external collector with which no record would arrive. kubelet expands $(NAME) later. */}}
+{{- define "runtime-enforcer.checkExternalCollector" -}}
+{{- $host := `(\[[0-9a-fA-F:.]+\]|[^\s:/\[\]]+)` -}}
+{{- $port := `:([1-9]\d{0,3}|[1-5]\d{4}|6[0-4]\d{3}|65[0-4]\d\d|655[0-2]\d|6553[0-5])` -}}
+{{- $where := printf "telemetry.externalCollector.endpoint or global.otel.endpoint: %q is invalid for %s" .endpoint .protocol -}}
+{{- if or (not .endpoint) (contains "$(" .endpoint) }}
+{{- else if eq .protocol "grpc" }}
+{{- if not (regexMatch (printf `^(https?://%s(%s)?|%s%s)/?$` $host $port $host $port) .endpoint) }}
+{{- fail (printf "%s; expected HOST:PORT or a URL without a path, or set telemetry.externalCollector.protocol to http/protobuf" $where) }}
+{{- end }}
+{{- else if not (regexMatch (printf `^((?i:https?)://([^/@]*@)?%s(%s)?([/?].*)?|%s:443/?)$` $host $port $host) .endpoint) }}
+{{- fail (printf "%s; expected a URL such as https://collector:4318" $where) }}
+{{- end }}
+{{- range $name, $value := .headers }}
+{{- if or (not (regexMatch `^[\w.-]+$` $name)) (hasSuffix "-bin" (lower $name)) (not (regexMatch `^[ -~]*$` $value)) }}
+{{- fail (printf "telemetry.externalCollector.headers: %q is invalid; expected a header name, and one line of ASCII as its value" $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Environment variables for OTLP export. Arguments: (list context component). */}}
 {{- define "runtime-enforcer.telemetryEnvironment" -}}
 {{- $context := index . 0 -}}
@@ -48,6 +68,7 @@
 {{- end }}
 {{- else if eq $strategy "external" -}}
 {{- $external := include "runtime-enforcer.externalCollector" $context | fromJson -}}
+{{- include "runtime-enforcer.checkExternalCollector" $external -}}
 - name: OTEL_EXPORTER_OTLP_ENDPOINT
   value: {{ required "telemetry.externalCollector.endpoint: name the collector, as host:port for grpc or as a URL for http/protobuf, or choose another telemetry.collectorStrategy" $external.endpoint | quote }}
 - name: OTEL_EXPORTER_OTLP_PROTOCOL
@@ -68,6 +89,7 @@
     secretKeyRef:
       name: {{ $external.headersSecret | quote }}
       key: headers
+      optional: true
 {{- end }}
 {{- if $external.otelCollectorCertificateSecret }}
 - name: OTEL_EXPORTER_OTLP_CERTIFICATE
@@ -114,6 +136,8 @@
 - name: {{ $name }}
   secret:
     secretName: {{ $secret.secret }}
+    # A missing Secret must not keep an agent from starting.
+    optional: true
     defaultMode: 0440
     items:
       {{- range $secret.keys }}

@@ -14,7 +14,7 @@ import {
 } from './credential-program.ts';
 import type { KubeFlags } from './kube-flags.ts';
 import { type Impersonation, readKubeconfig } from './kubeconfig.ts';
-import { proxyFromEnvironment } from './proxy-environment.ts';
+import { proxyFromEnvironment } from '@runtime-enforcer/api/platform/proxy-environment';
 import { type Target, resolveTarget } from './target.ts';
 
 const FIELD_MANAGER = 'kubectl-runtime_enforcer';

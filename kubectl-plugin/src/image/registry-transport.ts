@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { getCACertificates, type SecureContextOptions } from 'node:tls';
 import { Agent, type Dispatcher, ProxyAgent, request } from 'undici';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
-import { proxyFromEnvironment } from '../cluster/proxy-environment.ts';
+import { proxyFromEnvironment } from '@runtime-enforcer/api/platform/proxy-environment';
 import { readInput } from '../base/input-file.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
@@ -114,7 +114,7 @@ async function readTlsOptions(
     .map((directory) => join(directory, 'certs.d', registry))
     .flatMap((cwd) => globSync('*', { cwd }).map((name) => join(cwd, name)));
   const own = await Promise.all(
-    [...authorityFiles, ...files.filter((file) => file.endsWith('.crt'))].map(readInput),
+    [...authorityFiles, ...files.filter((file) => file.endsWith('.crt'))].map(async (file) => await readInput(file)),
   );
   const ca = [...getCACertificates('default'), ...getCACertificates('system'), ...own];
   const client = files.find((file) => file.endsWith('.cert'));

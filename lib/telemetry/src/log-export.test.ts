@@ -9,7 +9,7 @@ import {
 } from '@grpc/grpc-js';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createLogExport, type ExportCounts, type LogExport } from './log-export.ts';
-import { checkOtlpEndpoint, type OtlpTarget } from './otlp-exporter.ts';
+import { type OtlpTarget, usesTls } from './otlp-exporter.ts';
 
 const stops: (() => unknown)[] = [];
 afterEach(async () => {
@@ -206,15 +206,15 @@ describe('a collector over HTTP', () => {
 });
 
 describe('an endpoint', () => {
-  it.each(['collector:4317', 'http://collector:4317', 'https://collector.ns.svc:4317/', '[::1]:4317'])(
+  it.each(['collector:4317', 'http://collector:4317', 'https://collector.ns.svc:4317/', '[::1]:4317', 'https://collector'])(
     'for gRPC may be %s',
-    (endpoint) => expect(() => checkOtlpEndpoint('grpc', endpoint)).not.toThrow(),
+    (endpoint) => expect(() => usesTls({ protocol: 'grpc', endpoint })).not.toThrow(),
   );
-  it.each(['', 'collector', 'unix:/x', 'https://collector', 'collector:4317/v1/logs', 'a b:1', 'ftp://c:1'])(
+  it.each(['', 'collector', 'unix:/x', 'c:65536', 'collector:4317/v1/logs', 'a b:1', 'ftp://c:1'])(
     'for gRPC may not be %j',
-    (endpoint) => expect(() => checkOtlpEndpoint('grpc', endpoint)).toThrow(/expected HOST:PORT/),
+    (endpoint) => expect(() => usesTls({ protocol: 'grpc', endpoint })).toThrow(/expected HOST:PORT/),
   );
   it.each(['', 'collector:4318', 'ftp://collector', 'https://'])('for HTTP may not be %j', (endpoint) =>
-    expect(() => checkOtlpEndpoint('http/protobuf', endpoint)).toThrow(/expected a URL/),
+    expect(() => usesTls({ protocol: 'http/protobuf', endpoint })).toThrow(/expected a URL/),
   );
 });

@@ -5,7 +5,7 @@ import { LoggerProvider, type ReadableLogRecord } from '@opentelemetry/sdk-logs'
 import { createBoundedLogProcessor, type LossReason } from './bounded-log-processor.ts';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from './logger.ts';
-import { createOtlpExporter, type OtlpTarget, type ExportOutcome } from './otlp-exporter.ts';
+import { createOtlpExporter, type OtlpTarget, type ExportOutcome, usesTls } from './otlp-exporter.ts';
 
 const EXPORT_TIMEOUT_MS = 10_000;
 /** From OpenTelemetry's semantic conventions: records with the same value are duplicates. */
@@ -64,6 +64,9 @@ export function createLogExport(options: {
   const { endpoint, delivery = 'at-least-once', maxWaiting, maxBatch, ignored = [] } = target;
   for (const problem of ignored) log.warn({ problem }, 'ignoring an invalid OpenTelemetry setting');
   const exporter = createOtlpExporter(target, timeoutMs ?? EXPORT_TIMEOUT_MS);
+  if (target.headers !== undefined && !usesTls(target))
+    log.warn({ endpoint }, 'the headers for the collector travel without TLS; use an https URL');
+  const remedy = target.isTlsByPort && 'port 443 selects TLS; for a collector without it, write http://HOST:443';
   let lastError = '';
   const none = (): { records: number; occurrences: number } => ({ records: 0, occurrences: 0 });
   const exported = none();
@@ -93,7 +96,7 @@ export function createLogExport(options: {
       const problem = describeProblem(outcome);
       if (problem === lastError) return;
       if (problem === '') log.info({ endpoint }, 'sending records to the collector works again');
-      else log.warn({ endpoint, problem }, WARNINGS[outcome.kind]);
+      else log.warn({ endpoint, problem, ...(outcome.kind === 'retryable' && { remedy }) }, WARNINGS[outcome.kind]);
       lastError = problem;
     },
   });

@@ -37,6 +37,7 @@ async function deliver(
     Object.entries(all).map(([name, value]) => [name, value.replace('URL', collector.url)]),
   );
   const target = readOtlpOptions((name) => given[name], given) ?? expect.unreachable();
+  if ('problem' in target) throw new Error(target.problem);
   const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const logExport = createLogExport({ target, scope: 'test', resource: { 'service.name': 'built-in' }, log });
   try {

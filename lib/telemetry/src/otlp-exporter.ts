@@ -3,7 +3,7 @@ import { ProtobufLogsSerializer } from '@opentelemetry/otlp-transformer';
 import type { ReadableLogRecord } from '@opentelemetry/sdk-logs';
 import { createGrpcTransport } from './otlp-grpc.ts';
 import { createHttpTransport } from './otlp-http.ts';
-import { LOGS_PATH, type OtlpOptions, type OtlpProtocol } from './otlp-options.ts';
+import { LOGS_PATH, type OtlpOptions } from './otlp-options.ts';
 import type { ExportFailure, OtlpTransport } from './otlp-transport.ts';
 import type { TlsMaterial, TlsSource } from './tls-source.ts';
 
@@ -24,13 +24,14 @@ export interface OtlpExporter {
   stop(): void;
 }
 
-const MIN_VERSION = 'TLSv1.3';
+/** Many load balancers lack TLS 1.3. The bundled collector requires it. */
+const MIN_VERSION = 'TLSv1.2';
+const MAX_PORT = 65_535;
 const MAX_MESSAGE_CHARACTERS = 500;
 
-/** Validates the endpoint for its protocol. Throws an Error that names the expected form. */
-export function checkOtlpEndpoint(protocol: OtlpProtocol, endpoint: string): void {
-  if (protocol === 'grpc') grpcAddress(endpoint);
-  else httpUrl(endpoint);
+/** @throws Error that names the expected form, if the endpoint is invalid for its protocol */
+export function usesTls({ protocol, endpoint, tls }: OtlpTarget): boolean {
+  return protocol === 'grpc' ? grpcAddress(endpoint).isSecure || tls !== undefined : httpUrl(endpoint).protocol === 'https:';
 }
 
 /**
@@ -41,7 +42,7 @@ export function checkOtlpEndpoint(protocol: OtlpProtocol, endpoint: string): voi
  * @throws Error if the endpoint is invalid for its protocol
  */
 export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpExporter {
-  checkOtlpEndpoint(target.protocol, target.endpoint);
+  const isSecure = usesTls(target);
   let transport: OtlpTransport | undefined;
   let isStale = false;
   const endChanges = target.tls?.onChange(() => (isStale = true));
@@ -56,7 +57,9 @@ export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpE
         const request = ProtobufLogsSerializer.serializeRequest(records);
         if (request === undefined) throw new Error('the records cannot be encoded');
         if (isStale) disconnect();
-        transport ??= createTransport(target, timeoutMs);
+        const material = target.tls === undefined ? {} : target.tls.current();
+        if (material === undefined) return { kind: 'retryable', error: new Error('the certificate files are invalid') };
+        transport ??= createTransport(target, isSecure ? contextOptions(material) : undefined, timeoutMs);
         const result = await transport.send(request);
         if (result.kind === 'answered') return parseResponse(result.body);
         // A new connection resolves the name again, and can reach another replica.
@@ -73,18 +76,13 @@ export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpE
   };
 }
 
-function createTransport(target: OtlpTarget, timeoutMs: number): OtlpTransport {
-  const { protocol, endpoint, headers = {}, compression = 'none' } = target;
-  const material = target.tls?.current();
-  const plain = { tls: undefined, headers, compression, timeoutMs };
-  const secure = { ...plain, tls: contextOptions(material ?? {}) };
-  if (protocol === 'grpc') {
-    const { address, isSecure } = grpcAddress(endpoint);
-    return createGrpcTransport(address, isSecure || material !== undefined ? secure : plain);
-  }
+function createTransport(target: OtlpTarget, tls: SecureContextOptions | undefined, timeoutMs: number): OtlpTransport {
+  const { protocol, endpoint, proxy, headers = {}, compression = 'none' } = target;
+  const options = { tls, proxy: proxy === undefined ? undefined : new URL(proxy), headers, compression, timeoutMs };
+  if (protocol === 'grpc') return createGrpcTransport(grpcAddress(endpoint).address, options);
   const url = httpUrl(endpoint);
   if (url.pathname === '/' && !target.isExactUrl) url.pathname = LOGS_PATH;
-  return createHttpTransport(url, url.protocol === 'https:' ? secure : plain);
+  return createHttpTransport(url, options);
 }
 
 function parseResponse(body: Uint8Array): ExportOutcome {
@@ -109,13 +107,14 @@ function contextOptions({ authorities, certificate, key }: TlsMaterial): SecureC
 }
 
 function grpcAddress(endpoint: string): { readonly address: string; readonly isSecure: boolean } {
-  const match = /^(?:(https?):\/\/)?((?:\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+):[0-9]{1,5})\/?$/.exec(endpoint);
-  if (match?.[2] === undefined) {
+  const [, scheme, host, given] = /^(?:(https?):\/\/)?(\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+)(?::([0-9]{1,5}))?\/?$/.exec(endpoint) ?? [];
+  const port = Number(given ?? { http: 80, https: 443 }[scheme ?? '']);
+  if (host === undefined || !(port >= 1 && port <= MAX_PORT)) {
     throw new Error(
-      `the OTLP endpoint ${JSON.stringify(endpoint)} is invalid for grpc: expected HOST:PORT, such as collector:4317`,
+      `the OTLP endpoint ${JSON.stringify(endpoint)} is invalid for grpc: expected HOST:PORT, such as collector:4317, or a URL without a path`,
     );
   }
-  return { address: match[2], isSecure: match[1] === 'https' };
+  return { address: `${host}:${port}`, isSecure: scheme === 'https' };
 }
 
 function httpUrl(endpoint: string): URL {

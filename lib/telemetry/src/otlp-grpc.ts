@@ -36,15 +36,17 @@ const STATUS_MESSAGES = {
 
 /** OTLP over gRPC. @param address `HOST:PORT` */
 export function createGrpcTransport(address: string, options: TransportOptions): OtlpTransport {
-  const { tls, headers, compression, timeoutMs } = options;
+  const { tls, proxy, headers, compression, timeoutMs } = options;
   const client = new Client(
-    address,
+    proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`,
     tls ? credentials.createFromSecureContext(createSecureContext(tls)) : credentials.createInsecure(),
     {
       'grpc.default_compression_algorithm':
         compressionAlgorithms[compression === 'gzip' ? 'gzip' : 'identity'],
       // The global pool would hand a broken connection, or its backoff, to the next transport.
       'grpc.use_local_subchannel_pool': 1,
+      'grpc.enable_http_proxy': 0,
+      ...(proxy && tunnelOptions(proxy, address)),
     },
   );
   const metadata = new Metadata();
@@ -73,6 +75,15 @@ export function createGrpcTransport(address: string, options: TransportOptions):
       return await promise;
     },
     close: () => client.close(),
+  };
+}
+
+/** The options that grpc-js derives from its own proxy variables. */
+function tunnelOptions({ username, password }: URL, address: string): Record<string, string> {
+  return {
+    'grpc.http_connect_target': `dns:${address}`,
+    'grpc.default_authority': address,
+    ...(username !== '' && { 'grpc.http_connect_creds': decodeURIComponent(`${username}:${password}`) }),
   };
 }
 

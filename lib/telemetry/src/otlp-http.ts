@@ -17,9 +17,10 @@ const FAILURES: Readonly<Record<number, ExportFailure['kind']>> = {
 
 /** OTLP over HTTP, with protobuf bodies. */
 export function createHttpTransport(url: URL, options: TransportOptions): OtlpTransport {
-  const { tls, compression, timeoutMs } = options;
+  const { tls, proxy, compression, timeoutMs } = options;
   const protocol = tls === undefined ? http : https;
-  const agent = new protocol.Agent({ keepAlive: true, ...tls });
+  const proxyEnv = proxy && { HTTPS_PROXY: proxy.href, HTTP_PROXY: proxy.href };
+  const agent = new protocol.Agent({ keepAlive: true, proxyEnv, ...tls });
   const headers = {
     'user-agent': 'runtime-enforcer',
     ...options.headers,
@@ -34,7 +35,8 @@ export function createHttpTransport(url: URL, options: TransportOptions): OtlpTr
       const request = protocol.request(url, { method: 'POST', agent, headers, signal });
       let hasConnected = false;
       request.on('socket', (socket) => {
-        if (request.reusedSocket) hasConnected = true;
+        // The socket of a tunnel has finished its handshake.
+        if (request.reusedSocket || ('authorized' in socket && socket.authorized === true)) hasConnected = true;
         else socket.once(tls === undefined ? 'connect' : 'secureConnect', () => (hasConnected = true));
       });
       request.on('response', (response) => resolve(readResponse(response)));

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { OtlpOptionsError, readOtlpOptions } from './otlp-options.ts';
+import { readOtlpOptions } from './otlp-options.ts';
 
 const ENVIRONMENT = {
   OTEL_EXPORTER_OTLP_ENDPOINT: 'https://collector:4317',
@@ -58,9 +58,7 @@ describe('the OTLP export', () => {
   });
 
   it('is refused with an unknown delivery', () => {
-    expect(() => read({}, { ...ENVIRONMENT, RUNTIME_ENFORCER_OTLP_DELIVERY: 'once' })).toThrow(
-      'at-most-once',
-    );
+    expect(read({}, { ...ENVIRONMENT, RUNTIME_ENFORCER_OTLP_DELIVERY: 'once' })).toHaveProperty('problem', expect.stringContaining('at-most-once'));
   });
 
   it('is turned off by an empty flag', () => {
@@ -75,8 +73,31 @@ describe('the OTLP export', () => {
     [{ 'otlp-client-cert': '/tls.crt' }, /--otlp-client-cert and --otlp-client-key must be set together/],
     [{ 'otlp-protocol': 'http/json' }, /"http\/json" is not known; expected grpc or http\/protobuf/],
   ])('is refused with %j', (flags, message) => {
-    const ask = () => read(flags, ENVIRONMENT);
-    expect(ask).toThrow(OtlpOptionsError);
-    expect(ask).toThrow(message);
+    expect(read(flags, ENVIRONMENT)).toHaveProperty('problem', expect.stringMatching(message));
+    expect(read(flags)).toBeUndefined();
+  });
+
+  it.each([
+    ['c.example:443', {}, 'https://c.example:443'],
+    ['c.example:443', { OTEL_EXPORTER_OTLP_PROTOCOL: 'http/protobuf' }, 'https://c.example:443'],
+    ['c.example:443', { OTEL_EXPORTER_OTLP_INSECURE: 'true' }, 'c.example:443'],
+    ['http://c.example:443', {}, 'http://c.example:443'],
+    ['c.example:4443', {}, 'c.example:4443'],
+  ])('reads %s with %j as %s', (endpoint, environment, expected) => {
+    expect(read({ 'otlp-endpoint': endpoint }, environment)).toMatchObject({ endpoint: expected });
+  });
+
+  it.each([
+    ['grpc', 'c.example:4317', 'http://secure:1'],
+    ['grpc', 'http://c.example', 'http://secure:1'],
+    ['http/protobuf', 'https://c.example', 'http://secure:1'],
+    ['http/protobuf', 'http://c.example', 'http://plain:1'],
+    ['grpc', 'c.direct.example:4317', undefined],
+    ['grpc', 'collector:4317', undefined],
+    ['grpc', 'https://collector.ns.svc.cluster.local:4317', undefined],
+    ['http/protobuf', 'http://collector.ns.svc:4318', undefined],
+  ])('sends %s to %s through the proxy %s', (protocol, endpoint, proxy) => {
+    const environment = { HTTPS_PROXY: 'secure:1', http_proxy: 'http://plain:1', NO_PROXY: '.direct.example' };
+    expect(read({ 'otlp-endpoint': endpoint, 'otlp-protocol': protocol }, environment)).toEqual({ endpoint, protocol, proxy });
   });
 });

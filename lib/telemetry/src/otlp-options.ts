@@ -1,3 +1,4 @@
+import { proxyFromEnvironment } from '@runtime-enforcer/api/platform/proxy-environment';
 import { exporterVariable, type OtelSettings, readKeyword, readOtelSettings } from './otel-environment.ts';
 
 export const OTLP_PROTOCOLS = ['grpc', 'http/protobuf'] as const;
@@ -12,11 +13,15 @@ const DELIVERY_VARIABLE = 'RUNTIME_ENFORCER_OTLP_DELIVERY';
 /** Options of the `--otlp-…` flags and the OTEL variables. */
 export interface OtlpOptions extends OtelSettings {
   /**
-   * `grpc`: `HOST:PORT`, optionally with `http://` or `https://`. `http/protobuf`: a URL; without a path of its
+   * `grpc`: `HOST:PORT`, or a URL without a path. `http/protobuf`: a URL; without a path of its
    * own it is completed by `/v1/logs`, unless `isExactUrl` is set.
    */
   readonly endpoint: string;
   readonly isExactUrl?: true;
+  /** The endpoint was given as `HOST:443`. */
+  readonly isTlsByPort?: true;
+  /** A URL, which may hold a password. */
+  readonly proxy?: string;
   /** The default is `at-least-once`. */
   readonly delivery?: Delivery;
   readonly protocol: OtlpProtocol;
@@ -37,10 +42,14 @@ export const OTLP_VARIABLES = {
 
 export type OtlpFlag = keyof typeof OTLP_VARIABLES;
 
-/** Invalid flags or variables; the message names the flags. */
-export class OtlpOptionsError extends Error {
-  override readonly name = 'OtlpOptionsError';
+/** Flags or variables that allow no export. */
+export interface InvalidOtlpOptions {
+  /** Names the flag or the variable. */
+  readonly problem: string;
 }
+
+/** Services of the cluster, which no proxy reaches. */
+const CLUSTER_HOST = /^[^.:]+$|\.svc(?:\.|$)/;
 
 /**
  * Reads the options. A flag takes precedence over its variable (of the OpenTelemetry specification), also if it is empty:
@@ -48,12 +57,11 @@ export class OtlpOptionsError extends Error {
  *
  * @param flag returns the value of a flag; undefined if it is not set
  * @returns undefined if the export is disabled
- * @throws OtlpOptionsError
  */
 export function readOtlpOptions(
   flag: (name: OtlpFlag) => string | undefined,
   environment: Readonly<NodeJS.ProcessEnv>,
-): OtlpOptions | undefined {
+): OtlpOptions | InvalidOtlpOptions | undefined {
   const read = (name: OtlpFlag): string | undefined => {
     const text = flag(name) ?? environment[exporterVariable(environment, OTLP_VARIABLES[name])];
     return text === '' ? undefined : text;
@@ -62,31 +70,36 @@ export function readOtlpOptions(
   const isDisabled =
     readKeyword(environment, 'OTEL_SDK_DISABLED') === 'true' ||
     readKeyword(environment, 'OTEL_LOGS_EXPORTER') === 'none';
-  if (isDisabled && !isFromFlag) return undefined;
+  const given = read('otlp-endpoint');
+  if (given === undefined || (isDisabled && !isFromFlag)) return undefined;
   const asked = read('otlp-protocol') ?? 'grpc';
   const protocol = OTLP_PROTOCOLS.find((known) => known === asked);
   if (protocol === undefined) {
-    throw new OtlpOptionsError(
-      `--otlp-protocol ${JSON.stringify(asked)} is not known; expected ${OTLP_PROTOCOLS.join(' or ')}`,
-    );
+    return { problem: `--otlp-protocol ${JSON.stringify(asked)} is not known; expected ${OTLP_PROTOCOLS.join(' or ')}` };
   }
-  const endpoint = read('otlp-endpoint');
-  if (endpoint === undefined) return undefined;
   const caFile = read('otlp-ca-cert');
   const clientCertificateFile = read('otlp-client-cert');
   const clientKeyFile = read('otlp-client-key');
   if ((clientCertificateFile === undefined) !== (clientKeyFile === undefined)) {
-    throw new OtlpOptionsError('--otlp-client-cert and --otlp-client-key must be set together');
+    return { problem: '--otlp-client-cert and --otlp-client-key must be set together' };
   }
   const delivery = readKeyword(environment, DELIVERY_VARIABLE);
   if (delivery !== '' && delivery !== 'at-least-once' && delivery !== 'at-most-once') {
-    throw new OtlpOptionsError(
-      `${DELIVERY_VARIABLE} ${JSON.stringify(delivery)} is not known; expected at-least-once or at-most-once`,
-    );
+    return { problem: `${DELIVERY_VARIABLE} ${JSON.stringify(delivery)} is not known; expected at-least-once or at-most-once` };
   }
+  const insecure = readKeyword(environment, exporterVariable(environment, 'INSECURE'));
+  const isBare = !given.includes('://');
+  const isTlsByPort = isBare && /:443\/?$/.test(given) && insecure !== 'true';
+  const isTlsByVariable = isBare && protocol === 'grpc' && insecure === 'false';
+  const endpoint = isTlsByPort || isTlsByVariable ? `https://${given}` : given;
+  const proxy = proxyFor(endpoint, protocol, environment);
+  if (proxy !== undefined && URL.parse(proxy)?.protocol !== 'http:')
+    return { problem: 'the proxy for the collector is invalid: expected an http URL in HTTPS_PROXY or HTTP_PROXY' };
   return {
     ...readOtelSettings(environment),
-    endpoint: protocol === 'grpc' ? withGrpcScheme(endpoint, environment) : endpoint,
+    endpoint,
+    ...(isTlsByPort && { isTlsByPort }),
+    ...(proxy !== undefined && { proxy }),
     ...(protocol === 'http/protobuf' && !isFromFlag && resolveUrlVariable(endpoint, environment)),
     protocol,
     ...(delivery !== '' && { delivery }),
@@ -96,9 +109,10 @@ export function readOtlpOptions(
   };
 }
 
-function withGrpcScheme(endpoint: string, environment: Readonly<NodeJS.ProcessEnv>): string {
-  const isSecure = readKeyword(environment, exporterVariable(environment, 'INSECURE')) === 'false';
-  return isSecure && !endpoint.includes('://') ? `https://${endpoint}` : endpoint;
+/** As in Go, gRPC takes HTTPS_PROXY also without TLS. */
+function proxyFor(endpoint: string, protocol: OtlpProtocol, environment: Readonly<NodeJS.ProcessEnv>): string | undefined {
+  const url = URL.parse(protocol === 'grpc' ? `https://${endpoint.replace(/^https?:\/\//, '')}` : endpoint);
+  return url === null || CLUSTER_HOST.test(url.hostname) ? undefined : proxyFromEnvironment(url.href, environment);
 }
 
 /** The variable for logs is a complete URL. The general one is a base for the paths of all signals. */

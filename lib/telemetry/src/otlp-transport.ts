@@ -26,6 +26,8 @@ export interface OtlpTransport {
 export interface TransportOptions {
   /** Undefined for a plaintext connection. */
   readonly tls: SecureContextOptions | undefined;
+  /** An HTTP proxy. The transports ignore the environment. */
+  readonly proxy: URL | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly compression: 'gzip' | 'none';
   /** Covers connecting, sending and the whole response. */

@@ -17,7 +17,8 @@ export interface TlsMaterial {
 
 /** Certificates that can be replaced while the program runs. */
 export interface TlsSource {
-  current(): TlsMaterial;
+  /** Undefined until the files are valid for the first time. */
+  current(): TlsMaterial | undefined;
   /** @returns a function that removes the listener */
   onChange(listener: () => void): () => void;
   stop(): void;
@@ -43,14 +44,13 @@ export function createTlsFromStore(store: CertificateStore): TlsSource {
  * Reads single files, and reads them again every few seconds. Invalid files never replace valid ones.
  *
  * @param onRefused called with the error of invalid files, once for each reason
- * @throws Error naming the file, if the files are invalid at the start
  */
 export async function createTlsFromFiles(
   files: TlsFiles,
   onRefused: (error: unknown) => void,
   pollMs = POLL_MS,
 ): Promise<TlsSource> {
-  let material = await readMaterial(files);
+  let material: TlsMaterial | undefined;
   let refusal = '';
   let reading = false;
   const listeners = new Set<() => void>();
@@ -60,7 +60,7 @@ export async function createTlsFromFiles(
     try {
       const next = await readMaterial(files);
       refusal = '';
-      if (isSame(material, next)) return;
+      if (material !== undefined && isSame(material, next)) return;
       material = next;
       for (const listener of listeners) listener();
     } catch (error) {
@@ -71,6 +71,7 @@ export async function createTlsFromFiles(
       reading = false;
     }
   };
+  await poll();
   const timer = setInterval(() => void poll(), pollMs);
   timer.unref();
   return {

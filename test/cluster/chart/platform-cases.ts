@@ -181,6 +181,12 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     [['https://c:4317'], ['ca', 'client'], undefined, undefined],
   ],
   [
+    'global.otel, with a URL without a port and a Secret that may be missing',
+    { global: { otel: { endpoint: 'https://collector.example', caSecretName: 'ca' } } },
+    (all) => [otlp('ENDPOINT')(all), fieldsOf('DaemonSet', 'secret')(all)],
+    [['https://collector.example'], expect.arrayContaining([expect.objectContaining({ secretName: 'ca', optional: true })])],
+  ],
+  [
     'telemetry.externalCollector.endpoint, with a path',
     external({ endpoint: 'https://c/in' }),
     otlp('LOGS_ENDPOINT'),
@@ -196,7 +202,7 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     'telemetry.externalCollector.headersSecret',
     external({ headersSecret: 's' }),
     fieldsOf('DaemonSet', 'secretKeyRef'),
-    [{ name: 's', key: 'headers' }],
+    [{ name: 's', key: 'headers', optional: true }],
   ],
   [
     'monitoring.serviceMonitor and monitoring.podMonitor: relabelings, tokenSecret',

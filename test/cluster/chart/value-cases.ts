@@ -293,7 +293,7 @@ export const VALUE_CASES: readonly ValueCase[] = [
   ],
   [
     'telemetry.externalCollector.protocol',
-    external({ protocol: 'http/protobuf' }),
+    external({ endpoint: 'http://c:4318', protocol: 'http/protobuf' }),
     environmentOf('agent', 'OTEL_EXPORTER_OTLP_PROTOCOL'),
     'http/protobuf',
   ],

@@ -153,7 +153,8 @@ describe('two controllers', () => {
 describe('metrics', () => {
   let controller: ControllerProcess;
   beforeAll(async () => {
-    controller = await place.start();
+    // An invalid setting of the export does not stop the controller.
+    controller = await place.start({ args: ['--otlp-endpoint=no-port'] });
     await controller.ready();
   });
   afterAll(async () => await controller.stop());
@@ -183,6 +184,7 @@ describe('metrics', () => {
       const answer = await scrape(token);
       return answer.status === 200 ? answer.text : undefined;
     });
+    expect(text).toContain('runtime_enforcer_export_misconfigured 1');
     expect(text).toContain('runtime_enforcer_controller_leader 1');
     expect(text).toMatch(/^runtime_enforcer_controller_build_info\{version="\d/m);
   });

@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
@@ -136,6 +136,18 @@ it('counts exactly when a batch exceeds its message size', async () => {
   await expect.poll(() => logExport.waiting).toBe(0);
   expect(logExport.counts()).toMatchObject({ exported: { records: 300 }, failures: 1 });
   await expect.poll(series({ policy_name: 'long' })).toBe(300);
+});
+
+it('receives the waiting records when missing certificate files appear', async () => {
+  const late = join(directory, 'late');
+  const files = { authorities: join(late, 'ca.crt'), certificate: join(late, 'tls.crt'), key: join(late, 'tls.key') };
+  const tls = await createTlsFromFiles(files, silent, 50);
+  stops.push(() => tls.stop());
+  const logExport = exportWith(tls);
+  logExport.emit(toViolationEvent(violation({ policyName: 'late' }), 1));
+  await expect.poll(() => logExport.counts().failures).toBeGreaterThan(0);
+  await cp(certificates.agent, late, { recursive: true });
+  await expect.poll(series({ policy_name: 'late' })).toBe(1);
 });
 
 it('counts acknowledgements separately', async () => {

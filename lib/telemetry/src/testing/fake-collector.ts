@@ -1,8 +1,10 @@
 import { once } from 'node:events';
 import http from 'node:http';
 import http2 from 'node:http2';
+import https from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
+import type { SecureContextOptions } from 'node:tls';
 import { gunzipSync } from 'node:zlib';
 import type { OtlpProtocol } from '../otlp-options.ts';
 
@@ -31,6 +33,7 @@ export type Answer =
 export async function startFakeCollector(
   protocol: OtlpProtocol,
   decide: (request: ReceivedRequest, index: number) => Answer,
+  tls?: SecureContextOptions,
 ) {
   const requests: ReceivedRequest[] = [];
   const sockets: Socket[] = [];
@@ -54,14 +57,16 @@ export async function startFakeCollector(
     if (answer === 'cut') cut();
     else answerGrpc(request.stream, answer);
   };
-  const server =
-    protocol === 'grpc'
-      ? http2.createServer((request) => void serveGrpc(request))
-      : http.createServer((request, response) => void serveHttp(request, response));
+  const onGrpc = (request: http2.Http2ServerRequest): void => void serveGrpc(request);
+  const onHttp: http.RequestListener = (request, response) => void serveHttp(request, response);
+  const server = {
+    grpc: () => (tls ? http2.createSecureServer(tls, onGrpc) : http2.createServer(onGrpc)),
+    'http/protobuf': () => (tls ? https.createServer(tls, onHttp) : http.createServer(onHttp)),
+  }[protocol]();
   server.on('connection', (socket: Socket) => sockets.push(socket));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: `${tls ? 'https' : 'http'}://127.0.0.1:${(server.address() as AddressInfo).port}`,
     requests,
     stop(): void {
       cut();

@@ -1,0 +1,65 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
+import { createLogExport, type LogExport } from './log-export.ts';
+import type { Logger } from './logger.ts';
+import type { InvalidOtlpOptions, OtlpOptions } from './otlp-options.ts';
+import { createTlsFromFiles, type TlsSource } from './tls-source.ts';
+
+export interface CollectorExport {
+  /** Undefined if an invalid setting disables the export. */
+  readonly exporter: LogExport | undefined;
+  /** Whether a setting is invalid, or the certificate files are. */
+  readonly isMisconfigured: () => boolean;
+  /** Sends the queued records for at most `timeoutMs`. */
+  stop(timeoutMs: number): Promise<void>;
+}
+
+/**
+ * Starts the export of a program. Never rejects: enforcement must not depend on it, so a bad setting is only logged.
+ * Records wait while the certificate files are invalid.
+ *
+ * @param options.tls replaces the certificate files of the settings
+ */
+export async function openCollectorExport(options: {
+  settings: OtlpOptions | InvalidOtlpOptions;
+  scope: string;
+  resource: Readonly<Record<string, string>>;
+  log: Logger;
+  tls?: TlsSource | undefined;
+}): Promise<CollectorExport> {
+  const { settings, scope, resource, log } = options;
+  const disabled = (problem: string): CollectorExport => {
+    log.error({ problem }, 'export is disabled: invalid setting');
+    return { exporter: undefined, isMisconfigured: () => true, stop: () => Promise.resolve() };
+  };
+  if ('problem' in settings) return disabled(settings.problem);
+  const tls = options.tls ?? (await openTlsFiles(settings, log));
+  try {
+    const exporter = createLogExport({ target: { ...settings, ...(tls && { tls }) }, scope, resource, log });
+    return {
+      exporter,
+      isMisconfigured: () => settings.ignored !== undefined || (tls !== undefined && tls.current() === undefined),
+      async stop(timeoutMs) {
+        await exporter.stop(timeoutMs);
+        tls?.stop();
+      },
+    };
+  } catch (error) {
+    tls?.stop();
+    return disabled(describeError(error));
+  }
+}
+
+async function openTlsFiles(
+  { caFile, clientCertificateFile, clientKeyFile }: OtlpOptions,
+  log: Logger,
+): Promise<TlsSource | undefined> {
+  if (caFile === undefined && clientCertificateFile === undefined) return undefined;
+  const files = {
+    ...(caFile !== undefined && { authorities: caFile }),
+    ...(clientCertificateFile !== undefined && { certificate: clientCertificateFile }),
+    ...(clientKeyFile !== undefined && { key: clientKeyFile }),
+  };
+  return await createTlsFromFiles(files, (err) =>
+    log.error({ err }, 'the certificate files for the collector are invalid; the last valid ones stay in use, if any'),
+  );
+}
