@@ -3,10 +3,11 @@ import { createReadStream, existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as posix from 'node:path/posix';
 import { Readable } from 'node:stream';
+import { MAX_PATH_BYTES } from '@runtime-enforcer/api/paths/executable-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
 import { unreadable } from '../base/input-file.ts';
-import { listAt, textAt } from '../base/json-field.ts';
+import { listOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import {
   type Bytes,
@@ -16,13 +17,20 @@ import {
   MAGIC_BYTES,
   readJson,
   readStart,
-  readTar,
 } from './byte-stream.ts';
-import { type ContentStore, type ImageVariant, listVariants, toVariant } from './manifest.ts';
+import { type ContentStore, type ImageDocument, type ImageVariant, isImage, listVariants, toVariant } from './manifest.ts';
 import type { ScratchFile } from './scratch.ts';
+import { readTar } from './tar-reader.ts';
 
 const OCI_INDEX = 'index.json';
 const DOCKER_INDEX = 'manifest.json';
+const MAX_FILES = 100_000;
+
+interface DockerIndexEntry {
+  RepoTags: string[];
+  Config: string;
+  Layers: string[];
+}
 
 /** An image of an archive or OCI layout. */
 export interface ArchivedImage {
@@ -104,14 +112,16 @@ async function indexTar(
   const files = new Map<string, () => Bytes>();
   /** `docker save` stores a repeated layer as a link. */
   const links = new Map<string, string>();
+  let count = 0;
   try {
-    for await (const { header, offset, content } of readTar(tar)) {
+    for await (const { header, offset } of readTar(tar)) {
+      if (++count > MAX_FILES) throw new PluginError(`the archive has more than ${MAX_FILES} files`, 'create it with docker save or podman save, not with export');
       if (header.type === 'directory') continue;
       const path = posix.join('/', header.name);
+      if (Math.max(path.length, header.linkname.length) > MAX_PATH_BYTES) throw new Error('a name is too long');
       if (header.type === 'symlink') links.set(path, posix.join(path, '..', header.linkname));
       else if (header.type === 'link') links.set(path, posix.join('/', header.linkname));
       else files.set(path, () => readRange(offset, header.size));
-      await readStart(content, 0);
     }
   } catch (cause) {
     if (cause instanceof PluginError || !(cause instanceof Error)) throw cause;
@@ -130,47 +140,64 @@ async function listImages(files: ArchiveFiles): Promise<readonly ArchivedImage[]
       'save the image again, or select the saved --platform',
     );
   };
-  if (files(OCI_INDEX)) return listOciImages(await readJson(open(OCI_INDEX), OCI_INDEX), open);
-  if (files(DOCKER_INDEX))
-    return listAt(await readJson(open(DOCKER_INDEX), DOCKER_INDEX)).map((entry) =>
-      toDockerImage(entry, open),
-    );
+  if (files(OCI_INDEX)) return listOciImages(await readJson(open(OCI_INDEX), OCI_INDEX), files, open);
+  if (files(DOCKER_INDEX)) {
+    const index = (await readJson(open(DOCKER_INDEX), DOCKER_INDEX)) as Unchecked<DockerIndexEntry[]>;
+    return listOf(index).map((entry) => toDockerImage(entry, open));
+  }
   throw new PluginError(
     `the archive has neither ${OCI_INDEX} nor ${DOCKER_INDEX}`,
     'create it with docker save or podman save, not with export',
   );
 }
 
-function listOciImages(index: unknown, open: (name: string) => Bytes): readonly ArchivedImage[] {
-  const store: ContentStore = (_kind, digest) => open(`blobs/${digest.replace(':', '/')}`);
+function listOciImages(index: unknown, files: ArchiveFiles, open: (name: string) => Bytes): readonly ArchivedImage[] {
+  const store: ContentStore = (_kind, digest) => open(blobPath(digest));
   const byName = Map.groupBy(
-    listAt(index, 'manifests'),
-    (descriptor) =>
-      textAt(descriptor, 'annotations', 'io.containerd.image.name') ||
-      textAt(descriptor, 'annotations', 'org.opencontainers.image.ref.name'),
+    listOf(unchecked<ImageDocument>(index).manifests).filter(isImage),
+    ({ annotations }) => textOf(annotations?.['io.containerd.image.name']) || textOf(annotations?.['org.opencontainers.image.ref.name']),
   );
   // An image with several tags is listed once for each.
   const images = new Map<string, ArchivedImage>();
   for (const [name, manifests] of byName) {
-    const digests = manifests.map((descriptor) => textAt(descriptor, 'digest'));
+    const digests = manifests.map(({ digest }) => textOf(digest));
     const key = digests.join(' ');
     const names = [...(images.get(key)?.names ?? []), name].filter((each) => each !== '');
-    images.set(key, { names, digests, variants: async () => await listVariants(store, { manifests }) });
+    images.set(key, { names, digests, variants: async () => await storedOf(await listVariants(store, { manifests }), files) });
   }
   return [...images.values()];
 }
 
-function toDockerImage(entry: unknown, open: (name: string) => Bytes): ArchivedImage {
+function blobPath(digest: string): string {
+  return `blobs/${digest.replace(':', '/')}`;
+}
+
+/**
+ * `docker save` keeps the index of all platforms, and the content of those that were pulled. If none is complete,
+ * all are returned, so that the error names the missing file.
+ */
+async function storedOf(variants: readonly ImageVariant[], files: ArchiveFiles): Promise<readonly ImageVariant[]> {
+  const isStored = (digest: unknown): boolean => typeof digest === 'string' && files(blobPath(digest)) !== undefined;
+  const stored: ImageVariant[] = [];
+  for (const variant of variants) {
+    const manifest = variant.digest === undefined ? undefined : files(blobPath(variant.digest));
+    const { config, layers } = unchecked<ImageDocument>(manifest && (await readJson(manifest(), 'the manifest')));
+    if (variant.digest === undefined || [config, ...listOf(layers)].every((each) => isStored(each?.digest))) stored.push(variant);
+  }
+  return stored.length > 0 ? stored : variants;
+}
+
+function toDockerImage(entry: Unchecked<DockerIndexEntry>, open: (name: string) => Bytes): ArchivedImage {
   return {
-    names: listAt(entry, 'RepoTags').map((name) => textAt(name)),
+    names: listOf(entry.RepoTags).map(textOf),
     digests: [],
     async variants() {
-      const file = textAt(entry, 'Config');
+      const file = textOf(entry.Config);
       const config = await readJson(open(file), 'the configuration');
       const hash = createHash('sha256');
       for await (const chunk of open(file)) hash.update(chunk);
-      const layers = listAt(entry, 'Layers').map((name) => ({ read: () => open(textAt(name)) }));
-      return [toVariant({ id: `sha256:${hash.digest('hex')}`, config, layers })];
+      const layers = listOf(entry.Layers).map((name) => ({ read: () => open(textOf(name)) }));
+      return [toVariant({ id: `sha256:${hash.digest('hex')}`, config: unchecked(config), layers })];
     },
   };
 }

@@ -2,7 +2,6 @@ import { createHash } from 'node:crypto';
 import { pipeline } from 'node:stream';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { extract, type Header } from 'tar-stream';
 import { PluginError } from '../base/plugin-error.ts';
 import { splitZstdFrames } from './zstd-frames.ts';
 
@@ -10,7 +9,6 @@ export type Bytes = AsyncIterable<Buffer>;
 
 export const CHUNK_BYTES = 64 * 1024;
 export const MAGIC_BYTES = 4;
-const TAR_HEADER_BYTES = 512;
 /** Registries accept manifests of up to 4 MiB. Configurations can be larger. */
 const MAX_DOCUMENT_BYTES = 16 * 1024 * 1024;
 const DIGEST = /^(?:sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$/;
@@ -76,21 +74,6 @@ export async function* decompress(source: AsyncIterator<Buffer>): AsyncGenerator
       : [splitZstdFrames(whole()), createZstdDecompress(options)];
   // An error of either side destroys the decoder, which throws it here.
   yield* pipeline(input, decoder, () => undefined);
-}
-
-export interface TarMember {
-  readonly header: Header;
-  /** Of the content, in the archive. */
-  readonly offset: number;
-  /** Must be read to its end. */
-  readonly content: Bytes;
-}
-
-export async function* readTar(bytes: Bytes): AsyncGenerator<TarMember> {
-  const parser = extract();
-  pipeline(bytes, parser as unknown as NodeJS.WritableStream, () => undefined);
-  for await (const member of parser)
-    yield { header: member.header, offset: member.offset + TAR_HEADER_BYTES, content: member as Bytes };
 }
 
 /** Reads a stream to its end, and returns at most its first `limit` bytes. */

@@ -78,12 +78,13 @@ export function childOf(parent: FileNode | undefined, name: string): FileNode | 
 }
 
 /** Like `mkdir -p`, but replaces whatever else is in the way. */
-export function ensureDirectory(root: Directory, path: string): Directory {
+export function ensureDirectory(root: Directory, path: string, onCreate?: (depth: number) => void): Directory {
   let directory = root;
-  for (const name of resolvePath(root, path).path.split('/')) {
+  for (const [depth, name] of resolvePath(root, path).path.split('/').entries()) {
     if (name === '') continue;
     let next = directory.entries.get(name);
     if (next?.kind !== 'directory') {
+      onCreate?.(depth);
       next = createDirectory();
       directory.entries.set(name, next);
     }

@@ -1,7 +1,8 @@
 import { join } from 'node:path/posix';
+import { toError } from '@runtime-enforcer/api/base/errors';
 import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { listAt, textAt, recordAt } from '../base/json-field.ts';
+import { listOf, textOf, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import {
@@ -12,15 +13,17 @@ import {
   openArchiveStream,
 } from './archive.ts';
 import { hasEngineImage, saveEngineImage } from './engine.ts';
-import { createDirectory, type Directory } from './file-tree.ts';
+import type { Directory } from './file-tree.ts';
 import type { ImageOptions } from './image-options.ts';
-import { applyLayer } from './layer.ts';
+import { applyLayer, createEmptyTree, type Tree } from './layer.ts';
 import { type ImageVariant, selectVariants } from './manifest.ts';
 import { parseImageReference } from './reference.ts';
 import { createScratchFile, type ScratchFile } from './scratch.ts';
 
 /** A mistyped file name must not be sent to a registry. */
 const FILE_NAME = /^[./]|\.(?:tar|tgz|tar\.gz|tar\.zst)$/;
+/** overlayfs stacks no more. */
+const MAX_LAYERS = 500;
 
 export interface Image {
   /** For an archive, the reference that it stores, if any. */
@@ -101,7 +104,7 @@ async function withName<Result>(name: string, reading: Promise<Result>): Promise
   } catch (cause) {
     const remedy = cause instanceof PluginError ? cause.remedy : undefined;
     throw new PluginError(
-      escapeUnprintable(`image ${name}: ${(cause as Error).message}`),
+      escapeUnprintable(`image ${name}: ${toError(cause).message}`),
       remedy && escapeUnprintable(remedy),
       { cause },
     );
@@ -177,33 +180,33 @@ async function findInRegistry<Result>(
 
 function createUnpacker(scratch: ScratchFile) {
   /** By the digests of all layers so far. */
-  const roots = new Map<string, Directory>();
+  const trees = new Map<string, Tree>();
   return async (variant: ImageVariant, reference: string | undefined): Promise<Image> => {
     const { id, config, layers } = await variant.load();
-    const texts = (...path: readonly string[]) => listAt(config, ...path).map((text) => textAt(text));
-    const diffIds = texts('rootfs', 'diff_ids');
+    if (layers.length > MAX_LAYERS) throw new PluginError(`it has more than ${MAX_LAYERS} layers`);
+    const diffIds = listOf(config.rootfs?.diff_ids).map(textOf);
     if (diffIds.length !== layers.length)
       throw new PluginError(
         `its manifest lists ${layers.length} layers, and its configuration ${diffIds.length}`,
       );
-    let root = createDirectory();
+    let tree = createEmptyTree();
     let chain = '';
     for (const [index, blob] of layers.entries()) {
       const diffId = diffIds[index] ?? '';
       chain += diffId;
-      root =
-        roots.get(chain) ?? (await applyLayer(root, { title: `layer ${index + 1}`, blob, diffId }, scratch));
-      roots.set(chain, root);
+      tree = trees.get(chain) ?? (await applyLayer(tree, { title: `layer ${index + 1}`, blob, diffId }, scratch));
+      trees.set(chain, tree);
     }
+    const { Entrypoint, Cmd, Env, WorkingDir, Volumes } = config.config ?? {};
     return {
       reference,
       id,
-      root,
-      entrypoint: texts('config', 'Entrypoint'),
-      command: texts('config', 'Cmd'),
-      environment: texts('config', 'Env'),
-      workingDirectory: textAt(config, 'config', 'WorkingDir') || '/',
-      volumes: Object.keys(recordAt(config, 'config', 'Volumes')),
+      root: tree.root,
+      entrypoint: listOf(Entrypoint).map(textOf),
+      command: listOf(Cmd).map(textOf),
+      environment: listOf(Env).map(textOf),
+      workingDirectory: textOf(WorkingDir) || '/',
+      volumes: Object.keys(unchecked(Volumes)),
     };
   };
 }

@@ -3,7 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { MAX_PATH_BYTES } from '@runtime-enforcer/api/paths/executable-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PluginError } from '../base/plugin-error.ts';
-import { type Bytes, decompress, readStart, readTar, type TarMember, verify } from './byte-stream.ts';
+import { type Bytes, decompress, readStart, verify } from './byte-stream.ts';
 import {
   childOf,
   createDirectory,
@@ -16,10 +16,19 @@ import {
 } from './file-tree.ts';
 import type { ImageBlob } from './manifest.ts';
 import type { ScratchFile } from './scratch.ts';
+import { readTar, type TarMember } from './tar-reader.ts';
 
 const WHITEOUT = '.wh.';
 const OPAQUE_WHITEOUT = '.wh..wh..opq';
-const MAX_MEMBERS = 2_000_000;
+/** Of all layers of an image. A directory takes several times the memory of a file. */
+const LIMITS = {
+  members: { most: 2_000_000, text: '2000000 files' },
+  directories: { most: 500_000, text: '500000 directories' },
+  nameBytes: { most: 2 ** 28, text: '256 MiB of paths' },
+  textBytes: { most: 2 ** 31, text: '2 GiB of scripts and configuration' },
+};
+/** Links can lead deeper than a path. */
+const MAX_DEPTH = 2_048;
 const MANY_MEMBERS = 2_000;
 const MAX_SCRIPT_BYTES = 1024 * 1024;
 const EXECUTE_BITS = 0o111;
@@ -34,6 +43,19 @@ const DEPENDENCY = /\/(?:node_modules|lib\/python[\d.]*)\//;
 /** Most files share this node, so that each costs only its name. */
 const DATA_FILE: RegularFile = { kind: 'file', format: 'unknown', hasExecuteBit: false };
 
+type Counts = Record<keyof typeof LIMITS, number>;
+type Count = (what: keyof Counts, amount?: number) => void;
+
+/** The file system of some layers, and what they have used of the limits. */
+export interface Tree {
+  readonly root: Directory;
+  readonly counts: Readonly<Counts>;
+}
+
+export function createEmptyTree(): Tree {
+  return { root: createDirectory(), counts: { members: 0, directories: 0, nameBytes: 0, textBytes: 0 } };
+}
+
 export interface Layer {
   /** For errors, such as `layer 2`. */
   readonly title: string;
@@ -45,10 +67,24 @@ export interface Layer {
 /**
  * Streams a layer and returns the file system that it makes of `lower`. The text of scripts goes to `scratch`.
  *
- * @throws PluginError if the layer is truncated, has the wrong digest or is not a tar archive
+ * @throws PluginError if the layer is truncated, has the wrong digest, is not a tar archive or exceeds a limit
  */
-export async function applyLayer(lower: Directory, layer: Layer, scratch: ScratchFile): Promise<Directory> {
+export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile): Promise<Tree> {
   const { title, blob, diffId } = layer;
+  const counts = { ...lower.counts };
+  const count: Count = (what, amount = 1) => {
+    counts[what] += amount;
+    if (counts[what] > LIMITS[what].most) throw new LimitError(`its layers have more than ${LIMITS[what].text}`);
+    // As the tree grows, V8 would enlarge its young generation by over 100 MiB.
+    if (what === 'members' && counts.members === MANY_MEMBERS) setFlagsFromString('--semi-space-growth-factor=1');
+  };
+  const texts: ScratchFile = {
+    ...scratch,
+    append(bytes) {
+      count('textBytes', bytes.length);
+      return scratch.append(bytes);
+    },
+  };
   let sourceError: unknown;
   const source = (async function* () {
     try {
@@ -61,8 +97,12 @@ export async function applyLayer(lower: Directory, layer: Layer, scratch: Scratc
   try {
     const tar = decompress(source);
     const checked = blob.digest === diffId ? tar : verify(tar, `the content of ${title}`, { digest: diffId });
-    return overlay(lower, await readLayerTree(checked, lower, scratch));
+    return { root: overlay(lower.root, await readLayerTree(checked, lower.root, texts, count)), counts };
   } catch (error) {
+    if (error instanceof LimitError) {
+      await source.return();
+      throw error;
+    }
     // A decoder notices damage first, but size and digest explain it better.
     await readStart(source, 0).catch(() => undefined);
     const cause = sourceError ?? error;
@@ -71,22 +111,25 @@ export async function applyLayer(lower: Directory, layer: Layer, scratch: Scratc
   }
 }
 
+class LimitError extends PluginError {}
+
 /** Runtimes unpack each layer into an empty directory, so only the layer's own links redirect its members. */
-async function readLayerTree(tar: Bytes, lower: Directory, scratch: ScratchFile): Promise<Directory> {
+async function readLayerTree(tar: Bytes, lower: Directory, scratch: ScratchFile, count: Count): Promise<Directory> {
   const root = createDirectory();
-  let count = 0;
+  const countDirectory = (depth: number): void => {
+    if (depth > MAX_DEPTH) throw new LimitError(`its directories are nested more than ${MAX_DEPTH} levels deep`);
+    count('directories');
+  };
   for await (const member of readTar(tar)) {
-    if (++count > MAX_MEMBERS) throw new Error(`it has more than ${MAX_MEMBERS} files`);
-    // As the tree grows, V8 would enlarge its young generation by over 100 MiB.
-    if (count === MANY_MEMBERS) setFlagsFromString('--semi-space-growth-factor=1');
-    const { type } = member.header;
+    const { type, linkname: target } = member.header;
     const path = join('/', member.header.name);
-    const target = member.header.linkname || '';
+    count('members');
+    count('nameBytes', member.header.name.length + target.length);
     if (Math.max(path.length, target.length) > MAX_PATH_BYTES) throw new Error(`${quote(path)} is too long`);
     const file = await readMember(path, member, scratch);
     if (path === '/') continue;
     const name = basename(path);
-    const parent = ensureDirectory(root, dirname(path));
+    const parent = ensureDirectory(root, dirname(path), countDirectory);
     if (name === OPAQUE_WHITEOUT) parent.isOpaque = true;
     else if (name.startsWith(WHITEOUT)) (parent.whiteouts ??= new Set()).add(name.slice(WHITEOUT.length));
     else if (type === 'symlink') parent.entries.set(name, { kind: 'symlink', target });
@@ -97,7 +140,10 @@ async function readLayerTree(tar: Bytes, lower: Directory, scratch: ScratchFile)
       if (linked === undefined) throw new Error(`the hard link ${quote(path)} has no target`);
       parent.entries.set(name, linked);
     } else if (type !== 'directory') parent.entries.set(name, file);
-    else if (parent.entries.get(name)?.kind !== 'directory') parent.entries.set(name, createDirectory());
+    else if (parent.entries.get(name)?.kind !== 'directory') {
+      count('directories');
+      parent.entries.set(name, createDirectory());
+    }
   }
   return root;
 }
@@ -107,9 +153,7 @@ async function readMember(
   { header, content }: TarMember,
   scratch: ScratchFile,
 ): Promise<RegularFile> {
-  // tar-stream never ends the content of a directory that states a size.
-  if (header.type === 'directory') return DATA_FILE;
-  const isRegular = header.type === 'file' || header.type === 'contiguous-file';
+  const isRegular = header.type === 'file';
   const hasExecuteBit = isRegular && (header.mode & EXECUTE_BITS) !== 0;
   const mayBeScript =
     isRegular && !DEPENDENCY.test(path) && (SHELL_INPUT.test(path) || APPLICATION_SOURCE.test(path));

@@ -1,14 +1,42 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { fieldOf, listAt, numberAt, textAt } from '../base/json-field.ts';
+import { listOf, numberOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { type Bytes, parseDigest, readJson, verify } from './byte-stream.ts';
 
 const MAX_INDEX_DEPTH = 4;
+/** In an index and all that it nests. */
+const MAX_INDEX_ENTRIES = 256;
+const CONFIG_TYPE = /\.image\.(?:config\.)?v1\+json$|^application\/octet-stream$/;
 const ARCHITECTURE_ALIASES = new Map([
   ['x64', 'amd64'],
   ['x86_64', 'amd64'],
   ['aarch64', 'arm64'],
 ]);
+
+type Platform = Record<'os' | 'architecture' | 'variant', string>;
+
+export interface Descriptor {
+  mediaType: string;
+  artifactType: string;
+  digest: string;
+  size: number;
+  platform: Platform;
+  annotations: Record<AnnotationName, string>;
+}
+type AnnotationName = 'io.containerd.image.name' | 'io.containerd.manifest.subject' | 'org.opencontainers.image.ref.name' | 'vnd.docker.reference.type';
+
+/** A manifest or an index. */
+export interface ImageDocument {
+  schemaVersion: number;
+  manifests: Descriptor[];
+  config: Descriptor;
+  layers: Descriptor[];
+}
+
+interface ImageConfig extends Platform {
+  rootfs: { diff_ids: string[] };
+  config: Record<'Entrypoint' | 'Cmd' | 'Env', string[]> & { WorkingDir: string; Volumes: object };
+}
 
 /** Content by digest: a repository of a registry, or an OCI layout. */
 export type ContentStore = (kind: 'manifests' | 'blobs', digest: string) => Bytes;
@@ -23,7 +51,7 @@ export interface ImageBlob {
 export interface ImageManifest {
   /** The digest of the configuration, which runtimes report as the image's ID. */
   readonly id: string;
-  readonly config: unknown;
+  readonly config: Unchecked<ImageConfig>;
   readonly layers: readonly ImageBlob[];
 }
 
@@ -31,53 +59,61 @@ export interface ImageManifest {
 export interface ImageVariant {
   /** Such as `linux/arm/v7`. */
   readonly platform: string;
+  /** Of the manifest, if an index names it. */
+  readonly digest?: string;
   readonly load: () => Promise<ImageManifest>;
 }
 
 /** The images of a manifest or an index, in OCI's or Docker's format. Attestations are left out. */
-export async function listVariants(
-  store: ContentStore,
-  document: unknown,
-  depth = 0,
-): Promise<readonly ImageVariant[]> {
-  if (fieldOf(document, 'manifests') === undefined) return [toVariant(await loadManifest(store, document))];
-  if (depth === MAX_INDEX_DEPTH) throw new PluginError('its indexes are nested too deeply');
-  const variants: ImageVariant[] = [];
-  for (const descriptor of listAt(document, 'manifests')) {
-    const read = async () => await readDocument(toBlob(store, 'manifests', descriptor), 'the manifest');
-    const platform = fieldOf(descriptor, 'platform');
-    if (platform !== undefined && !/index|list/.test(textAt(descriptor, 'mediaType')))
-      variants.push({
-        platform: platformOf(platform),
-        load: async () => await loadManifest(store, await read()),
-      });
-    else if (fieldOf(descriptor, 'artifactType') === undefined)
-      variants.push(...(await listVariants(store, await read(), depth + 1)));
+export async function listVariants(store: ContentStore, top: unknown): Promise<readonly ImageVariant[]> {
+  let entries = 0;
+  async function list(json: unknown, depth: number): Promise<readonly ImageVariant[]> {
+    const { manifests } = unchecked<ImageDocument>(json);
+    if (manifests === undefined) return [toVariant(await loadManifest(store, json))];
+    if (depth === MAX_INDEX_DEPTH) throw new PluginError(`its indexes are nested too deeply; the limit is ${MAX_INDEX_DEPTH} levels`);
+    entries += listOf(manifests).length;
+    if (entries > MAX_INDEX_ENTRIES) throw new PluginError(`its indexes have more than ${MAX_INDEX_ENTRIES} entries`);
+    const variants: ImageVariant[] = [];
+    for (const descriptor of listOf(manifests).filter(isImage)) {
+      const { platform, mediaType, digest } = descriptor;
+      const read = async () => await readDocument(toBlob(store, 'manifests', descriptor), 'the manifest');
+      if (platform && !/index|list/.test(textOf(mediaType)))
+        variants.push({ platform: platformOf(platform), digest: textOf(digest), load: async () => await loadManifest(store, await read()) });
+      else variants.push(...(await list(await read(), depth + 1)));
+    }
+    return variants;
   }
-  return variants.filter(({ platform }) => !platform.startsWith('unknown/'));
+  return (await list(top, 0)).filter(({ platform }) => !platform.startsWith('unknown/'));
+}
+
+/** False for signatures, attestations and other artifacts. Some tools state an image's configuration as its artifact type. */
+export function isImage({ artifactType, annotations }: Unchecked<Descriptor>): boolean {
+  const subject = annotations?.['io.containerd.manifest.subject'] ?? annotations?.['vnd.docker.reference.type'];
+  return subject === undefined && (artifactType === undefined || CONFIG_TYPE.test(textOf(artifactType)));
 }
 
 export function toVariant(manifest: ImageManifest): ImageVariant {
   return { platform: platformOf(manifest.config), load: async () => await Promise.resolve(manifest) };
 }
 
-async function loadManifest(store: ContentStore, document: unknown): Promise<ImageManifest> {
-  if (numberAt(document, 'schemaVersion') !== 2)
+async function loadManifest(store: ContentStore, json: unknown): Promise<ImageManifest> {
+  const document = unchecked<ImageDocument>(json);
+  if (document.schemaVersion !== 2)
     throw new PluginError('its manifest does not have schema version 2', 'push it again with a current tool');
-  const type = textAt(document, 'config', 'mediaType');
-  if (!/\.image\.(?:config\.)?v1\+json$|^application\/octet-stream$/.test(type))
+  const type = textOf(document.config?.mediaType);
+  if (!CONFIG_TYPE.test(type))
     throw new PluginError(`it is not a container image: its configuration has the type ${quote(type)}`);
-  const config = toBlob(store, 'blobs', fieldOf(document, 'config'));
+  const config = toBlob(store, 'blobs', document.config ?? {});
   return {
     id: config.digest,
-    config: await readDocument(config, 'the configuration'),
-    layers: listAt(document, 'layers').map((descriptor) => toBlob(store, 'blobs', descriptor)),
+    config: unchecked(await readDocument(config, 'the configuration')),
+    layers: listOf(document.layers).map((descriptor) => toBlob(store, 'blobs', descriptor)),
   };
 }
 
-function toBlob(store: ContentStore, kind: 'manifests' | 'blobs', descriptor: unknown): Required<ImageBlob> {
-  const digest = parseDigest(textAt(descriptor, 'digest'));
-  const size = numberAt(descriptor, 'size');
+function toBlob(store: ContentStore, kind: 'manifests' | 'blobs', descriptor: Unchecked<Descriptor>): Required<ImageBlob> {
+  const digest = parseDigest(textOf(descriptor.digest));
+  const size = numberOf(descriptor.size);
   return { digest, read: (title) => verify(store(kind, digest), title, { digest, size }) };
 }
 
@@ -85,8 +121,8 @@ async function readDocument({ read }: ImageBlob, title: string): Promise<unknown
   return await readJson(read(title), title);
 }
 
-function platformOf(json: unknown): string {
-  return formatPlatform(textAt(json, 'os'), textAt(json, 'architecture'), textAt(json, 'variant'));
+function platformOf({ os, architecture, variant }: Unchecked<Platform>): string {
+  return formatPlatform(textOf(os), textOf(architecture), textOf(variant));
 }
 
 function formatPlatform(os: string, architecture: string, variant = ''): string {

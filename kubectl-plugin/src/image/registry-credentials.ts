@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { readInput } from '../base/input-file.ts';
-import { recordAt, textAt } from '../base/json-field.ts';
+import { textOf, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { parseJson } from './byte-stream.ts';
 import { isAtOrBelow } from './file-tree.ts';
@@ -24,6 +24,7 @@ export interface Credentials {
   readonly source: string;
 }
 
+type LoginEntry = Record<'identitytoken' | 'auth' | 'username' | 'password', string>;
 type Repository = Pick<ImageReference, 'registry' | 'repository'>;
 
 /** Finds the login that Podman or Docker has stored, in Podman's order. Throws a PluginError. */
@@ -33,11 +34,11 @@ export async function findCredentials(
 ): Promise<Credentials | undefined> {
   for await (const [source, text] of readConfigurations(environment)) {
     if (text.trim() === '') continue;
-    const config = parseJson(text, source);
-    const helper = textAt(entryFor(recordAt(config, 'credHelpers'), wanted)) || textAt(config, 'credsStore');
+    const { auths, credHelpers, credsStore } = unchecked<{ auths: object; credHelpers: object; credsStore: string }>(parseJson(text, source));
+    const helper = textOf(entryFor(credHelpers, wanted)) || textOf(credsStore);
     const found =
       (helper === '' ? undefined : askHelper(helper, wanted.registry, environment)) ??
-      toCredentials(entryFor(recordAt(config, 'auths'), wanted), source);
+      toCredentials(entryFor(auths, wanted), source);
     if (found !== undefined) return found;
   }
   return undefined;
@@ -68,19 +69,20 @@ async function* readConfigurations(
 }
 
 /** A key is a URL, a host, or a host with the start of a repository. The most specific one counts. */
-function entryFor(entries: Readonly<Record<string, unknown>>, { registry, repository }: Repository): unknown {
+function entryFor(entries: unknown, { registry, repository }: Repository): unknown {
   const toScope = (key: string) =>
     key.replace(/^https?:\/\/([^/]*).*/, '$1').replace(/^[^/]*/, toRegistryName);
-  return Object.entries(entries)
+  return Object.entries(unchecked<Record<string, string>>(entries))
     .filter(([key]) => isAtOrBelow(`${registry}/${repository}`, toScope(key)))
     .sort(([one], [other]) => toScope(other).length - toScope(one).length)[0]?.[1];
 }
 
-function toCredentials(entry: unknown, source: string): Credentials | undefined {
-  const token = textAt(entry, 'identitytoken');
+function toCredentials(json: unknown, source: string): Credentials | undefined {
+  const entry = unchecked<LoginEntry>(json);
+  const token = textOf(entry.identitytoken);
   if (token !== '') return { username: TOKEN_USER, secret: token, source };
-  const [, username = textAt(entry, 'username'), secret = textAt(entry, 'password')] =
-    /^([^:]*):(.*)$/s.exec(Buffer.from(textAt(entry, 'auth'), 'base64').toString()) ?? [];
+  const [, username = textOf(entry.username), secret = textOf(entry.password)] =
+    /^([^:]*):(.*)$/s.exec(Buffer.from(textOf(entry.auth), 'base64').toString()) ?? [];
   return secret === '' ? undefined : { username, secret, source };
 }
 
@@ -105,7 +107,7 @@ function askHelper(helper: string, registry: string, env: NodeJS.ProcessEnv): Cr
     const reason = stderr.trim() || (stdout.includes('Secret') ? '' : stdout.trim());
     throw new PluginError(`the credential helper ${quote(source)} exited with ${status}: ${reason}`);
   }
-  const answer = parseJson(stdout, `the output of ${source}`);
-  const secret = textAt(answer, 'Secret');
-  return secret === '' ? undefined : { username: textAt(answer, 'Username'), secret, source };
+  const answer = unchecked<Record<'Username' | 'Secret', string>>(parseJson(stdout, `the output of ${source}`));
+  const secret = textOf(answer.Secret);
+  return secret === '' ? undefined : { username: textOf(answer.Username), secret, source };
 }

@@ -6,20 +6,25 @@ import { getCACertificates, type SecureContextOptions } from 'node:tls';
 import { Agent, type Dispatcher, ProxyAgent, request } from 'undici';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { proxyFromEnvironment } from '@runtime-enforcer/api/platform/proxy-environment';
+import { retryAfterMs } from '@runtime-enforcer/kube/api-error';
 import { readInput } from '../base/input-file.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
 const IDLE_TIMEOUT_MS = 60_000;
 const MAX_REDIRECTS = 10;
 const BACKOFF_MS = [250, 1_000];
+/** If the server names the waits. */
+const MAX_ASKED_RETRIES = 5;
+const MAX_ASKED_WAIT_MS = 120_000;
 const TRANSIENT_STATUSES = new Set([429, 500, 502, 503, 504]);
 const TRANSIENT_ERRORS = new Set(['ECONNRESET', 'EPIPE', 'EAI_AGAIN', 'UND_ERR_SOCKET']);
 const NOT_TLS = /WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|EPROTO/;
 
 export interface RegistryRequest {
   readonly accept?: string;
-  /** Not sent to other origins after a redirect. */
-  readonly authorization?: string | undefined;
+  readonly range?: string | undefined;
+  /** The value of `Authorization` by origin. A redirect can lead to another one. */
+  readonly authorizations?: ReadonlyMap<string, string | undefined>;
   /** Makes the request a POST, which follows no redirect. */
   readonly form?: URLSearchParams;
 }
@@ -48,7 +53,7 @@ export async function createRegistryTransport(
   const tls = await readTlsOptions(registry, authorityFiles, environment);
   const dispatchers = new Map<string | undefined, Dispatcher>();
 
-  async function sendWithRetries(url: URL, { accept, authorization, form }: RegistryRequest) {
+  async function sendWithRetries(url: URL, { accept, range, authorizations, form }: RegistryRequest) {
     const proxy = proxyFromEnvironment(url.href, environment);
     const dispatcher =
       dispatchers.get(proxy) ??
@@ -58,12 +63,14 @@ export async function createRegistryTransport(
     dispatchers.set(proxy, dispatcher);
     const headers = {
       accept,
-      authorization,
+      range,
+      authorization: authorizations?.get(url.origin),
       'content-type': form && 'application/x-www-form-urlencoded',
       'user-agent': `runtime-enforcer/${PRODUCT_VERSION}`,
     };
+    let askedMs = 0;
     for (let attempt = 0; ; attempt++) {
-      const backoffMs = BACKOFF_MS[attempt];
+      let backoffMs = BACKOFF_MS[attempt];
       try {
         const response = await request(url, {
           dispatcher,
@@ -73,6 +80,11 @@ export async function createRegistryTransport(
           headersTimeout: IDLE_TIMEOUT_MS,
           bodyTimeout: IDLE_TIMEOUT_MS,
         });
+        const waitMs = retryAfterMs(response.headers['retry-after'], Date.now());
+        if (waitMs !== undefined) {
+          askedMs += waitMs;
+          backoffMs = attempt < MAX_ASKED_RETRIES && askedMs <= MAX_ASKED_WAIT_MS ? waitMs : undefined;
+        }
         if (backoffMs === undefined || !TRANSIENT_STATUSES.has(response.statusCode)) return response;
         await response.body.dump();
       } catch (error) {
@@ -88,8 +100,7 @@ export async function createRegistryTransport(
     async send(first, options) {
       let url = first;
       for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
-        const authorization = url.origin === first.origin ? options.authorization : undefined;
-        const response = await sendWithRetries(url, { ...options, authorization });
+        const response = await sendWithRetries(url, options);
         const { location } = response.headers;
         const isRedirect = Math.floor(response.statusCode / 100) === 3 && typeof location === 'string';
         if (!isRedirect || options.form) return { ...response, url };

@@ -111,7 +111,52 @@ describe('withRegistryImage', () => {
     expect(await readPlatforms(host, { identitytoken: 'me' })).toEqual(['linux/amd64']);
   });
 
+  it.each([
+    [['Basic realm="a, Bearer", Bearer scope="repository:moved/web:pull,push other",realm="REALM"']],
+    [['Negotiate a/b==', 'bearer Realm=REALM, scope = "repository:moved/web:pull,push other"']],
+  ])('finds Bearer in %j, and asks for its scopes too', async (challenges) => {
+    let scopes: string[] = [];
+    const tokens = await serve(({ url = '' }, response) => {
+      scopes = new URLSearchParams(url.slice(2)).getAll('scope');
+      response.end('{"token":"t"}');
+    });
+    const host = await serve(({ headers }, response) => {
+      response.setHeader('www-authenticate', challenges.map((each) => each.replace('REALM', `http://${tokens}/`)));
+      response.writeHead(headers.authorization === 'Bearer t' ? 200 : 401).end(INDEX);
+    });
+    expect(await readPlatforms(host)).toEqual(['linux/amd64']);
+    expect(scopes).toEqual(['repository:moved/web:pull,push', 'other', 'repository:web:pull']);
+  });
+
+  it('never answers the challenge of another host with the login of the first', async () => {
+    const seen = new Set<unknown>();
+    const other = await serve(({ headers }, response) => {
+      seen.add(headers.authorization);
+      response.writeHead(401, { 'www-authenticate': 'Basic' }).end();
+    });
+    const host = await serve(({ headers }, response) => {
+      const location = `http://${other}/v2/moved/manifests/latest`;
+      response.writeHead(headers.authorization ? 307 : 401, { 'www-authenticate': 'Basic', location }).end();
+    });
+    await expect(readPlatforms(host)).rejects.toThrow(`${other} requires a login for moved`);
+    expect([...seen]).toEqual([undefined]);
+  });
+
+  it.each([
+    ['0', 6],
+    ['121', 1],
+  ])('gives up on Retry-After: %s after %i requests', async (seconds, expected) => {
+    let requests = 0;
+    const host = await serve((_, response) => {
+      requests++;
+      response.writeHead(429, { 'retry-after': seconds }).end();
+    });
+    await expect(readPlatforms(host)).rejects.toMatchObject({ remedy: expect.stringContaining('--registry-mirror') as string });
+    expect(requests).toBe(expected);
+  });
+
   it.each<[string, RequestListener]>([
+    ['by "negotiate"; expected bearer or basic', (_, response) => response.writeHead(401, { 'www-authenticate': 'Negotiate' }).end()],
     ['is not valid JSON', (_, response) => response.end('<html>')],
     ['redirects more than 10 times', (_, response) => response.writeHead(302, { location: '/' }).end()],
     [

@@ -1,9 +1,12 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { listAt, textAt } from '../base/json-field.ts';
+import { listOf, textOf, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
+import { parseChallenges } from './auth-challenge.ts';
 import { type Bytes, parseDigest, readJson, verify } from './byte-stream.ts';
 import { type ImageVariant, listVariants } from './manifest.ts';
-import { DOCKER_HUB, type ImageReference } from './reference.ts';
+import { DOCKER_HUB, type ImageReference, toRegistryName } from './reference.ts';
 import { type Credentials, findCredentials, TOKEN_USER } from './registry-credentials.ts';
 import {
   createRegistryTransport,
@@ -19,6 +22,12 @@ const MANIFEST_TYPES = [
   'application/vnd.docker.distribution.manifest.v2+json',
 ].join(', ');
 const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/;
+const REPOSITORY_PATH = /^\/v2\/(.+)\/(?:manifests|blobs)\/[^/]+$/;
+/** For one request. */
+const MAX_CHALLENGES = 5;
+/** For one blob. */
+const MAX_RESUMES = 10;
+const RESUME_DELAY_MS = 250;
 
 export interface RegistryOptions {
   readonly authorityFiles: readonly string[];
@@ -47,6 +56,13 @@ export async function withRegistryImage<Result>(
   }
 }
 
+/** A repository of the registry, or of a host to which it redirects. */
+interface Account {
+  readonly registry: string;
+  readonly repository: string;
+  readonly credentials?: Credentials | undefined;
+}
+
 function createRepositoryClient(
   reference: ImageReference,
   transport: RegistryTransport,
@@ -55,87 +71,119 @@ function createRepositoryClient(
   const { registry, repository } = reference;
   const host = registry === DOCKER_HUB ? 'registry-1.docker.io' : registry;
   const base = new URL(`${plainHttp.includes(registry) ? 'http' : 'https'}://${host}/v2/${repository}/`);
-  let credentials: Credentials | undefined;
-  let authorization: string | undefined;
+  /** Both by origin. */
+  const accounts = new Map<string, Account>();
+  const authorizations = new Map<string, string | undefined>();
 
-  async function send(path: string): Promise<RegistryResponse> {
+  async function send(path: string, range: string | undefined): Promise<RegistryResponse> {
     try {
-      return await transport.send(new URL(path, base), { accept: MANIFEST_TYPES, authorization });
+      return await transport.send(new URL(path, base), { accept: MANIFEST_TYPES, range, authorizations });
     } catch (error) {
       // Like Docker, accept a registry on this machine without TLS.
       if (!(error instanceof NotTlsError) || !LOOPBACK.test(base.hostname) || base.protocol === 'http:')
         throw error;
       base.protocol = 'http:';
-      return await send(path);
+      return await send(path, range);
     }
   }
 
-  /** Answers a `WWW-Authenticate` header with the value for `Authorization`. */
-  async function authorize(challenge: string, login: Credentials | undefined): Promise<string | undefined> {
-    const basic = login && `Basic ${Buffer.from(`${login.username}:${login.secret}`).toString('base64')}`;
-    if (!/^bearer /i.test(challenge)) return basic;
-    const parameter = (name: string) => new RegExp(`\\b${name}="?([^",]*)`, 'i').exec(challenge)?.[1] ?? '';
-    const realm = URL.parse(parameter('realm'));
-    if (realm === null || !['https:', base.protocol].includes(realm.protocol))
-      throw new PluginError(
-        `${registry} names the token service ${quote(parameter('realm'))}, which is not an HTTPS URL`,
-      );
-    const query = { service: parameter('service'), scope: `repository:${repository}:pull` };
-    let response: RegistryResponse;
-    if (login?.username === TOKEN_USER) {
-      const grant = {
-        ...query,
-        grant_type: 'refresh_token',
-        refresh_token: login.secret,
-        client_id: 'runtime-enforcer',
-      };
-      response = await transport.send(realm, { form: new URLSearchParams(grant) });
-    } else {
-      for (const [name, value] of Object.entries(query)) realm.searchParams.set(name, value);
-      response = await transport.send(realm, { authorization: basic });
-    }
-    if (response.statusCode !== 200) throw await toError(response, 'token service');
-    const answer = await readJson(response.body, `the response of ${realm.host}`);
-    return `Bearer ${textAt(answer, 'token') || textAt(answer, 'access_token')}`;
+  /** A host gets only its own login, and without TLS only if the user allows that. */
+  async function findAccount({ origin, host: other, hostname, pathname, protocol }: URL): Promise<Account> {
+    if (origin === base.origin) return { registry, repository, credentials: await findCredentials(reference, environment) };
+    const moved = { registry: toRegistryName(other), repository: REPOSITORY_PATH.exec(pathname)?.[1] ?? repository };
+    const isTrusted = protocol === 'https:' || plainHttp.includes(other) || LOOPBACK.test(hostname);
+    return { ...moved, credentials: isTrusted ? await findCredentials(moved, environment) : undefined };
   }
 
-  async function toError({ statusCode, body, url }: RegistryResponse, wanted: string): Promise<PluginError> {
-    const [error] = listAt(await readJson(body, 'the error').catch(() => undefined), 'errors');
-    const detail = `HTTP ${statusCode}${error === undefined ? '' : `, ${quote(textAt(error, 'message'))}`}`;
-    if (statusCode === 404)
-      return new PluginError(
-        `${registry} has no ${wanted} for ${repository} (${detail})`,
-        'check the name, and that the image was pushed',
-      );
-    if (statusCode !== 401 && statusCode !== 403)
-      return new PluginError(`${url.host} answered with ${detail}`);
-    const problem =
-      credentials === undefined
-        ? `requires a login for ${repository}, and none is stored`
-        : `rejected the credentials of ${quote(credentials.username)} from ${credentials.source}`;
-    return new PluginError(
-      `${registry} ${problem} (${detail})`,
-      `check the name of the repository, and run: docker login ${registry}`,
-    );
+  /** A token can expire between two layers, so any request may be challenged, once by each host. */
+  async function get(path: string, wanted: string, range: string | undefined): Promise<RegistryResponse> {
+    for (const answered = new Set<string>(); ; ) {
+      const response = await send(path, range);
+      const { statusCode, url, headers } = response;
+      if (statusCode === 200 || (statusCode === 206 && range !== undefined)) return response;
+      if (statusCode !== 401 || answered.has(url.origin) || answered.size === MAX_CHALLENGES) {
+        const account = accounts.get(url.origin) ?? { registry: url.origin === base.origin ? registry : url.host, repository };
+        throw await toError(response, wanted, account);
+      }
+      answered.add(url.origin);
+      await response.body.dump();
+      const account = accounts.get(url.origin) ?? (await findAccount(url));
+      accounts.set(url.origin, account);
+      authorizations.set(url.origin, await authorize(transport, url, headers['www-authenticate'], account));
+    }
   }
 
   return async function* (kind, name) {
-    const path = `${kind}/${name}`;
-    let response = await send(path);
-    // A token can expire between two layers, so any request may be challenged.
-    if (response.statusCode === 401 && response.url.origin === base.origin) {
-      await response.body.dump();
-      credentials ??= await findCredentials(reference, environment);
-      authorization = await authorize(String(response.headers['www-authenticate']), credentials);
-      response = await send(path);
-    }
-    const wanted = name.includes(':') ? `${kind.slice(0, -1)} ${name}` : `tag ${quote(name)}`;
-    if (response.statusCode !== 200) throw await toError(response, wanted);
-    try {
-      yield* response.body;
-    } catch (cause) {
-      const message = `the download of ${wanted} is truncated (${(cause as Error).message})`;
-      throw new PluginError(message, 'try again', { cause });
+    const isDigest = name.includes(':');
+    const wanted = isDigest ? `${kind.slice(0, -1)} ${name}` : `tag ${quote(name)}`;
+    for (let [received, resumes] = [0, 0]; ; resumes++) {
+      const { statusCode, headers, body } = await get(`${kind}/${name}`, wanted, received > 0 ? `bytes=${received}-` : undefined);
+      // A server may ignore the range. The digest reveals a wrong one.
+      let position = statusCode === 206 ? Number(/\d+/.exec(String(headers['content-range']))?.[0] ?? received) : 0;
+      try {
+        for await (const chunk of body as Bytes) {
+          const fresh = chunk.subarray(Math.max(0, received - position));
+          position += chunk.length;
+          received += fresh.length;
+          yield fresh;
+        }
+        return;
+      } catch (cause) {
+        // A tag can name another manifest by now.
+        if (!isDigest || resumes === MAX_RESUMES)
+          throw new PluginError(`the download of ${wanted} is truncated (${describeError(cause)})`, 'try again', { cause });
+      }
+      await delay(RESUME_DELAY_MS);
     }
   };
+}
+
+/** Answers the `WWW-Authenticate` headers of `url` with the value for `Authorization`. */
+async function authorize(transport: RegistryTransport, url: URL, headers: string | string[] | undefined, account: Account): Promise<string | undefined> {
+  const { registry, repository, credentials: login } = account;
+  const basic = login && `Basic ${Buffer.from(`${login.username}:${login.secret}`).toString('base64')}`;
+  const challenges = parseChallenges(headers);
+  const bearer = challenges.get('bearer');
+  if (bearer === undefined) {
+    if (challenges.size === 0 || challenges.has('basic')) return basic;
+    throw new PluginError(`${registry} asks for a login by ${quote([...challenges.keys()].join(', '))}; expected bearer or basic`);
+  }
+  const realm = URL.parse(bearer.get('realm') ?? '');
+  if (realm === null || !['https:', url.protocol].includes(realm.protocol))
+    throw new PluginError(`${registry} names the token service ${quote(bearer.get('realm') ?? '')}, which is not an HTTPS URL`);
+  const service = bearer.get('service') ?? '';
+  const scopes = [...new Set([...(bearer.get('scope')?.match(/\S+/g) ?? []), `repository:${repository}:pull`])];
+  let response: RegistryResponse;
+  if (login?.username === TOKEN_USER) {
+    const grant = { service, scope: scopes.join(' '), grant_type: 'refresh_token', refresh_token: login.secret, client_id: 'runtime-enforcer' };
+    response = await transport.send(realm, { form: new URLSearchParams(grant) });
+  } else {
+    realm.searchParams.set('service', service);
+    for (const scope of scopes) realm.searchParams.append('scope', scope);
+    response = await transport.send(realm, { authorizations: new Map([[realm.origin, basic]]) });
+  }
+  if (response.statusCode !== 200) throw await toError(response, 'token service', account);
+  const answer = unchecked<Record<'token' | 'access_token', string>>(await readJson(response.body, `the response of ${realm.host}`));
+  return `Bearer ${textOf(answer.token) || textOf(answer.access_token)}`;
+}
+
+async function toError({ statusCode, headers, body, url }: RegistryResponse, wanted: string, { registry, repository, credentials }: Account): Promise<PluginError> {
+  const answer = await readJson(body, 'the error').catch(() => undefined);
+  const [error] = listOf(unchecked<{ errors: { message: string }[] }>(answer).errors);
+  const detail = `HTTP ${statusCode}${error === undefined ? '' : `, ${quote(textOf(error.message))}`}`;
+  if (statusCode === 404)
+    return new PluginError(`${registry} has no ${wanted} for ${repository} (${detail})`, 'check the name, and that the image was pushed');
+  if (statusCode === 429) {
+    const wait = headers['retry-after'] === undefined ? '' : `, Retry-After ${quote(String(headers['retry-after']))}`;
+    return new PluginError(
+      `${url.host} limits the rate of requests (${detail}${wait})`,
+      `try again later, run docker login ${registry} for a higher limit, or pass --registry-mirror`,
+    );
+  }
+  if (statusCode !== 401 && statusCode !== 403) return new PluginError(`${url.host} answered with ${detail}`);
+  const problem =
+    credentials === undefined
+      ? `requires a login for ${repository}, and none is stored`
+      : `rejected the credentials of ${quote(credentials.username)} from ${credentials.source}`;
+  return new PluginError(`${registry} ${problem} (${detail})`, `check the name of the repository, and run: docker login ${registry}`);
 }

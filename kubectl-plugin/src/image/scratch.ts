@@ -2,23 +2,34 @@ import { randomUUID } from 'node:crypto';
 import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { describeError } from '@runtime-enforcer/api/base/errors';
+import { PluginError } from '../base/plugin-error.ts';
+
+const MAX_GIB = 64;
 
 /** Keeps data out of memory. The file has no name, so nothing remains however the process ends. */
 export interface ScratchFile {
-  /** @returns the offset of the bytes */
+  /** Returns the offset of the bytes. Throws a PluginError if the file or the disk is full. */
   append(bytes: Buffer): number;
   read(offset: number, length: number): Buffer;
   close(): void;
 }
 
-export function createScratchFile(): ScratchFile {
+export function createScratchFile(maxGib = MAX_GIB): ScratchFile {
   const path = join(tmpdir(), `runtime-enforcer-${randomUUID()}`);
   const file = openSync(path, 'ax+', 0o600);
   unlinkSync(path);
   let size = 0;
   return {
     append(bytes) {
-      writeFileSync(file, bytes);
+      if (size + bytes.length > maxGib * 2 ** 30)
+        throw new PluginError(`the temporary file exceeds the limit of ${maxGib} GiB`, 'pass an uncompressed archive as a file');
+      try {
+        writeFileSync(file, bytes);
+      } catch (cause) {
+        const message = `the temporary file in ${tmpdir()} cannot be written: ${describeError(cause)}`;
+        throw new PluginError(message, 'set TMPDIR to a directory with more space', { cause });
+      }
       size += bytes.length;
       return size - bytes.length;
     },

@@ -1,7 +1,7 @@
 import { hash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { cp, readFile, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
+import { createServer, get, type IncomingMessage, type RequestListener } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
@@ -165,6 +165,53 @@ describe('connections', () => {
     const command = `${GENERATE} ${basic}/shop:1.0 ${TRUST} --registry-mirror ${basic}=http://${open}`;
     expect(await run(`${command}/public`)).toContain(SERVER);
     expect(await run(`${command}/empty`, 0, withLogin(basic))).toMatch(/shop-1.0.*the mirror failed/s);
+  });
+});
+
+describe('behind a gateway', () => {
+  async function serve(listener: RequestListener): Promise<string> {
+    const gateway = createServer(listener).listen(0, '127.0.0.1');
+    await once(gateway, 'listening');
+    onTestFinished(() => gateway.close().closeAllConnections());
+    return `127.0.0.1:${(gateway.address() as AddressInfo).port}`;
+  }
+
+  it.each(['with', 'without'])('resumes a broken layer %s support for ranges', async (support) => {
+    const ranges: string[] = [];
+    let breaks = 0;
+    const host = await serve(({ url = '', headers: { range, accept = '' } }, response) => {
+      if (range !== undefined) ranges.push(range);
+      const headers = { accept, ...(range !== undefined && support === 'with' && { range }) };
+      get(`http://${open}${url}`, { headers }, (answer: IncomingMessage) => {
+        response.writeHead(answer.statusCode ?? 502, answer.headers);
+        if (Number(answer.headers['content-length']) < 200_000 || ++breaks > 2) answer.pipe(response);
+        else answer.once('data', (chunk: Buffer) => {
+          answer.destroy();
+          response.write(chunk.subarray(0, breaks * 1_000), () => setTimeout(() => response.destroy(), 500));
+        });
+      });
+    });
+    expect(await run(`${GENERATE} ${host}/shop:1.0`)).toContain(SERVER);
+    expect(ranges).toEqual(['bytes=1000-', support === 'with' ? 'bytes=3000-' : 'bytes=2000-']);
+  });
+
+  it('waits as long as Retry-After asks', async () => {
+    let openAtMs: number | undefined;
+    const host = await serve(({ url = '' }, response) => {
+      openAtMs ??= performance.now() + 2_900;
+      response.writeHead(performance.now() < openAtMs ? 429 : 307, { 'retry-after': '3', location: `http://${open}${url}` }).end();
+    });
+    expect(await run(`${GENERATE} ${host}/shop:1.0`)).toContain(SERVER);
+  });
+
+  it("answers the challenge of the registry that it redirects to, with that registry's login", async () => {
+    const host = await serve(({ url = '' }, response) => {
+      response.writeHead(307, { location: `https://${token}${url.replace('/old/', '/')}` }).end();
+    });
+    expect(await run(`${GENERATE} ${host}/old/public/shop:1.0 ${TRUST}`)).toContain(SERVER);
+    const command = `${GENERATE} ${host}/old/shop:1.0 ${TRUST}`;
+    expect(await run(command, 1, withLogin(host))).toContain(`run: docker login ${token}`);
+    expect(await run(command, 0, withLogin(token))).toContain(SERVER);
   });
 });
 
