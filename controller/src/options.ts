@@ -11,7 +11,11 @@ import {
 import { LEASE_TIMINGS, type LeaseTimings } from '@runtime-enforcer/kube/lease-elector';
 import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import { LOG_LEVELS, type LogLevel } from '@runtime-enforcer/telemetry/logger';
-import { type InvalidOtlpOptions, type OtlpOptions, readOtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
+import {
+  type InvalidOtlpOptions,
+  type OtlpOptions,
+  readOtlpOptions,
+} from '@runtime-enforcer/telemetry/otlp-options';
 import {
   type Address,
   expected,

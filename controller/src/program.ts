@@ -123,7 +123,9 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
   });
   const { agentCertificateDirectory: directory, agentServerName, ...asked } = options.status;
   const resource = { 'service.name': 'runtime-enforcer-controller', 'service.version': PRODUCT_VERSION };
-  const collector = options.otlp && (await openCollectorExport({ settings: options.otlp, scope: STATUS_SCOPE, resource, log }));
+  const collector =
+    options.otlp &&
+    (await openCollectorExport({ settings: options.otlp, scope: STATUS_SCOPE, resource, log }));
   if (collector !== undefined) {
     stops.push(async () => await collector.stop(EXPORT_STOP_MS));
     observeExportSettings(metrics.registry, collector.isMisconfigured);

@@ -254,7 +254,10 @@ it('stands by after a slow handover', { timeout: TEST_MS }, async () => {
 
 it.each([
   ['is not known', { OTEL_EXPORTER_OTLP_ENDPOINT: '127.0.0.1:1', OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json' }],
-  ['ca.crt: cannot be read', { OTEL_EXPORTER_OTLP_ENDPOINT: '127.0.0.1:1', OTEL_EXPORTER_OTLP_CERTIFICATE: '/none/ca.crt' }],
+  [
+    'ca.crt: cannot be read',
+    { OTEL_EXPORTER_OTLP_ENDPOINT: '127.0.0.1:1', OTEL_EXPORTER_OTLP_CERTIFICATE: '/none/ca.crt' },
+  ],
 ])('is enforced by an agent whose export setting %s', { timeout: TEST_MS }, async (problem, environment) => {
   const agent = await startAgent('only', environment);
   await isReady(agent);

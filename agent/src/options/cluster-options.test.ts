@@ -57,7 +57,8 @@ it('reads the collector from the environment, and prefers flags', () => {
   });
   expect(read(['--otlp-endpoint='], environment)?.otlp).toBeUndefined();
   expect(read(['--otlp-endpoint', 'a:1', '--otlp-client-cert', 'b'])?.otlp).toEqual({
- problem: '--otlp-client-cert and --otlp-client-key must be set together' });
+    problem: '--otlp-client-cert and --otlp-client-key must be set together',
+  });
 });
 
 it('reads the pod and node names', () => {

@@ -14,7 +14,11 @@ import {
   parsePort,
   withUsageError,
 } from '@runtime-enforcer/flags/command-line';
-import { type InvalidOtlpOptions, type OtlpOptions, readOtlpOptions } from '@runtime-enforcer/telemetry/otlp-options';
+import {
+  type InvalidOtlpOptions,
+  type OtlpOptions,
+  readOtlpOptions,
+} from '@runtime-enforcer/telemetry/otlp-options';
 import { parseLearningSelector } from './learning-selector.ts';
 
 export const CLUSTER_FLAGS = {

@@ -94,6 +94,13 @@ describe('what kubectl apply accepts', () => {
     );
   });
 
+  it.each([
+    [`\`\`\`yaml\n${SERVICE}\`\`\`\n`, 'which belong to Markdown'],
+    [`// web\n${JSON.stringify(policy('a'), null, 2)}`, 'JSON has no comments'],
+  ])('names the cause of the syntax error in %j', async (text, message) => {
+    await expect(readManifests([write('pasted', text)])).rejects.toThrow(message);
+  });
+
   it('locates an error in the second JSON object of a line', async () => {
     const text = `\n${JSON.stringify(policy('a'))} ${JSON.stringify(policy('b', 'block'))}`;
     await expect(readPolicies(write('line.json', text))).rejects.toThrow(

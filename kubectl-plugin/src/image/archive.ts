@@ -18,7 +18,14 @@ import {
   readJson,
   readStart,
 } from './byte-stream.ts';
-import { type ContentStore, type ImageDocument, type ImageVariant, isImage, listVariants, toVariant } from './manifest.ts';
+import {
+  type ContentStore,
+  type ImageDocument,
+  type ImageVariant,
+  isImage,
+  listVariants,
+  toVariant,
+} from './manifest.ts';
 import type { ScratchFile } from './scratch.ts';
 import { readTar } from './tar-reader.ts';
 
@@ -115,10 +122,15 @@ async function indexTar(
   let count = 0;
   try {
     for await (const { header, offset } of readTar(tar)) {
-      if (++count > MAX_FILES) throw new PluginError(`the archive has more than ${MAX_FILES} files`, 'create it with docker save or podman save, not with export');
+      if (++count > MAX_FILES)
+        throw new PluginError(
+          `the archive has more than ${MAX_FILES} files`,
+          'create it with docker save or podman save, not with export',
+        );
       if (header.type === 'directory') continue;
       const path = posix.join('/', header.name);
-      if (Math.max(path.length, header.linkname.length) > MAX_PATH_BYTES) throw new Error('a name is too long');
+      if (Math.max(path.length, header.linkname.length) > MAX_PATH_BYTES)
+        throw new Error('a name is too long');
       if (header.type === 'symlink') links.set(path, posix.join(path, '..', header.linkname));
       else if (header.type === 'link') links.set(path, posix.join('/', header.linkname));
       else files.set(path, () => readRange(offset, header.size));
@@ -151,11 +163,17 @@ async function listImages(files: ArchiveFiles): Promise<readonly ArchivedImage[]
   );
 }
 
-function listOciImages(index: unknown, files: ArchiveFiles, open: (name: string) => Bytes): readonly ArchivedImage[] {
+function listOciImages(
+  index: unknown,
+  files: ArchiveFiles,
+  open: (name: string) => Bytes,
+): readonly ArchivedImage[] {
   const store: ContentStore = (_kind, digest) => open(blobPath(digest));
   const byName = Map.groupBy(
     listOf(unchecked<ImageDocument>(index).manifests).filter(isImage),
-    ({ annotations }) => textOf(annotations?.['io.containerd.image.name']) || textOf(annotations?.['org.opencontainers.image.ref.name']),
+    ({ annotations }) =>
+      textOf(annotations?.['io.containerd.image.name']) ||
+      textOf(annotations?.['org.opencontainers.image.ref.name']),
   );
   // An image with several tags is listed once for each.
   const images = new Map<string, ArchivedImage>();
@@ -163,7 +181,11 @@ function listOciImages(index: unknown, files: ArchiveFiles, open: (name: string)
     const digests = manifests.map(({ digest }) => textOf(digest));
     const key = digests.join(' ');
     const names = [...(images.get(key)?.names ?? []), name].filter((each) => each !== '');
-    images.set(key, { names, digests, variants: async () => await storedOf(await listVariants(store, { manifests }), files) });
+    images.set(key, {
+      names,
+      digests,
+      variants: async () => await storedOf(await listVariants(store, { manifests }), files),
+    });
   }
   return [...images.values()];
 }
@@ -176,13 +198,20 @@ function blobPath(digest: string): string {
  * `docker save` keeps the index of all platforms, and the content of those that were pulled. If none is complete,
  * all are returned, so that the error names the missing file.
  */
-async function storedOf(variants: readonly ImageVariant[], files: ArchiveFiles): Promise<readonly ImageVariant[]> {
-  const isStored = (digest: unknown): boolean => typeof digest === 'string' && files(blobPath(digest)) !== undefined;
+async function storedOf(
+  variants: readonly ImageVariant[],
+  files: ArchiveFiles,
+): Promise<readonly ImageVariant[]> {
+  const isStored = (digest: unknown): boolean =>
+    typeof digest === 'string' && files(blobPath(digest)) !== undefined;
   const stored: ImageVariant[] = [];
   for (const variant of variants) {
     const manifest = variant.digest === undefined ? undefined : files(blobPath(variant.digest));
-    const { config, layers } = unchecked<ImageDocument>(manifest && (await readJson(manifest(), 'the manifest')));
-    if (variant.digest === undefined || [config, ...listOf(layers)].every((each) => isStored(each?.digest))) stored.push(variant);
+    const { config, layers } = unchecked<ImageDocument>(
+      manifest && (await readJson(manifest(), 'the manifest')),
+    );
+    if (variant.digest === undefined || [config, ...listOf(layers)].every((each) => isStored(each?.digest)))
+      stored.push(variant);
   }
   return stored.length > 0 ? stored : variants;
 }

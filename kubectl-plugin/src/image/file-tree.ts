@@ -78,7 +78,11 @@ export function childOf(parent: FileNode | undefined, name: string): FileNode | 
 }
 
 /** Like `mkdir -p`, but replaces whatever else is in the way. */
-export function ensureDirectory(root: Directory, path: string, onCreate?: (depth: number) => void): Directory {
+export function ensureDirectory(
+  root: Directory,
+  path: string,
+  onCreate?: (depth: number) => void,
+): Directory {
   let directory = root;
   for (const [depth, name] of resolvePath(root, path).path.split('/').entries()) {
     if (name === '') continue;

@@ -194,7 +194,8 @@ function createUnpacker(scratch: ScratchFile) {
     for (const [index, blob] of layers.entries()) {
       const diffId = diffIds[index] ?? '';
       chain += diffId;
-      tree = trees.get(chain) ?? (await applyLayer(tree, { title: `layer ${index + 1}`, blob, diffId }, scratch));
+      tree =
+        trees.get(chain) ?? (await applyLayer(tree, { title: `layer ${index + 1}`, blob, diffId }, scratch));
       trees.set(chain, tree);
     }
     const { Entrypoint, Cmd, Env, WorkingDir, Volumes } = config.config ?? {};

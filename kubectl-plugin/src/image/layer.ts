@@ -74,9 +74,11 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
   const counts = { ...lower.counts };
   const count: Count = (what, amount = 1) => {
     counts[what] += amount;
-    if (counts[what] > LIMITS[what].most) throw new LimitError(`its layers have more than ${LIMITS[what].text}`);
+    if (counts[what] > LIMITS[what].most)
+      throw new LimitError(`its layers have more than ${LIMITS[what].text}`);
     // As the tree grows, V8 would enlarge its young generation by over 100 MiB.
-    if (what === 'members' && counts.members === MANY_MEMBERS) setFlagsFromString('--semi-space-growth-factor=1');
+    if (what === 'members' && counts.members === MANY_MEMBERS)
+      setFlagsFromString('--semi-space-growth-factor=1');
   };
   const texts: ScratchFile = {
     ...scratch,
@@ -114,10 +116,16 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
 class LimitError extends PluginError {}
 
 /** Runtimes unpack each layer into an empty directory, so only the layer's own links redirect its members. */
-async function readLayerTree(tar: Bytes, lower: Directory, scratch: ScratchFile, count: Count): Promise<Directory> {
+async function readLayerTree(
+  tar: Bytes,
+  lower: Directory,
+  scratch: ScratchFile,
+  count: Count,
+): Promise<Directory> {
   const root = createDirectory();
   const countDirectory = (depth: number): void => {
-    if (depth > MAX_DEPTH) throw new LimitError(`its directories are nested more than ${MAX_DEPTH} levels deep`);
+    if (depth > MAX_DEPTH)
+      throw new LimitError(`its directories are nested more than ${MAX_DEPTH} levels deep`);
     count('directories');
   };
   for await (const member of readTar(tar)) {

@@ -23,7 +23,11 @@ export interface Descriptor {
   platform: Platform;
   annotations: Record<AnnotationName, string>;
 }
-type AnnotationName = 'io.containerd.image.name' | 'io.containerd.manifest.subject' | 'org.opencontainers.image.ref.name' | 'vnd.docker.reference.type';
+type AnnotationName =
+  | 'io.containerd.image.name'
+  | 'io.containerd.manifest.subject'
+  | 'org.opencontainers.image.ref.name'
+  | 'vnd.docker.reference.type';
 
 /** A manifest or an index. */
 export interface ImageDocument {
@@ -70,15 +74,21 @@ export async function listVariants(store: ContentStore, top: unknown): Promise<r
   async function list(json: unknown, depth: number): Promise<readonly ImageVariant[]> {
     const { manifests } = unchecked<ImageDocument>(json);
     if (manifests === undefined) return [toVariant(await loadManifest(store, json))];
-    if (depth === MAX_INDEX_DEPTH) throw new PluginError(`its indexes are nested too deeply; the limit is ${MAX_INDEX_DEPTH} levels`);
+    if (depth === MAX_INDEX_DEPTH)
+      throw new PluginError(`its indexes are nested too deeply; the limit is ${MAX_INDEX_DEPTH} levels`);
     entries += listOf(manifests).length;
-    if (entries > MAX_INDEX_ENTRIES) throw new PluginError(`its indexes have more than ${MAX_INDEX_ENTRIES} entries`);
+    if (entries > MAX_INDEX_ENTRIES)
+      throw new PluginError(`its indexes have more than ${MAX_INDEX_ENTRIES} entries`);
     const variants: ImageVariant[] = [];
     for (const descriptor of listOf(manifests).filter(isImage)) {
       const { platform, mediaType, digest } = descriptor;
       const read = async () => await readDocument(toBlob(store, 'manifests', descriptor), 'the manifest');
       if (platform && !/index|list/.test(textOf(mediaType)))
-        variants.push({ platform: platformOf(platform), digest: textOf(digest), load: async () => await loadManifest(store, await read()) });
+        variants.push({
+          platform: platformOf(platform),
+          digest: textOf(digest),
+          load: async () => await loadManifest(store, await read()),
+        });
       else variants.push(...(await list(await read(), depth + 1)));
     }
     return variants;
@@ -88,7 +98,8 @@ export async function listVariants(store: ContentStore, top: unknown): Promise<r
 
 /** False for signatures, attestations and other artifacts. Some tools state an image's configuration as its artifact type. */
 export function isImage({ artifactType, annotations }: Unchecked<Descriptor>): boolean {
-  const subject = annotations?.['io.containerd.manifest.subject'] ?? annotations?.['vnd.docker.reference.type'];
+  const subject =
+    annotations?.['io.containerd.manifest.subject'] ?? annotations?.['vnd.docker.reference.type'];
   return subject === undefined && (artifactType === undefined || CONFIG_TYPE.test(textOf(artifactType)));
 }
 
@@ -111,7 +122,11 @@ async function loadManifest(store: ContentStore, json: unknown): Promise<ImageMa
   };
 }
 
-function toBlob(store: ContentStore, kind: 'manifests' | 'blobs', descriptor: Unchecked<Descriptor>): Required<ImageBlob> {
+function toBlob(
+  store: ContentStore,
+  kind: 'manifests' | 'blobs',
+  descriptor: Unchecked<Descriptor>,
+): Required<ImageBlob> {
   const digest = parseDigest(textOf(descriptor.digest));
   const size = numberOf(descriptor.size);
   return { digest, read: (title) => verify(store(kind, digest), title, { digest, size }) };

@@ -34,7 +34,11 @@ export async function findCredentials(
 ): Promise<Credentials | undefined> {
   for await (const [source, text] of readConfigurations(environment)) {
     if (text.trim() === '') continue;
-    const { auths, credHelpers, credsStore } = unchecked<{ auths: object; credHelpers: object; credsStore: string }>(parseJson(text, source));
+    const { auths, credHelpers, credsStore } = unchecked<{
+      auths: object;
+      credHelpers: object;
+      credsStore: string;
+    }>(parseJson(text, source));
     const helper = textOf(entryFor(credHelpers, wanted)) || textOf(credsStore);
     const found =
       (helper === '' ? undefined : askHelper(helper, wanted.registry, environment)) ??
@@ -107,7 +111,9 @@ function askHelper(helper: string, registry: string, env: NodeJS.ProcessEnv): Cr
     const reason = stderr.trim() || (stdout.includes('Secret') ? '' : stdout.trim());
     throw new PluginError(`the credential helper ${quote(source)} exited with ${status}: ${reason}`);
   }
-  const answer = unchecked<Record<'Username' | 'Secret', string>>(parseJson(stdout, `the output of ${source}`));
+  const answer = unchecked<Record<'Username' | 'Secret', string>>(
+    parseJson(stdout, `the output of ${source}`),
+  );
   const secret = textOf(answer.Secret);
   return secret === '' ? undefined : { username: textOf(answer.Username), secret, source };
 }

@@ -125,7 +125,9 @@ async function readTlsOptions(
     .map((directory) => join(directory, 'certs.d', registry))
     .flatMap((cwd) => globSync('*', { cwd }).map((name) => join(cwd, name)));
   const own = await Promise.all(
-    [...authorityFiles, ...files.filter((file) => file.endsWith('.crt'))].map(async (file) => await readInput(file)),
+    [...authorityFiles, ...files.filter((file) => file.endsWith('.crt'))].map(
+      async (file) => await readInput(file),
+    ),
   );
   const ca = [...getCACertificates('default'), ...getCACertificates('system'), ...own];
   const client = files.find((file) => file.endsWith('.cert'));

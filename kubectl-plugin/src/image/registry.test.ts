@@ -121,7 +121,10 @@ describe('withRegistryImage', () => {
       response.end('{"token":"t"}');
     });
     const host = await serve(({ headers }, response) => {
-      response.setHeader('www-authenticate', challenges.map((each) => each.replace('REALM', `http://${tokens}/`)));
+      response.setHeader(
+        'www-authenticate',
+        challenges.map((each) => each.replace('REALM', `http://${tokens}/`)),
+      );
       response.writeHead(headers.authorization === 'Bearer t' ? 200 : 401).end(INDEX);
     });
     expect(await readPlatforms(host)).toEqual(['linux/amd64']);
@@ -151,12 +154,17 @@ describe('withRegistryImage', () => {
       requests++;
       response.writeHead(429, { 'retry-after': seconds }).end();
     });
-    await expect(readPlatforms(host)).rejects.toMatchObject({ remedy: expect.stringContaining('--registry-mirror') as string });
+    await expect(readPlatforms(host)).rejects.toMatchObject({
+      remedy: expect.stringContaining('--registry-mirror') as string,
+    });
     expect(requests).toBe(expected);
   });
 
   it.each<[string, RequestListener]>([
-    ['by "negotiate"; expected bearer or basic', (_, response) => response.writeHead(401, { 'www-authenticate': 'Negotiate' }).end()],
+    [
+      'by "negotiate"; expected bearer or basic',
+      (_, response) => response.writeHead(401, { 'www-authenticate': 'Negotiate' }).end(),
+    ],
     ['is not valid JSON', (_, response) => response.end('<html>')],
     ['redirects more than 10 times', (_, response) => response.writeHead(302, { location: '/' }).end()],
     [

@@ -89,20 +89,27 @@ function createRepositoryClient(
 
   /** A host gets only its own login, and without TLS only if the user allows that. */
   async function findAccount({ origin, host: other, hostname, pathname, protocol }: URL): Promise<Account> {
-    if (origin === base.origin) return { registry, repository, credentials: await findCredentials(reference, environment) };
-    const moved = { registry: toRegistryName(other), repository: REPOSITORY_PATH.exec(pathname)?.[1] ?? repository };
+    if (origin === base.origin)
+      return { registry, repository, credentials: await findCredentials(reference, environment) };
+    const moved = {
+      registry: toRegistryName(other),
+      repository: REPOSITORY_PATH.exec(pathname)?.[1] ?? repository,
+    };
     const isTrusted = protocol === 'https:' || plainHttp.includes(other) || LOOPBACK.test(hostname);
     return { ...moved, credentials: isTrusted ? await findCredentials(moved, environment) : undefined };
   }
 
   /** A token can expire between two layers, so any request may be challenged, once by each host. */
   async function get(path: string, wanted: string, range: string | undefined): Promise<RegistryResponse> {
-    for (const answered = new Set<string>(); ; ) {
+    for (const answered = new Set<string>(); ;) {
       const response = await send(path, range);
       const { statusCode, url, headers } = response;
       if (statusCode === 200 || (statusCode === 206 && range !== undefined)) return response;
       if (statusCode !== 401 || answered.has(url.origin) || answered.size === MAX_CHALLENGES) {
-        const account = accounts.get(url.origin) ?? { registry: url.origin === base.origin ? registry : url.host, repository };
+        const account = accounts.get(url.origin) ?? {
+          registry: url.origin === base.origin ? registry : url.host,
+          repository,
+        };
         throw await toError(response, wanted, account);
       }
       answered.add(url.origin);
@@ -117,9 +124,14 @@ function createRepositoryClient(
     const isDigest = name.includes(':');
     const wanted = isDigest ? `${kind.slice(0, -1)} ${name}` : `tag ${quote(name)}`;
     for (let [received, resumes] = [0, 0]; ; resumes++) {
-      const { statusCode, headers, body } = await get(`${kind}/${name}`, wanted, received > 0 ? `bytes=${received}-` : undefined);
+      const { statusCode, headers, body } = await get(
+        `${kind}/${name}`,
+        wanted,
+        received > 0 ? `bytes=${received}-` : undefined,
+      );
       // A server may ignore the range. The digest reveals a wrong one.
-      let position = statusCode === 206 ? Number(/\d+/.exec(String(headers['content-range']))?.[0] ?? received) : 0;
+      let position =
+        statusCode === 206 ? Number(/\d+/.exec(String(headers['content-range']))?.[0] ?? received) : 0;
       try {
         for await (const chunk of body as Bytes) {
           const fresh = chunk.subarray(Math.max(0, received - position));
@@ -131,7 +143,11 @@ function createRepositoryClient(
       } catch (cause) {
         // A tag can name another manifest by now.
         if (!isDigest || resumes === MAX_RESUMES)
-          throw new PluginError(`the download of ${wanted} is truncated (${describeError(cause)})`, 'try again', { cause });
+          throw new PluginError(
+            `the download of ${wanted} is truncated (${describeError(cause)})`,
+            'try again',
+            { cause },
+          );
       }
       await delay(RESUME_DELAY_MS);
     }
@@ -139,23 +155,40 @@ function createRepositoryClient(
 }
 
 /** Answers the `WWW-Authenticate` headers of `url` with the value for `Authorization`. */
-async function authorize(transport: RegistryTransport, url: URL, headers: string | string[] | undefined, account: Account): Promise<string | undefined> {
+async function authorize(
+  transport: RegistryTransport,
+  url: URL,
+  headers: string | string[] | undefined,
+  account: Account,
+): Promise<string | undefined> {
   const { registry, repository, credentials: login } = account;
   const basic = login && `Basic ${Buffer.from(`${login.username}:${login.secret}`).toString('base64')}`;
   const challenges = parseChallenges(headers);
   const bearer = challenges.get('bearer');
   if (bearer === undefined) {
     if (challenges.size === 0 || challenges.has('basic')) return basic;
-    throw new PluginError(`${registry} asks for a login by ${quote([...challenges.keys()].join(', '))}; expected bearer or basic`);
+    throw new PluginError(
+      `${registry} asks for a login by ${quote([...challenges.keys()].join(', '))}; expected bearer or basic`,
+    );
   }
   const realm = URL.parse(bearer.get('realm') ?? '');
   if (realm === null || !['https:', url.protocol].includes(realm.protocol))
-    throw new PluginError(`${registry} names the token service ${quote(bearer.get('realm') ?? '')}, which is not an HTTPS URL`);
+    throw new PluginError(
+      `${registry} names the token service ${quote(bearer.get('realm') ?? '')}, which is not an HTTPS URL`,
+    );
   const service = bearer.get('service') ?? '';
-  const scopes = [...new Set([...(bearer.get('scope')?.match(/\S+/g) ?? []), `repository:${repository}:pull`])];
+  const scopes = [
+    ...new Set([...(bearer.get('scope')?.match(/\S+/g) ?? []), `repository:${repository}:pull`]),
+  ];
   let response: RegistryResponse;
   if (login?.username === TOKEN_USER) {
-    const grant = { service, scope: scopes.join(' '), grant_type: 'refresh_token', refresh_token: login.secret, client_id: 'runtime-enforcer' };
+    const grant = {
+      service,
+      scope: scopes.join(' '),
+      grant_type: 'refresh_token',
+      refresh_token: login.secret,
+      client_id: 'runtime-enforcer',
+    };
     response = await transport.send(realm, { form: new URLSearchParams(grant) });
   } else {
     realm.searchParams.set('service', service);
@@ -163,18 +196,28 @@ async function authorize(transport: RegistryTransport, url: URL, headers: string
     response = await transport.send(realm, { authorizations: new Map([[realm.origin, basic]]) });
   }
   if (response.statusCode !== 200) throw await toError(response, 'token service', account);
-  const answer = unchecked<Record<'token' | 'access_token', string>>(await readJson(response.body, `the response of ${realm.host}`));
+  const answer = unchecked<Record<'token' | 'access_token', string>>(
+    await readJson(response.body, `the response of ${realm.host}`),
+  );
   return `Bearer ${textOf(answer.token) || textOf(answer.access_token)}`;
 }
 
-async function toError({ statusCode, headers, body, url }: RegistryResponse, wanted: string, { registry, repository, credentials }: Account): Promise<PluginError> {
+async function toError(
+  { statusCode, headers, body, url }: RegistryResponse,
+  wanted: string,
+  { registry, repository, credentials }: Account,
+): Promise<PluginError> {
   const answer = await readJson(body, 'the error').catch(() => undefined);
   const [error] = listOf(unchecked<{ errors: { message: string }[] }>(answer).errors);
   const detail = `HTTP ${statusCode}${error === undefined ? '' : `, ${quote(textOf(error.message))}`}`;
   if (statusCode === 404)
-    return new PluginError(`${registry} has no ${wanted} for ${repository} (${detail})`, 'check the name, and that the image was pushed');
+    return new PluginError(
+      `${registry} has no ${wanted} for ${repository} (${detail})`,
+      'check the name, and that the image was pushed',
+    );
   if (statusCode === 429) {
-    const wait = headers['retry-after'] === undefined ? '' : `, Retry-After ${quote(String(headers['retry-after']))}`;
+    const wait =
+      headers['retry-after'] === undefined ? '' : `, Retry-After ${quote(String(headers['retry-after']))}`;
     return new PluginError(
       `${url.host} limits the rate of requests (${detail}${wait})`,
       `try again later, run docker login ${registry} for a higher limit, or pass --registry-mirror`,
@@ -185,5 +228,8 @@ async function toError({ statusCode, headers, body, url }: RegistryResponse, wan
     credentials === undefined
       ? `requires a login for ${repository}, and none is stored`
       : `rejected the credentials of ${quote(credentials.username)} from ${credentials.source}`;
-  return new PluginError(`${registry} ${problem} (${detail})`, `check the name of the repository, and run: docker login ${registry}`);
+  return new PluginError(
+    `${registry} ${problem} (${detail})`,
+    `check the name of the repository, and run: docker login ${registry}`,
+  );
 }

@@ -23,7 +23,10 @@ export function createScratchFile(maxGib = MAX_GIB): ScratchFile {
   return {
     append(bytes) {
       if (size + bytes.length > maxGib * 2 ** 30)
-        throw new PluginError(`the temporary file exceeds the limit of ${maxGib} GiB`, 'pass an uncompressed archive as a file');
+        throw new PluginError(
+          `the temporary file exceeds the limit of ${maxGib} GiB`,
+          'pass an uncompressed archive as a file',
+        );
       try {
         writeFileSync(file, bytes);
       } catch (cause) {

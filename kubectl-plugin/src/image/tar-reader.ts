@@ -54,11 +54,16 @@ export async function* readTar(bytes: Bytes): AsyncGenerator<TarMember> {
         continue;
       }
       const header = toHeader(block, flag, records);
-      for (let isExtended = flag === 'S' && block[482] !== 0; isExtended; ) isExtended = (await input.read(BLOCK_BYTES))[504] !== 0;
+      for (let isExtended = flag === 'S' && block[482] !== 0; isExtended;)
+        isExtended = (await input.read(BLOCK_BYTES))[504] !== 0;
       const end = input.offset + header.size;
       const sparse = await readSparseStart(input, block, flag, records);
       const contentEnd = Math.min(end, input.offset + (sparse?.leadingBytes ?? Infinity));
-      yield { header: { ...header, size: sparse?.size ?? header.size }, offset: input.offset, content: input.until(contentEnd) };
+      yield {
+        header: { ...header, size: sparse?.size ?? header.size },
+        offset: input.offset,
+        content: input.until(contentEnd),
+      };
       if (!(await input.skipTo(end))) throw truncated();
       records = new Map();
     }
@@ -87,8 +92,12 @@ async function readHeader(input: Input): Promise<Buffer | undefined> {
 
 function toHeader(block: Buffer, flag: string, records: ReadonlyMap<string, string>): TarHeader {
   const isStar = block.toString('latin1', 508) === 'tar\0';
-  const prefix = block.toString('latin1', 257, 263) === 'ustar\0' ? textIn(block, 345, isStar ? 131 : 155) : '';
-  const name = records.get('GNU.sparse.name') ?? records.get('path') ?? `${prefix && `${prefix}/`}${textIn(block, 0, 100)}`;
+  const prefix =
+    block.toString('latin1', 257, 263) === 'ustar\0' ? textIn(block, 345, isStar ? 131 : 155) : '';
+  const name =
+    records.get('GNU.sparse.name') ??
+    records.get('path') ??
+    `${prefix && `${prefix}/`}${textIn(block, 0, 100)}`;
   const isOldDirectory = flag === '\0' && name.endsWith('/');
   const size = records.has('size') ? parseDecimal(records.get('size')) : numberIn(block, 124, 12);
   return {
@@ -101,14 +110,28 @@ function toHeader(block: Buffer, flag: string, records: ReadonlyMap<string, stri
 }
 
 /** The size of a sparse file, and how much of it precedes the first hole. Undefined for any other member. */
-async function readSparseStart(input: Input, block: Buffer, flag: string, records: ReadonlyMap<string, string>) {
+async function readSparseStart(
+  input: Input,
+  block: Buffer,
+  flag: string,
+  records: ReadonlyMap<string, string>,
+) {
   const size = records.get('GNU.sparse.realsize') ?? records.get('GNU.sparse.size');
   const start = (offset: number, length: number) => (offset === 0 ? length : 0);
-  if (flag === 'S') return { size: numberIn(block, 483, 12), leadingBytes: start(numberIn(block, 386, 12), numberIn(block, 398, 12)) };
+  if (flag === 'S')
+    return {
+      size: numberIn(block, 483, 12),
+      leadingBytes: start(numberIn(block, 386, 12), numberIn(block, 398, 12)),
+    };
   if (size === undefined) return undefined;
   const [offset = records.get('GNU.sparse.offset'), length = records.get('GNU.sparse.numbytes')] =
-    records.get('GNU.sparse.major') === '1' ? await readSparseMap(input) : (records.get('GNU.sparse.map')?.split(',') ?? []);
-  return { size: parseDecimal(size), leadingBytes: start(parseDecimal(offset ?? '0'), parseDecimal(length ?? '0')) };
+    records.get('GNU.sparse.major') === '1'
+      ? await readSparseMap(input)
+      : (records.get('GNU.sparse.map')?.split(',') ?? []);
+  return {
+    size: parseDecimal(size),
+    leadingBytes: start(parseDecimal(offset ?? '0'), parseDecimal(length ?? '0')),
+  };
 }
 
 /** Format 1.0 starts the content with lines: the number of regions, then the offset and the length of each. */
@@ -125,7 +148,7 @@ async function readSparseMap(input: Input): Promise<readonly string[]> {
 /** Each record is `LENGTH KEY=VALUE\n`. Of a sparse file's repeated keys, the first counts. */
 function parsePaxRecords(data: Buffer): ReadonlyMap<string, string> {
   const records = new Map<string, string>();
-  for (let at = 0; at < data.length; ) {
+  for (let at = 0; at < data.length;) {
     const space = data.indexOf(' ', at);
     const end = at + parseDecimal(data.toString('latin1', at, space));
     const equals = data.indexOf('=', space);
@@ -146,7 +169,8 @@ function textIn(block: Buffer, start: number, length: number): string {
 
 /** Octal digits, or big-endian bytes after a set top bit. */
 function numberIn(block: Buffer, start: number, length: number): number {
-  if (block[start] === 0x80) return block.subarray(start + 1, start + length).reduce((sum, byte) => sum * 256 + byte, 0);
+  if (block[start] === 0x80)
+    return block.subarray(start + 1, start + length).reduce((sum, byte) => sum * 256 + byte, 0);
   const [, digits] = /^[ \0]*([0-7]*)[ \0]*$/.exec(block.toString('latin1', start, start + length)) ?? [];
   if (digits === undefined) throw invalid();
   return Number.parseInt(`0${digits}`, 8);

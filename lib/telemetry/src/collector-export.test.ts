@@ -15,7 +15,12 @@ const POLL = { timeout: 60_000 };
 const HOST = 'collector.invalid';
 const validity = { now: new Date(), validForMs: 3_600_000 };
 const authority = await createAuthority({ commonName: 'ca', ...validity });
-const pair = await issueCertificate(authority, { commonName: HOST, dnsNames: [HOST], usages: ['server'], ...validity });
+const pair = await issueCertificate(authority, {
+  commonName: HOST,
+  dnsNames: [HOST],
+  usages: ['server'],
+  ...validity,
+});
 const directory = await mkdtemp(join(tmpdir(), 'collector-export-'));
 const caFile = join(directory, 'ca.crt');
 await writeFile(caFile, authority.certificate);
@@ -24,7 +29,8 @@ afterAll(async () => await rm(directory, { recursive: true }));
 /** Opens an export with these variables, and sends one record. */
 async function exportWith(endpoint: string, environment: NodeJS.ProcessEnv) {
   const lines: string[] = [];
-  const note = (fields: object, message: string): void => void lines.push(`${message} ${JSON.stringify(fields)}`);
+  const note = (fields: object, message: string): void =>
+    void lines.push(`${message} ${JSON.stringify(fields)}`);
   const variables = { OTEL_EXPORTER_OTLP_ENDPOINT: endpoint, OTEL_BLRP_SCHEDULE_DELAY: '1', ...environment };
   const collector = await openCollectorExport({
     settings: readOtlpOptions(() => undefined, variables) ?? expect.unreachable(),
@@ -55,7 +61,11 @@ async function startProxy(server: string) {
 describe.each(OTLP_PROTOCOLS)('an export by %s', (protocol) => {
   const common = { OTEL_EXPORTER_OTLP_PROTOCOL: protocol, OTEL_EXPORTER_OTLP_HEADERS: 'key=secret' };
   async function behindProxy(answer: Parameters<typeof startFakeCollector>[1]) {
-    const server = await startFakeCollector(protocol, answer, { cert: pair.certificate, key: pair.key, maxVersion: 'TLSv1.2' });
+    const server = await startFakeCollector(protocol, answer, {
+      cert: pair.certificate,
+      key: pair.key,
+      maxVersion: 'TLSv1.2',
+    });
     onTestFinished(() => server.stop());
     const { tunnels, HTTPS_PROXY } = await startProxy(server.url);
     return { tunnels, environment: { ...common, HTTPS_PROXY, OTEL_EXPORTER_OTLP_CERTIFICATE: caFile } };
@@ -71,7 +81,10 @@ describe.each(OTLP_PROTOCOLS)('an export by %s', (protocol) => {
 
   it('sends a record at most once through the proxy', async () => {
     const { environment } = await behindProxy(() => 'cut');
-    const { exporter } = await exportWith(`https://${HOST}`, { ...environment, RUNTIME_ENFORCER_OTLP_DELIVERY: 'at-most-once' });
+    const { exporter } = await exportWith(`https://${HOST}`, {
+      ...environment,
+      RUNTIME_ENFORCER_OTLP_DELIVERY: 'at-most-once',
+    });
     await expect.poll(() => exporter?.counts().lost.unconfirmed.records, POLL).toBe(1);
   });
 
@@ -93,7 +106,11 @@ describe.each(OTLP_PROTOCOLS)('an export by %s', (protocol) => {
 it.each([
   ['no-port', {}, 'export is disabled: invalid setting .*is invalid for grpc'],
   [`${HOST}:1`, { HTTPS_PROXY: 'socks5://127.0.0.1:1' }, 'export is disabled: invalid setting .*the proxy'],
-  ['127.0.0.1:1', { OTEL_EXPORTER_OTLP_CERTIFICATE: directory }, 'the certificate files for the collector are invalid'],
+  [
+    '127.0.0.1:1',
+    { OTEL_EXPORTER_OTLP_CERTIFICATE: directory },
+    'the certificate files for the collector are invalid',
+  ],
   ['127.0.0.1:1', { OTEL_EXPORTER_OTLP_TIMEOUT: '1s' }, 'ignoring an invalid OpenTelemetry setting'],
 ])('logs and reports the invalid setting of %s with %j', async (endpoint, environment, message) => {
   const { isMisconfigured, log } = await exportWith(endpoint, environment);

@@ -37,7 +37,8 @@ export async function openCollectorExport(options: {
     const exporter = createLogExport({ target: { ...settings, ...(tls && { tls }) }, scope, resource, log });
     return {
       exporter,
-      isMisconfigured: () => settings.ignored !== undefined || (tls !== undefined && tls.current() === undefined),
+      isMisconfigured: () =>
+        settings.ignored !== undefined || (tls !== undefined && tls.current() === undefined),
       async stop(timeoutMs) {
         await exporter.stop(timeoutMs);
         tls?.stop();
@@ -60,6 +61,9 @@ async function openTlsFiles(
     ...(clientKeyFile !== undefined && { key: clientKeyFile }),
   };
   return await createTlsFromFiles(files, (err) =>
-    log.error({ err }, 'the certificate files for the collector are invalid; the last valid ones stay in use, if any'),
+    log.error(
+      { err },
+      'the certificate files for the collector are invalid; the last valid ones stay in use, if any',
+    ),
   );
 }

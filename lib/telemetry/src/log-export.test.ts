@@ -206,10 +206,13 @@ describe('a collector over HTTP', () => {
 });
 
 describe('an endpoint', () => {
-  it.each(['collector:4317', 'http://collector:4317', 'https://collector.ns.svc:4317/', '[::1]:4317', 'https://collector'])(
-    'for gRPC may be %s',
-    (endpoint) => expect(() => usesTls({ protocol: 'grpc', endpoint })).not.toThrow(),
-  );
+  it.each([
+    'collector:4317',
+    'http://collector:4317',
+    'https://collector.ns.svc:4317/',
+    '[::1]:4317',
+    'https://collector',
+  ])('for gRPC may be %s', (endpoint) => expect(() => usesTls({ protocol: 'grpc', endpoint })).not.toThrow());
   it.each(['', 'collector', 'unix:/x', 'c:65536', 'collector:4317/v1/logs', 'a b:1', 'ftp://c:1'])(
     'for gRPC may not be %j',
     (endpoint) => expect(() => usesTls({ protocol: 'grpc', endpoint })).toThrow(/expected HOST:PORT/),

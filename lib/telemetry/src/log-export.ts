@@ -66,7 +66,8 @@ export function createLogExport(options: {
   const exporter = createOtlpExporter(target, timeoutMs ?? EXPORT_TIMEOUT_MS);
   if (target.headers !== undefined && !usesTls(target))
     log.warn({ endpoint }, 'the headers for the collector travel without TLS; use an https URL');
-  const remedy = target.isTlsByPort && 'port 443 selects TLS; for a collector without it, write http://HOST:443';
+  const remedy =
+    target.isTlsByPort && 'port 443 selects TLS; for a collector without it, write http://HOST:443';
   let lastError = '';
   const none = (): { records: number; occurrences: number } => ({ records: 0, occurrences: 0 });
   const exported = none();
@@ -96,7 +97,11 @@ export function createLogExport(options: {
       const problem = describeProblem(outcome);
       if (problem === lastError) return;
       if (problem === '') log.info({ endpoint }, 'sending records to the collector works again');
-      else log.warn({ endpoint, problem, ...(outcome.kind === 'retryable' && { remedy }) }, WARNINGS[outcome.kind]);
+      else
+        log.warn(
+          { endpoint, problem, ...(outcome.kind === 'retryable' && { remedy }) },
+          WARNINGS[outcome.kind],
+        );
       lastError = problem;
     },
   });

@@ -31,7 +31,9 @@ const MAX_MESSAGE_CHARACTERS = 500;
 
 /** @throws Error that names the expected form, if the endpoint is invalid for its protocol */
 export function usesTls({ protocol, endpoint, tls }: OtlpTarget): boolean {
-  return protocol === 'grpc' ? grpcAddress(endpoint).isSecure || tls !== undefined : httpUrl(endpoint).protocol === 'https:';
+  return protocol === 'grpc'
+    ? grpcAddress(endpoint).isSecure || tls !== undefined
+    : httpUrl(endpoint).protocol === 'https:';
 }
 
 /**
@@ -58,7 +60,8 @@ export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpE
         if (request === undefined) throw new Error('the records cannot be encoded');
         if (isStale) disconnect();
         const material = target.tls === undefined ? {} : target.tls.current();
-        if (material === undefined) return { kind: 'retryable', error: new Error('the certificate files are invalid') };
+        if (material === undefined)
+          return { kind: 'retryable', error: new Error('the certificate files are invalid') };
         transport ??= createTransport(target, isSecure ? contextOptions(material) : undefined, timeoutMs);
         const result = await transport.send(request);
         if (result.kind === 'answered') return parseResponse(result.body);
@@ -76,9 +79,19 @@ export function createOtlpExporter(target: OtlpTarget, timeoutMs: number): OtlpE
   };
 }
 
-function createTransport(target: OtlpTarget, tls: SecureContextOptions | undefined, timeoutMs: number): OtlpTransport {
+function createTransport(
+  target: OtlpTarget,
+  tls: SecureContextOptions | undefined,
+  timeoutMs: number,
+): OtlpTransport {
   const { protocol, endpoint, proxy, headers = {}, compression = 'none' } = target;
-  const options = { tls, proxy: proxy === undefined ? undefined : new URL(proxy), headers, compression, timeoutMs };
+  const options = {
+    tls,
+    proxy: proxy === undefined ? undefined : new URL(proxy),
+    headers,
+    compression,
+    timeoutMs,
+  };
   if (protocol === 'grpc') return createGrpcTransport(grpcAddress(endpoint).address, options);
   const url = httpUrl(endpoint);
   if (url.pathname === '/' && !target.isExactUrl) url.pathname = LOGS_PATH;
@@ -107,7 +120,8 @@ function contextOptions({ authorities, certificate, key }: TlsMaterial): SecureC
 }
 
 function grpcAddress(endpoint: string): { readonly address: string; readonly isSecure: boolean } {
-  const [, scheme, host, given] = /^(?:(https?):\/\/)?(\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+)(?::([0-9]{1,5}))?\/?$/.exec(endpoint) ?? [];
+  const [, scheme, host, given] =
+    /^(?:(https?):\/\/)?(\[[0-9a-fA-F:.]+\]|[^\s:/[\]]+)(?::([0-9]{1,5}))?\/?$/.exec(endpoint) ?? [];
   const port = Number(given ?? { http: 80, https: 443 }[scheme ?? '']);
   if (host === undefined || !(port >= 1 && port <= MAX_PORT)) {
     throw new Error(

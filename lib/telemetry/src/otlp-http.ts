@@ -36,7 +36,8 @@ export function createHttpTransport(url: URL, options: TransportOptions): OtlpTr
       let hasConnected = false;
       request.on('socket', (socket) => {
         // The socket of a tunnel has finished its handshake.
-        if (request.reusedSocket || ('authorized' in socket && socket.authorized === true)) hasConnected = true;
+        if (request.reusedSocket || ('authorized' in socket && socket.authorized === true))
+          hasConnected = true;
         else socket.once(tls === undefined ? 'connect' : 'secureConnect', () => (hasConnected = true));
       });
       request.on('response', (response) => resolve(readResponse(response)));

@@ -58,7 +58,10 @@ describe('the OTLP export', () => {
   });
 
   it('is refused with an unknown delivery', () => {
-    expect(read({}, { ...ENVIRONMENT, RUNTIME_ENFORCER_OTLP_DELIVERY: 'once' })).toHaveProperty('problem', expect.stringContaining('at-most-once'));
+    expect(read({}, { ...ENVIRONMENT, RUNTIME_ENFORCER_OTLP_DELIVERY: 'once' })).toHaveProperty(
+      'problem',
+      expect.stringContaining('at-most-once'),
+    );
   });
 
   it('is turned off by an empty flag', () => {
@@ -97,7 +100,15 @@ describe('the OTLP export', () => {
     ['grpc', 'https://collector.ns.svc.cluster.local:4317', undefined],
     ['http/protobuf', 'http://collector.ns.svc:4318', undefined],
   ])('sends %s to %s through the proxy %s', (protocol, endpoint, proxy) => {
-    const environment = { HTTPS_PROXY: 'secure:1', http_proxy: 'http://plain:1', NO_PROXY: '.direct.example' };
-    expect(read({ 'otlp-endpoint': endpoint, 'otlp-protocol': protocol }, environment)).toEqual({ endpoint, protocol, proxy });
+    const environment = {
+      HTTPS_PROXY: 'secure:1',
+      http_proxy: 'http://plain:1',
+      NO_PROXY: '.direct.example',
+    };
+    expect(read({ 'otlp-endpoint': endpoint, 'otlp-protocol': protocol }, environment)).toEqual({
+      endpoint,
+      protocol,
+      proxy,
+    });
   });
 });

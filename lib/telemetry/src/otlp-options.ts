@@ -75,7 +75,9 @@ export function readOtlpOptions(
   const asked = read('otlp-protocol') ?? 'grpc';
   const protocol = OTLP_PROTOCOLS.find((known) => known === asked);
   if (protocol === undefined) {
-    return { problem: `--otlp-protocol ${JSON.stringify(asked)} is not known; expected ${OTLP_PROTOCOLS.join(' or ')}` };
+    return {
+      problem: `--otlp-protocol ${JSON.stringify(asked)} is not known; expected ${OTLP_PROTOCOLS.join(' or ')}`,
+    };
   }
   const caFile = read('otlp-ca-cert');
   const clientCertificateFile = read('otlp-client-cert');
@@ -85,7 +87,9 @@ export function readOtlpOptions(
   }
   const delivery = readKeyword(environment, DELIVERY_VARIABLE);
   if (delivery !== '' && delivery !== 'at-least-once' && delivery !== 'at-most-once') {
-    return { problem: `${DELIVERY_VARIABLE} ${JSON.stringify(delivery)} is not known; expected at-least-once or at-most-once` };
+    return {
+      problem: `${DELIVERY_VARIABLE} ${JSON.stringify(delivery)} is not known; expected at-least-once or at-most-once`,
+    };
   }
   const insecure = readKeyword(environment, exporterVariable(environment, 'INSECURE'));
   const isBare = !given.includes('://');
@@ -94,7 +98,9 @@ export function readOtlpOptions(
   const endpoint = isTlsByPort || isTlsByVariable ? `https://${given}` : given;
   const proxy = proxyFor(endpoint, protocol, environment);
   if (proxy !== undefined && URL.parse(proxy)?.protocol !== 'http:')
-    return { problem: 'the proxy for the collector is invalid: expected an http URL in HTTPS_PROXY or HTTP_PROXY' };
+    return {
+      problem: 'the proxy for the collector is invalid: expected an http URL in HTTPS_PROXY or HTTP_PROXY',
+    };
   return {
     ...readOtelSettings(environment),
     endpoint,
@@ -110,9 +116,15 @@ export function readOtlpOptions(
 }
 
 /** As in Go, gRPC takes HTTPS_PROXY also without TLS. */
-function proxyFor(endpoint: string, protocol: OtlpProtocol, environment: Readonly<NodeJS.ProcessEnv>): string | undefined {
+function proxyFor(
+  endpoint: string,
+  protocol: OtlpProtocol,
+  environment: Readonly<NodeJS.ProcessEnv>,
+): string | undefined {
   const url = URL.parse(protocol === 'grpc' ? `https://${endpoint.replace(/^https?:\/\//, '')}` : endpoint);
-  return url === null || CLUSTER_HOST.test(url.hostname) ? undefined : proxyFromEnvironment(url.href, environment);
+  return url === null || CLUSTER_HOST.test(url.hostname)
+    ? undefined
+    : proxyFromEnvironment(url.href, environment);
 }
 
 /** The variable for logs is a complete URL. The general one is a base for the paths of all signals. */

@@ -184,7 +184,10 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     'global.otel, with a URL without a port and a Secret that may be missing',
     { global: { otel: { endpoint: 'https://collector.example', caSecretName: 'ca' } } },
     (all) => [otlp('ENDPOINT')(all), fieldsOf('DaemonSet', 'secret')(all)],
-    [['https://collector.example'], expect.arrayContaining([expect.objectContaining({ secretName: 'ca', optional: true })])],
+    [
+      ['https://collector.example'],
+      expect.arrayContaining([expect.objectContaining({ secretName: 'ca', optional: true })]),
+    ],
   ],
   [
     'telemetry.externalCollector.endpoint, with a path',

@@ -28,15 +28,25 @@ describe('values', () => {
       { telemetry: { collectorStrategy: 'external' } },
       'telemetry.externalCollector.endpoint: name the collector',
     ],
-    ['a gRPC endpoint with a path', { global: { otel: { endpoint: 'https://c/v1/logs' } } }, 'is invalid for grpc'],
+    [
+      'a gRPC endpoint with a path',
+      { global: { otel: { endpoint: 'https://c/v1/logs' } } },
+      'is invalid for grpc',
+    ],
     [
       'an HTTP endpoint that is no URL',
-      { global: { otel: { endpoint: 'c:4318' } }, telemetry: { externalCollector: { protocol: 'http/protobuf' } } },
+      {
+        global: { otel: { endpoint: 'c:4318' } },
+        telemetry: { externalCollector: { protocol: 'http/protobuf' } },
+      },
       'expected a URL such as',
     ],
     [
       'an invalid header',
-      { global: { otel: { endpoint: 'c:1' } }, telemetry: { externalCollector: { headers: { 'api key': 'x' } } } },
+      {
+        global: { otel: { endpoint: 'c:1' } },
+        telemetry: { externalCollector: { headers: { 'api key': 'x' } } },
+      },
       'externalCollector.headers: "api key" is invalid',
     ],
     [

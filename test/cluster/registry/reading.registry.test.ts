@@ -185,10 +185,13 @@ describe('behind a gateway', () => {
       get(`http://${open}${url}`, { headers }, (answer: IncomingMessage) => {
         response.writeHead(answer.statusCode ?? 502, answer.headers);
         if (Number(answer.headers['content-length']) < 200_000 || ++breaks > 2) answer.pipe(response);
-        else answer.once('data', (chunk: Buffer) => {
-          answer.destroy();
-          response.write(chunk.subarray(0, breaks * 1_000), () => setTimeout(() => response.destroy(), 500));
-        });
+        else
+          answer.once('data', (chunk: Buffer) => {
+            answer.destroy();
+            response.write(chunk.subarray(0, breaks * 1_000), () =>
+              setTimeout(() => response.destroy(), 500),
+            );
+          });
       });
     });
     expect(await run(`${GENERATE} ${host}/shop:1.0`)).toContain(SERVER);
@@ -199,7 +202,12 @@ describe('behind a gateway', () => {
     let openAtMs: number | undefined;
     const host = await serve(({ url = '' }, response) => {
       openAtMs ??= performance.now() + 2_900;
-      response.writeHead(performance.now() < openAtMs ? 429 : 307, { 'retry-after': '3', location: `http://${open}${url}` }).end();
+      response
+        .writeHead(performance.now() < openAtMs ? 429 : 307, {
+          'retry-after': '3',
+          location: `http://${open}${url}`,
+        })
+        .end();
     });
     expect(await run(`${GENERATE} ${host}/shop:1.0`)).toContain(SERVER);
   });

@@ -140,7 +140,11 @@ it('counts exactly when a batch exceeds its message size', async () => {
 
 it('receives the waiting records when missing certificate files appear', async () => {
   const late = join(directory, 'late');
-  const files = { authorities: join(late, 'ca.crt'), certificate: join(late, 'tls.crt'), key: join(late, 'tls.key') };
+  const files = {
+    authorities: join(late, 'ca.crt'),
+    certificate: join(late, 'tls.crt'),
+    key: join(late, 'tls.key'),
+  };
   const tls = await createTlsFromFiles(files, silent, 50);
   stops.push(() => tls.stop());
   const logExport = exportWith(tls);

@@ -4,7 +4,10 @@ import { BlockList, isIP } from 'node:net';
  * Returns the proxy URL for a server by kubectl's rules (golang.org/x/net/http/httpproxy): HTTPS_PROXY or
  * HTTP_PROXY by scheme, except for loopback addresses and entries of NO_PROXY.
  */
-export function proxyFromEnvironment(server: string, environment: Readonly<NodeJS.ProcessEnv>): string | undefined {
+export function proxyFromEnvironment(
+  server: string,
+  environment: Readonly<NodeJS.ProcessEnv>,
+): string | undefined {
   if (!URL.canParse(server)) return undefined;
   const { protocol, hostname, port } = new URL(server);
   const isSecure = protocol === 'https:';

@@ -27,6 +27,11 @@ const MAX_DEPTH = 32;
 const MAX_ALIAS_FACTOR = 100;
 /** Indentation, list markers and a key. Text copied from a web page has no-break spaces there. */
 const LINE_START = /^[- \u00a0]*(?:[\w"'][\w./"'-]*[ \u00a0]*:[ \u00a0]*)?/gm;
+/** Lines that cause syntax errors whose messages do not name them. */
+const FOREIGN_LINES = [
+  [/^```/m, 'remove the lines with ```, which belong to Markdown'],
+  [/^ *\/[/*] /m, 'JSON has no comments, and those of YAML start with #'],
+] as const;
 
 export interface YamlError extends Position {
   readonly message: string;
@@ -80,7 +85,7 @@ export function readYaml(content: Uint8Array): YamlResult {
   for (const document of composer.compose(new Parser(lines.addNewLine).parse(text), false, text.length)) {
     const [error] = document.errors;
     if (error !== undefined) {
-      errors.push({ ...position(error.pos[0]), ...syntaxProblem(error.message) });
+      errors.push({ ...position(error.pos[0]), ...syntaxProblem(error.message, text) });
       continue;
     }
     if (isEmpty(document.contents)) continue;
@@ -121,11 +126,17 @@ function isEmpty(contents: unknown): boolean {
   return contents === null || (isScalar(contents) && contents.value === null && !contents.source);
 }
 
-function syntaxProblem(message: string): Problem {
+function syntaxProblem(message: string, text: string): Problem {
   const expected = 'valid YAML';
   if (message.includes('call stack')) return { message: 'the nesting is too deep', expected };
-  const remedy = /\btabs?\b/i.test(message) ? { remedy: 'indent with spaces' } : {};
-  return { message: escapeUnprintable(message.replace(/\s+/g, ' ')), expected, ...remedy };
+  const remedy = /\btabs?\b/i.test(message)
+    ? 'indent with spaces'
+    : FOREIGN_LINES.find(([line]) => line.test(text))?.[1];
+  return {
+    message: escapeUnprintable(message.replace(/\s+/g, ' ')),
+    expected,
+    ...(remedy !== undefined && { remedy }),
+  };
 }
 
 function plainData(
