@@ -195,6 +195,9 @@ admission:
   unknownPolicy: warn
   exemptNamespaces:
     - cert-manager
+  exemptLabel:
+    users: []
+    groups: []
 
 certificates:
   mode: cert-manager-csi

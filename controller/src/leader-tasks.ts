@@ -1,8 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClusterPolicyStatus } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createMissingDriverReporter } from './certificates/missing-driver.ts';
+import { type ClusterPolicyLoop, createClusterPolicyLoop } from './cluster-policies/cluster-policy-loop.ts';
 import type { LeaderTask } from './leadership/leadership.ts';
 import type { ControllerMetrics } from './metrics.ts';
 import { createPromotion, type Promotion } from './promotion/promotion-loop.ts';
@@ -18,6 +20,7 @@ export interface LeaderTasksContext {
   readonly log: Logger;
   readonly metrics: ControllerMetrics;
   readonly reportsMissingDriver: boolean;
+  readonly exemptNamespaces: readonly string[];
   readonly status: Omit<StatusLoopOptions, 'client' | 'events' | 'log'>;
 }
 
@@ -28,13 +31,16 @@ export interface LeaderTasks {
   promotionDepth(): number;
   /** Undefined if this process is not the leader. */
   statusGauges(): StatusGauges | undefined;
+  /** Empty if this process is not the leader. */
+  clusterPolicyStatuses(): ReadonlyMap<string, ClusterPolicyStatus>;
 }
 
 export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
-  const { host, log, metrics, reportsMissingDriver, status } = context;
+  const { host, log, metrics, reportsMissingDriver, exemptNamespaces, status } = context;
   const { namespace, agentSelector } = status;
   let promotion: Promotion | undefined;
   let statusLoop: StatusLoop | undefined;
+  let clusterPolicies: ClusterPolicyLoop | undefined;
   return {
     create(client) {
       const events = createEventRecorder({
@@ -53,8 +59,17 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
       promotion = created;
       const loop = createStatusLoop({ ...status, client, events, log });
       statusLoop = loop;
+      const managing = createClusterPolicyLoop({ client, log, exemptNamespaces });
+      clusterPolicies = managing;
       return [
         created,
+        {
+          ...managing,
+          async stop() {
+            if (clusterPolicies === managing) clusterPolicies = undefined;
+            await managing.stop();
+          },
+        },
         ...(reportsMissingDriver
           ? [createMissingDriverReporter({ client, events, namespace, agentSelector, log })]
           : []),
@@ -78,5 +93,6 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
     },
     promotionDepth: () => promotion?.depth() ?? 0,
     statusGauges: () => statusLoop?.gauges(),
+    clusterPolicyStatuses: () => clusterPolicies?.statuses() ?? new Map(),
   };
 }

@@ -1,4 +1,5 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import type { ClusterPolicyStatus } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import type { LogExport } from '@runtime-enforcer/telemetry/log-export';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { AdmissionResult } from './admission/admission-server.ts';
@@ -73,6 +74,25 @@ export function createControllerMetrics({ isLeader, promotionDepth }: MetricsSou
       if (outcome === 'promoted') promotions.observe(durationMs / MS_PER_SECOND);
     },
   };
+}
+
+export function observeClusterPolicies(
+  registry: Registry,
+  statuses: () => ReadonlyMap<string, ClusterPolicyStatus>,
+): void {
+  new Gauge({
+    name: 'runtime_enforcer_cluster_policy_namespaces',
+    help: 'Namespaces that a cluster policy selects, by state: ready, transitioning, failed or overridden.',
+    labelNames: ['policy_name', 'state'],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const [name, status] of statuses()) {
+        for (const state of ['ready', 'transitioning', 'failed', 'overridden'] as const)
+          this.set({ policy_name: name, state }, status[`${state}Namespaces`]);
+      }
+    },
+  });
 }
 
 export function observeExportLosses(registry: Registry, exporter: Pick<LogExport, 'counts'>): void {

@@ -14,6 +14,7 @@ describe('readControllerOptions', () => {
     };
     expect(read([])).toEqual({
       logLevel: 'info',
+      exemptNamespaces: [],
       health: { host: '', port: 8081 },
       metrics: { address: undefined, secure: true, certificates: webhookCertificates },
       election: undefined,
@@ -68,6 +69,7 @@ describe('readControllerOptions', () => {
     const args = `--metrics-secure=false --metrics-cert-path m --metrics-cert-name n --health-probe-bind-address=
       --leader-elect=true --leader-elect-lease-duration 3s --leader-elect-renew-deadline 2s --leader-elect-retry-period 1s
       --webhook-cert-path w --webhook-cert-key k --webhook-bind-address [::1]:1 --log-level debug --kubeconfig c
+      --exempt-namespaces a,b
       --wp-status-reconciler-agent-grpc-port 2 --wp-status-reconciler-agent-label-selector a=b
       --wp-status-reconciler-agent-grpc-mtls-cert-dir d --wp-status-reconciler-agent-grpc-server-name s
       --generated-certificates-release r --generated-certificates-cluster-domain x
@@ -75,6 +77,7 @@ describe('readControllerOptions', () => {
     expect(read(args.split(/\s+/))).toMatchObject({
       kubeconfig: 'c',
       logLevel: 'debug',
+      exemptNamespaces: ['a', 'b'],
       health: undefined,
       metrics: { secure: false, certificates: { directory: 'm', names: { certificate: 'n' } } },
       election: { leaseMs: 3_000, renewDeadlineMs: 2_000, retryMs: 1_000 },

@@ -4,6 +4,7 @@ import {
   WORKLOAD_KINDS_FLAG,
   type WorkloadType,
 } from '@runtime-enforcer/api/resources/workload-type';
+import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import {
   CERTIFICATE_FILE_NAMES,
   type CertificateFileNames,
@@ -85,6 +86,10 @@ export const FLAGS = {
     help: 'action for a new pod whose policy does not exist',
     default: 'warn',
   },
+  'exempt-namespaces': {
+    value: 'NAME,...',
+    help: 'namespaces besides kube-system that a cluster policy selects only by name',
+  },
   'wp-status-reconciler-agent-grpc-port': { value: 'PORT', help: 'gRPC port of agents', default: '50051' },
   'wp-status-reconciler-update-interval': { value: 'TIME', help: 'policy status update interval (required)' },
   'wp-status-reconciler-agent-label-selector': {
@@ -144,6 +149,7 @@ export interface ControllerOptions {
     readonly shutdownDelayMs: number;
   };
   readonly reportsMissingDriver: boolean;
+  readonly exemptNamespaces: readonly string[];
   readonly status: {
     readonly intervalMs: number;
     readonly agentPort: number;
@@ -214,6 +220,7 @@ export function readControllerOptions(
       ),
     },
     reportsMissingDriver: flags.isTrue('report-missing-csi-driver'),
+    exemptNamespaces: flags.parse('exempt-namespaces', parseNamespaces),
     status: {
       intervalMs: flags.parse('wp-status-reconciler-update-interval', parseDurationMs),
       agentPort: flags.parse('wp-status-reconciler-agent-grpc-port', parsePort),
@@ -226,6 +233,11 @@ export function readControllerOptions(
     ...(podName && { podName }),
     ...(podNamespace && { podNamespace }),
   };
+}
+
+function parseNamespaces(text: string): readonly string[] {
+  const names = text === '' ? [] : text.split(',');
+  return names.every(isDnsLabel) ? names : expected('names of namespaces, separated by commas');
 }
 
 function readLeaseTimings(flags: ControllerFlags): LeaseTimings {

@@ -14,17 +14,18 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createMetricsEndpoint } from '@runtime-enforcer/telemetry/metrics-endpoint';
 import type { Admit } from './admission/admission-review.ts';
 import { createAdmissionServer } from './admission/admission-server.ts';
-import { reviewAllowLists } from './admission/allow-lists.ts';
 import { createKnownPolicies, type KnownPolicies } from './admission/known-policies.ts';
+import { createManagedPolicyAdmission } from './admission/managed-policy.ts';
 import { createNamespaceDefaultAdmission } from './admission/namespace-default.ts';
 import { createOwnerReferenceAdmission } from './admission/owner-reference.ts';
+import { createPolicyChangeAdmission, describeLabelLosses } from './admission/policy-changes.ts';
 import { createPolicyDeletionAdmission } from './admission/policy-deletion.ts';
 import { createPolicyLabelAdmission, type UnknownPolicyAction } from './admission/policy-label.ts';
 import { createPromoteLabelAdmission } from './admission/promote-label.ts';
 import { createLeaderTasks } from './leader-tasks.ts';
 import { createLeadership } from './leadership/leadership.ts';
 import { createMetricsAccess } from './metrics-access.ts';
-import { createControllerMetrics, observeExportLosses } from './metrics.ts';
+import { createControllerMetrics, observeClusterPolicies, observeExportLosses } from './metrics.ts';
 import type { CertificateLocation, ControllerOptions } from './options.ts';
 import { STATUS_SCOPE } from './status/policy-events.ts';
 import { createStatusMetrics } from './status/status-metrics.ts';
@@ -145,6 +146,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     log,
     metrics,
     reportsMissingDriver: options.reportsMissingDriver,
+    exemptNamespaces: options.exemptNamespaces,
     status: {
       namespace,
       ...asked,
@@ -154,6 +156,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
       ...(exporter && { emit: (event) => exporter.emit(event) }),
     },
   });
+  observeClusterPolicies(metrics.registry, () => tasks.clusterPolicyStatuses());
   const leadership = createLeadership({
     client,
     namespace,
@@ -194,6 +197,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
       ownNamespace: namespace,
       client,
       policies,
+      exemptNamespaces: options.exemptNamespaces,
       unknownPolicy,
       types: [...BUILT_IN_TYPES, ...customWorkloads],
     }),
@@ -215,13 +219,14 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
 /** All webhooks by their path in the chart's webhook configurations. */
 function createWebhooks(options: {
   readonly client: ApiClient;
-  readonly policies: Pick<KnownPolicies, 'exists' | 'defaultOf'>;
+  readonly policies: KnownPolicies;
+  readonly exemptNamespaces: readonly string[];
   readonly ownNamespace: string;
   readonly unknownPolicy: UnknownPolicyAction;
   readonly types: readonly WorkloadType[];
 }): ReadonlyMap<string, Admit> {
-  const { client, policies, ownNamespace, unknownPolicy, types } = options;
-  const defaults = { of: policies.defaultOf, ownNamespace };
+  const { client, policies, ownNamespace, exemptNamespaces, unknownPolicy, types } = options;
+  const implicit = { implicitIn: policies.implicitIn, ownNamespace };
   return new Map([
     [
       '/mutate-runtimeenforcer-kubewarden-io-v1alpha1-workloadpolicyproposal',
@@ -233,15 +238,17 @@ function createWebhooks(options: {
     ],
     [
       '/validate-runtimeenforcer-kubewarden-io-v1alpha1-workloadpolicy',
-      createPolicyDeletionAdmission(client, types, defaults),
+      createPolicyDeletionAdmission(client, types, implicit),
     ],
-    ['/mutate-namespace-default', createNamespaceDefaultAdmission(defaults)],
-    ['/validate-allow-lists', (request) => Promise.resolve(reviewAllowLists(request))],
+    ['/mutate-namespace-default', createNamespaceDefaultAdmission(implicit)],
+    ['/mutate-managed-policy', createManagedPolicyAdmission({ client, policies, exemptNamespaces })],
+    ['/validate-allow-lists', createPolicyChangeAdmission(policies)],
     [
       '/validate-policy-label',
       createPolicyLabelAdmission({
         unknownPolicy,
-        policyExists: async (namespace, name, signal) => await policies.exists(namespace, name, signal),
+        policyExists: policies.exists,
+        describeLosses: (change, signal) => describeLabelLosses(policies, change, signal),
       }),
     ],
   ]);

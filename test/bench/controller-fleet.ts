@@ -215,7 +215,7 @@ export async function order(child: ChildProcess, what: AgentsOrder): Promise<voi
   if (answer !== 'done') throw new Error(`agents, ${what.kind}: ${String(answer)}`);
 }
 
-async function eachAtOnce(count: number, work: (index: number) => Promise<void>): Promise<void> {
+export async function eachAtOnce(count: number, work: (index: number) => Promise<void>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
     while (next < count) await work(next++);

@@ -112,7 +112,7 @@ async function promotionDelay(
 }
 
 /** Requests that change something, other than leases, that the API server has answered so far. */
-async function writes(plane: ControlPlane): Promise<number> {
+export async function writes(plane: ControlPlane): Promise<number> {
   const text = await metricsText(plane);
   let sum = 0;
   for (const line of text.split('\n')) {

@@ -56,6 +56,8 @@ const BARS: Readonly<Record<string, Bar>> = {
   'controller.violation_to_status_p99_ms': { bound: 'at most', must: 3_000, goal: 1_500 },
   'controller.idle_writes_per_minute': { bound: 'at most', must: 0 },
   'controller.storm_writes_per_minute': { bound: 'at most', must: 600 },
+  'cluster_policy.mode_change_s': { bound: 'at most', must: 30 },
+  'cluster_policy.idle_writes_per_minute': { bound: 'at most', must: 0 },
   'plugin.help_ms': { bound: 'at most', must: 250, goal: 100 },
   'plugin.list_ms': { bound: 'at most', must: 500, goal: 150 },
   'plugin.complete_ms': { bound: 'at most', must: 400, goal: 200 },

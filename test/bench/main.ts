@@ -39,6 +39,7 @@ const BENCHES: readonly {
     load: async () => (await import('./violation-log.ts')).benchViolationLog,
   },
   { name: 'controller', load: async () => (await import('./controller.ts')).benchController },
+  { name: 'cluster-policy', load: async () => (await import('./cluster-policy.ts')).benchClusterPolicy },
   {
     name: 'agent-growth',
     partOf: 'growth',

@@ -1,5 +1,9 @@
 import { startMetrics } from '@runtime-enforcer/agent/base/metrics';
-import { createControllerMetrics, observeExportLosses } from '@runtime-enforcer/controller/metrics';
+import {
+  createControllerMetrics,
+  observeClusterPolicies,
+  observeExportLosses,
+} from '@runtime-enforcer/controller/metrics';
 import { createStatusMetrics } from '@runtime-enforcer/controller/status/status-metrics';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
@@ -35,6 +39,7 @@ export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly 
     controller: registeredBy(() => {
       const { registry } = createControllerMetrics(UNREAD);
       createStatusMetrics(registry, UNREAD);
+      observeClusterPolicies(registry, UNREAD);
       observeExportLosses(registry, UNREAD);
       observeExportSettings(registry, UNREAD);
       observeCertificateEnds(registry, UNREAD);

@@ -160,6 +160,14 @@ groups:
         annotations:
           summary: '{{ printf "%.0f" $value }} policies failed to load on node {{ $labels.node }}'
           description: The status of each policy lists the affected nodes and the cause.
+      - alert: RuntimeEnforcerClusterPolicyFailed
+        expr: max by (policy_name) (runtime_enforcer_cluster_policy_namespaces{state="failed"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cluster policy {{ $labels.policy_name }} has failed in {{ printf "%.0f" $value }} namespaces'
+          description: The status of the cluster policy lists the namespaces and the cause.
       - alert: RuntimeEnforcerLearningFull
         expr: sum by (node, pod) (increase(runtime_enforcer_learned_paths_refused_total[1h])) > 0
         labels:

@@ -19,6 +19,14 @@ clientConfig:
     port: 443
 {{- end }}
 
+{{/* Limits a webhook to policies that users write. An admission policy guards the managed ones. */}}
+{{- define "runtime-enforcer.unmanagedPolicies" -}}
+objectSelector:
+  matchExpressions:
+    - key: runtimeenforcer.kubewarden.io/cluster-policy
+      operator: DoesNotExist
+{{- end }}
+
 {{/* The CEL variables that the auto-binding policies share. `target` is the proposal name of the workload that the
 WorkloadPolicy binds; `kind` and `name` identify the object's controller. A custom kind includes its group. */}}
 {{- define "runtime-enforcer.autoBindVariables" -}}

@@ -37,4 +37,26 @@ rules:
   - apiGroups: [runtimeenforcer.kubewarden.io]
     resources: [workloadpolicies, workloadpolicyproposals]
     verbs: [create, delete, get, list, patch, update, watch]
+---
+# Reads cluster policies. Not aggregated into `view`: their exceptions and statuses name other namespaces.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $fullname }}-cluster-policy-viewer
+  {{- include "runtime-enforcer.metadata" (list . "") | nindent 2 }}
+rules:
+  - apiGroups: [runtimeenforcer.kubewarden.io]
+    resources: [clusterworkloadpolicies]
+    verbs: [get, list, watch]
+---
+# Creates, edits and deletes cluster policies, and can therefore stop or unprotect every namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $fullname }}-cluster-policy-writer
+  {{- include "runtime-enforcer.metadata" (list . "") | nindent 2 }}
+rules:
+  - apiGroups: [runtimeenforcer.kubewarden.io]
+    resources: [clusterworkloadpolicies]
+    verbs: [create, delete, get, list, patch, update, watch]
 {{- end }}

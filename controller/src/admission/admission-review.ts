@@ -13,6 +13,7 @@ export interface AdmissionRequest {
   /** Empty if the server generates the name. */
   readonly name: string;
   readonly user: RequestUser;
+  readonly isDryRun?: boolean;
   readonly object: KubeObject | undefined;
   readonly oldObject: KubeObject | undefined;
 }
@@ -47,7 +48,7 @@ export interface Refusal {
   readonly field?: string;
 }
 
-/** Reviews one request without side effects. If it throws, the webhook's failure policy applies. */
+/** Reviews one request. If it throws, the webhook's failure policy applies. */
 export type Admit = (request: AdmissionRequest, signal: AbortSignal) => Promise<AdmissionVerdict>;
 
 export const ALLOWED: AdmissionVerdict = { allowed: true };
@@ -93,6 +94,7 @@ export function parseReview(text: string): AdmissionRequest {
     namespace: textOf(request['namespace']),
     name: textOf(request['name']),
     user: userOf(request['userInfo']),
+    ...(request['dryRun'] === true && { isDryRun: true }),
     object: objectOf(object),
     oldObject: objectOf(oldObject),
   };
@@ -123,6 +125,16 @@ export function refused(
   more: Pick<Refusal, 'field'> = {},
 ): AdmissionVerdict {
   return { allowed: false, refusal: { code, message, ...more } };
+}
+
+/** A verdict that sets an annotation of the object, or removes it if `value` is undefined. */
+export function annotated(object: KubeObject, key: string, value: string | undefined): AdmissionVerdict {
+  const { annotations = {} } = object.metadata;
+  if (annotations[key] === value) return ALLOWED;
+  return {
+    allowed: true,
+    patch: [{ op: 'add', path: '/metadata/annotations', value: { ...annotations, [key]: value } }],
+  };
 }
 
 function patchOf(patch: readonly JsonPatchOperation[] | undefined): object {

@@ -1,24 +1,45 @@
-import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isNotFound } from '@runtime-enforcer/kube/api-error';
-import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
+import { isKubeObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
-import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import {
+  type KnownClusterPolicy,
+  toKnownClusterPolicy,
+  validPolicies,
+} from '../cluster-policies/known-cluster-policies.ts';
+import { asksToBeImplicit, toPolicy } from '../status/known-policy.ts';
 
-/** A cache of the names of all policies, and of the namespaces' defaults. */
+/** A cache of the names of all policies, and of the policies that apply without being named. */
 export interface KnownPolicies {
   start(): void;
   stop(): Promise<void>;
+  /** Does not wait for cluster policies: their CustomResourceDefinition may not be installed. */
   readonly synced: Promise<void>;
-  readonly defaultOf: (namespace: string) => WorkloadPolicy | undefined;
+  /** The valid policies of a namespace with `namespaceDefault` or `allPods`. */
+  readonly implicitIn: (namespace: string) => readonly WorkloadPolicy[];
+  readonly managedPolicyOf: (namespace: string) => string | undefined;
+  readonly clusterPolicies: () => readonly ClusterWorkloadPolicy[];
   /**
    * Queries the API server on a cache miss: the policy may be newer than the cache.
    * @throws ApiError, ConnectionError
    */
-  exists(namespace: string, name: string, signal: AbortSignal): Promise<boolean>;
+  readonly exists: (namespace: string, name: string, signal: AbortSignal) => Promise<boolean>;
+  /**
+   * Queries the API server. Undefined if the policy is missing or invalid.
+   * @throws ApiError, ConnectionError
+   */
+  readonly read: (
+    namespace: string,
+    name: string,
+    signal: AbortSignal,
+  ) => Promise<WorkloadPolicy | undefined>;
 }
 
 export function createKnownPolicies(options: {
@@ -27,52 +48,52 @@ export function createKnownPolicies(options: {
   readonly timings?: Partial<ReflectorTimings>;
 }): KnownPolicies {
   const { client, onError, timings = {} } = options;
-  const store = createObjectStore<WorkloadPolicy | true, 'defaults'>({
-    transform: (object) => parseDefaultCandidate(object) ?? true,
-    indexes: { defaults: (policy) => (policy === true ? [] : [policy.metadata.namespace]) },
+  const store = createObjectStore<WorkloadPolicy | true, 'implicit'>({
+    transform: (object) => (asksToBeImplicit(object) ? toPolicy(object) : undefined) ?? true,
+    indexes: { implicit: (policy) => (policy === true ? [] : [policy.metadata.namespace]) },
   });
-  const watch = createReflector({
-    client,
-    resource: WORKLOAD_POLICIES,
-    store,
-    timings,
-    onChange: () => undefined,
-    onError,
+  const clusterStore: ObjectStore<KnownClusterPolicy> = createObjectStore({
+    transform: (object) => toKnownClusterPolicy(object, clusterStore.get(objectKey(object))),
   });
+  const common = { client, timings, onChange: () => undefined, onError };
+  const watch = createReflector({ ...common, resource: WORKLOAD_POLICIES, store });
+  const watches = [
+    watch,
+    createReflector({ ...common, resource: CLUSTER_WORKLOAD_POLICIES, store: clusterStore }),
+  ];
+  const implicitIn = (namespace: string) =>
+    store.byIndex('implicit', namespace).filter((each) => each !== true);
+
+  async function get(namespace: string, name: string, signal: AbortSignal): Promise<KubeObject | undefined> {
+    try {
+      const object = await client.request({
+        path: objectPath({ resource: WORKLOAD_POLICIES, namespace, name }),
+        signal,
+      });
+      return isKubeObject(object) ? object : undefined;
+    } catch (error) {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    }
+  }
+
   return {
-    start: () => watch.start(),
-    stop: async () => await watch.stop(),
+    start() {
+      for (const each of watches) each.start();
+    },
+    async stop() {
+      await Promise.all(watches.map((each) => each.stop()));
+    },
     synced: watch.synced,
-    defaultOf: (namespace) =>
-      findNamespaceDefault(store.byIndex('defaults', namespace).filter((each) => each !== true)),
-    async exists(namespace, name, signal) {
-      if (store.get(`${namespace}/${name}`) !== undefined) return true;
-      try {
-        await client.request({ path: objectPath({ resource: WORKLOAD_POLICIES, namespace, name }), signal });
-        return true;
-      } catch (error) {
-        if (isNotFound(error)) return false;
-        throw error;
-      }
+    implicitIn,
+    managedPolicyOf: (namespace) => summarizePolicies(implicitIn(namespace)).clusterWide?.metadata.name,
+    clusterPolicies: () => validPolicies(clusterStore.values()),
+    exists: async (namespace, name, signal) =>
+      store.get(toPolicyKey({ namespace, name })) !== undefined ||
+      (await get(namespace, name, signal)) !== undefined,
+    async read(namespace, name, signal) {
+      const object = await get(namespace, name, signal);
+      return object && toPolicy(object);
     },
   };
-}
-
-/** Undefined unless the policy is valid and has `namespaceDefault`. */
-export function parseDefaultCandidate({
-  apiVersion,
-  kind,
-  metadata,
-  spec,
-}: KubeObject): WorkloadPolicy | undefined {
-  const binding = isJsonObject(spec) ? spec['binding'] : undefined;
-  if (!isJsonObject(binding) || binding['namespaceDefault'] !== true) return undefined;
-  const { name, namespace, creationTimestamp } = metadata;
-  const parsed = parseWorkloadPolicy({
-    apiVersion,
-    kind,
-    metadata: { name, namespace, creationTimestamp },
-    spec,
-  });
-  return parsed.ok ? parsed.value : undefined;
 }

@@ -1,3 +1,4 @@
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
@@ -9,9 +10,9 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isJsonObject, isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, NAMESPACES, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
+import { toPolicy } from '../status/known-policy.ts';
 import { type Admit, ALLOWED, refused } from './admission-review.ts';
-import { parseDefaultCandidate } from './known-policies.ts';
-import { isCoveredBy, type NamespaceDefaults } from './namespace-default.ts';
+import { findCoveringPolicies, type ImplicitPolicies } from './namespace-default.ts';
 
 /** Number of pods that a denial lists. */
 const MAX_NAMES = 10;
@@ -30,19 +31,21 @@ const ORDER_HINT = 'delete or unbind the workload first; in a manifest with both
 export function createPolicyDeletionAdmission(
   client: ApiClient,
   types = BUILT_IN_TYPES,
-  defaults?: NamespaceDefaults,
+  { implicitIn, ownNamespace }: ImplicitPolicies = { implicitIn: () => [], ownNamespace: '' },
 ): Admit {
   return async ({ operation, oldObject, name: requested, namespace }, signal) => {
     const name = oldObject?.metadata.name ?? requested;
     if (operation !== 'DELETE' || name === '') return ALLOWED;
     const isDeleted = createDeletionCheck({ client, types, namespace, signal });
-    const isSuperseded = (defaults?.of(namespace)?.metadata.name ?? name) !== name;
-    const asDefault = oldObject && !isSuperseded ? parseDefaultCandidate(oldObject) : undefined;
+    const policy = oldObject && toPolicy(oldObject);
+    const others = implicitIn(namespace).filter(({ metadata }) => metadata.name !== name);
+    const implicit = summarizePolicies(policy ? [policy, ...others] : others);
+    const isDefault = implicit.namespaceDefault?.metadata.name === name;
+    const isForAll = implicit.namespaceWide?.metadata.name === name;
     const isBound = (pod: KubeObject): boolean =>
-      !asDefault ||
       pod.metadata.labels?.[POLICY_LABEL] === name ||
-      isCoveredBy(asDefault, pod, defaults?.ownNamespace ?? '');
-    const selector = asDefault ? undefined : `${POLICY_LABEL}=${name}`;
+      findCoveringPolicies(pod, { namespace, ownNamespace }, implicit).includes(name);
+    const selector = isDefault || isForAll ? undefined : `${POLICY_LABEL}=${name}`;
     const isUsing = async (pod: KubeObject): Promise<boolean> => isBound(pod) && !(await isDeleted(pod));
     const { names, count, isMore } = await usingPods(client, namespace, selector, isUsing, signal);
     if (count === 0 || (await isEnding(client, namespace, signal))) return ALLOWED;
@@ -54,8 +57,9 @@ export function createPolicyDeletionAdmission(
       `cannot delete WorkloadPolicy ${quote(name)} while ${isMore ? 'more than ' : ''}${count} pod(s) in namespace ` +
         `${quote(namespace)} still use it: ${shown}${more}`,
     );
+    const allPodsHint = `it applies to all pods; run: kubectl runtime-enforcer unprotect namespace ${namespace}`;
     const defaultHint = `it is the namespace's default; run: kubectl runtime-enforcer unprotect-namespace ${namespace}`;
-    return { ...verdict, warnings: [asDefault ? defaultHint : ORDER_HINT] };
+    return { ...verdict, warnings: [isForAll ? allPodsHint : isDefault ? defaultHint : ORDER_HINT] };
   };
 }
 

@@ -1,8 +1,10 @@
+import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { type AdmissionVerdict, type Admit, ALLOWED } from './admission-review.ts';
+import { type AdmissionRequest, type AdmissionVerdict, type Admit, ALLOWED } from './admission-review.ts';
+import type { LabelChange } from './policy-changes.ts';
 
 /** How to handle a new pod whose policy does not exist. */
 export type UnknownPolicyAction = 'warn' | 'deny';
@@ -15,13 +17,17 @@ const MIRROR_ANNOTATION = 'kubernetes.io/config.mirror';
 export interface PolicyLabelOptions {
   readonly policyExists: (namespace: string, name: string, signal: AbortSignal) => Promise<boolean>;
   readonly unknownPolicy: UnknownPolicyAction;
+  readonly describeLosses: (change: LabelChange, signal: AbortSignal) => Promise<readonly string[]>;
 }
 
 /**
- * Warns if the policy label of a pod or workload names a missing policy, or is set where it has no effect. Only pods
- * are denied, and only if that is configured. The agent does not start their containers in either case.
+ * Warns if the policy label of a pod or workload names a missing policy, is set where it has no effect, or lowers
+ * protection. Only pods with a missing policy are denied, and only if that is configured. The agent does not start their
+ * containers in either case.
  */
-export function createPolicyLabelAdmission({ policyExists, unknownPolicy }: PolicyLabelOptions): Admit {
+export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
+  const { policyExists, unknownPolicy, describeLosses } = options;
+
   /** Returns the policy that the label names, if that policy does not exist. */
   async function missing(namespace: string, label: string, signal: AbortSignal): Promise<string | undefined> {
     const binding = readPolicyBinding(new Map([[POLICY_LABEL, label]]));
@@ -30,19 +36,35 @@ export function createPolicyLabelAdmission({ policyExists, unknownPolicy }: Poli
     return (await policyExists(namespace, binding.policyName, signal)) ? undefined : label;
   }
 
-  return async ({ operation, kind, namespace, object }, signal) => {
+  async function warnOfLosses(request: AdmissionRequest, signal: AbortSignal): Promise<AdmissionVerdict> {
+    const { kind, namespace, object, oldObject } = request;
+    const path = kind === 'Pod' ? [] : (TEMPLATE_PATHS.get(kind) ?? POD_TEMPLATE);
+    const [before, after] = [oldObject, object].map((each) => {
+      const label = fieldAt(each, [...path, 'metadata', 'labels', POLICY_LABEL]);
+      return typeof label === 'string' ? label : undefined;
+    });
+    const containers = [...containersOf(fieldAt(object, [...path, 'spec'])).keys()];
+    const warnings = await describeLosses({ namespace, before, after, containers }, signal);
+    return warnings.length === 0 ? ALLOWED : { allowed: true, warnings };
+  }
+
+  return async (request, signal) => {
+    const { operation, kind, namespace, object } = request;
     if (object === undefined || operation === 'DELETE') return ALLOWED;
     if (kind === 'Pod') {
       const label = object.metadata.labels?.[POLICY_LABEL];
       const isMirror = object.metadata.annotations?.[MIRROR_ANNOTATION] !== undefined;
       if (label === undefined || isMirror) return ALLOWED;
       const policy = await missing(namespace, label, signal);
-      return policy === undefined ? ALLOWED : unknownPolicyOfPod(namespace, policy, unknownPolicy);
+      if (policy !== undefined) return unknownPolicyOfPod(namespace, policy, unknownPolicy);
+      // The controller that creates a pod shows no warnings.
+      return object.metadata['ownerReferences'] === undefined ? await warnOfLosses(request, signal) : ALLOWED;
     }
     const label = templateLabels(kind, object)[POLICY_LABEL];
-    if (typeof label !== 'string') return isLabelled(kind, object) ? misplacedLabel(kind) : ALLOWED;
+    if (typeof label !== 'string')
+      return isLabelled(kind, object) ? misplacedLabel(kind) : await warnOfLosses(request, signal);
     const policy = await missing(namespace, label, signal);
-    if (policy === undefined) return ALLOWED;
+    if (policy === undefined) return await warnOfLosses(request, signal);
     return {
       allowed: true,
       warnings: [
@@ -102,7 +124,10 @@ function isLabelled(kind: string, object: KubeObject): boolean {
 }
 
 function labelsAt(object: KubeObject, path: readonly string[]): Record<string, unknown> {
-  let at: unknown = object;
-  for (const field of [...path, 'metadata', 'labels']) at = isJsonObject(at) ? at[field] : undefined;
-  return isJsonObject(at) ? at : {};
+  const labels = fieldAt(object, [...path, 'metadata', 'labels']);
+  return isJsonObject(labels) ? labels : {};
+}
+
+function fieldAt(json: unknown, path: readonly string[]): unknown {
+  return path.reduce((at, field) => (isJsonObject(at) ? at[field] : undefined), json);
 }

@@ -199,6 +199,7 @@ describe('policy label', () => {
   const admit = (unknownPolicy: 'warn' | 'deny' = 'warn') =>
     createPolicyLabelAdmission({
       unknownPolicy,
+      describeLosses: () => Promise.resolve([]),
       policyExists: (namespace, name) => Promise.resolve(`${namespace}/${name}` === 'shop/deploy-web'),
     });
   const labels = (policy: string) => ({ metadata: { name: 'web-1', labels: { [POLICY_LABEL]: policy } } });

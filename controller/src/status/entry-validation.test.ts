@@ -47,7 +47,7 @@ function context(
     wasOn: () => answer,
     createdAt: () => createdAt,
     imageOf: () => undefined,
-    nodesOfUnlabelled: () => new Set(),
+    nodesIn: () => new Set(),
     nodesOf: () => new Set(nodes),
   };
   const base = {

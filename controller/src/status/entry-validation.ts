@@ -16,8 +16,8 @@ export interface ViolationContext {
   /** `namespace/name` */
   readonly policy: string;
   readonly policyCreatedAt: number;
-  /** The policy can be its namespace's default, and then applies to pods that do not name it. */
-  readonly mayBeDefault?: boolean;
+  /** The policy can apply to pods that do not name it: as the namespace's default, or to all pods. */
+  readonly mayBeImplicit?: boolean;
   /** Nodes whose entries are in the policy's status already. */
   readonly knownNodes: ReadonlySet<string>;
   /** Time up to which the cache of pods is complete, in milliseconds of the monotonic clock. */
@@ -30,7 +30,7 @@ export interface ViolationContext {
  */
 export function validateViolation(
   { value, readAtMs, nodeName }: PendingEntry<ReportedViolation>,
-  { pods, policy, policyCreatedAt, mayBeDefault = false, knownNodes, completeUntilMs }: ViolationContext,
+  { pods, policy, policyCreatedAt, mayBeImplicit = false, knownNodes, completeUntilMs }: ViolationContext,
 ): Validation {
   if (value.nodeName !== nodeName) return 'OtherNode';
   const pod = `${value.namespace}/${value.podName}`;
@@ -38,11 +38,11 @@ export function validateViolation(
   // A violation of a deleted policy with the same name. A pod that is younger than this policy never had the deleted
   // one: then the clock of its node is behind.
   if (isEarlier && (pods.createdAt(pod) ?? 0) < policyCreatedAt) return 'UnknownObject';
-  const answer = pods.wasOn(pod, nodeName, value.lastObservedTimestamp, mayBeDefault ? undefined : policy);
+  const answer = pods.wasOn(pod, nodeName, value.lastObservedTimestamp, mayBeImplicit ? undefined : policy);
   if (answer === 'yes') return 'accepted';
   if (answer === 'no') return 'OtherPod';
   if (knownNodes.has(nodeName) || pods.nodesOf(policy).has(nodeName)) return 'accepted';
-  if (mayBeDefault && pods.nodesOfUnlabelled(value.namespace).has(nodeName)) return 'accepted';
+  if (mayBeImplicit && pods.nodesIn(value.namespace, 'all').has(nodeName)) return 'accepted';
   return completeUntilMs - readAtMs < CACHE_DELAY_MS ? 'undecided' : 'UnknownPod';
 }
 

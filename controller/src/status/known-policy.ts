@@ -2,12 +2,14 @@ import {
   acknowledgementRequests,
   type AcknowledgementRequest,
 } from '@runtime-enforcer/api/status/acknowledgement';
-import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import { NO_STATUS, type SpecReading } from '@runtime-enforcer/api/status/merge-status';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { statusMessage } from '@runtime-enforcer/api/status/status-message';
-import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   workloadPolicyStatus,
   type WorkloadPolicyStatus,
@@ -20,6 +22,8 @@ export interface KnownPolicy {
   readonly object: KubeObject;
   readonly generation: number | undefined;
   readonly reading: SpecReading;
+  /** Set if it is valid and can apply without being named. */
+  readonly implicit: WorkloadPolicy | undefined;
   /** Digest of the spec; empty if the spec is invalid. */
   readonly digest: string;
   readonly requests: readonly AcknowledgementRequest[];
@@ -28,15 +32,16 @@ export interface KnownPolicy {
 }
 
 export function toKnownPolicy(object: KubeObject): KnownPolicy {
-  const { apiVersion, kind, metadata, spec } = object;
-  const { name, namespace, generation, creationTimestamp } = metadata;
-  const parsed = parseWorkloadPolicy({ apiVersion, kind, metadata: { name, namespace }, spec });
+  const { metadata } = object;
+  const { generation, creationTimestamp } = metadata;
+  const parsed = parsePolicy(object);
   return {
     object: withoutManagedFields(object),
     generation: typeof generation === 'number' ? generation : undefined,
     reading: parsed.ok
       ? { ok: true, spec: parsed.value.spec }
       : { ok: false, problem: statusMessage(parsed.errors.map(formatFieldError).join('; ')) },
+    implicit: parsed.ok && isImplicit(parsed.value) ? parsed.value : undefined,
     digest: parsed.ok ? policyDigest(parsed.value.spec) : '',
     requests: acknowledgementRequests(metadata.annotations),
     createdAt: Date.parse(String(creationTimestamp)) || 0,
@@ -49,7 +54,34 @@ export function statusOf({ status }: KubeObject): WorkloadPolicyStatus {
   return parsed.ok ? parsed.value : NO_STATUS;
 }
 
-/** Also true if the spec is invalid, because agents then keep its previous version. */
-export function asksToBeDefault({ object: { spec } }: KnownPolicy): boolean {
-  return isJsonObject(spec) && isJsonObject(spec['binding']) && spec['binding']['namespaceDefault'] === true;
+/** Undefined if the spec is invalid. */
+export function toPolicy(object: KubeObject): WorkloadPolicy | undefined {
+  const parsed = parsePolicy(object);
+  return parsed.ok ? parsed.value : undefined;
+}
+
+/** Parses the spec, and the metadata that the selection of policies reads. */
+function parsePolicy({ apiVersion, kind, metadata, spec }: KubeObject): Parsed<WorkloadPolicy> {
+  const { name, namespace, creationTimestamp } = metadata;
+  const labels = { [CLUSTER_POLICY_LABEL]: metadata.labels?.[CLUSTER_POLICY_LABEL] };
+  return parseWorkloadPolicy({
+    apiVersion,
+    kind,
+    metadata: {
+      name,
+      namespace,
+      creationTimestamp,
+      ...(labels[CLUSTER_POLICY_LABEL] !== undefined && { labels }),
+    },
+    spec,
+  });
+}
+
+/**
+ * Whether a policy has `namespaceDefault` or `allPods`. Also true if the spec is invalid, because agents then keep its
+ * previous version.
+ */
+export function asksToBeImplicit({ spec }: KubeObject): boolean {
+  const binding = isJsonObject(spec) ? spec['binding'] : undefined;
+  return isJsonObject(binding) && (binding['namespaceDefault'] === true || binding['allPods'] === true);
 }

@@ -20,6 +20,9 @@ interface IndexedPod {
   readonly createdAt: number;
 }
 
+/** `unlabelled`: the pods that name no policy. */
+export type PodGroup = 'all' | 'unlabelled';
+
 /** The node and the policy of each pod. */
 export interface PodIndex {
   start(): void;
@@ -39,8 +42,8 @@ export interface PodIndex {
   imageOf(key: string, containerName: string): string | undefined;
   /** Nodes with running pods that name the policy, `namespace/name`. */
   nodesOf(policy: string): ReadonlySet<string>;
-  /** Nodes with running pods of the namespace that name no policy. */
-  nodesOfUnlabelled(namespace: string): ReadonlySet<string>;
+  /** Nodes with running pods of the namespace. */
+  nodesIn(namespace: string, group: PodGroup): ReadonlySet<string>;
 }
 
 export interface PodIndexOptions {
@@ -52,9 +55,12 @@ export interface PodIndexOptions {
 }
 
 export function createPodIndex({ client, onChange, onWatchError, timings = {} }: PodIndexOptions): PodIndex {
-  const store = createObjectStore<IndexedPod, 'policy'>({
+  const store = createObjectStore<IndexedPod, 'policy' | 'namespace'>({
     transform: toIndexedPod,
-    indexes: { policy: ({ namespace, policy, isFinished: ended }) => (ended ? [] : [policy || namespace]) },
+    indexes: {
+      policy: ({ policy, isFinished: ended }) => (ended || policy === '' ? [] : [policy]),
+      namespace: ({ namespace, isFinished: ended }) => (ended ? [] : [namespace]),
+    },
   });
   const deleted = new Map<string, IndexedPod>();
   const watch = createReflector({
@@ -74,8 +80,6 @@ export function createPodIndex({ client, onChange, onWatchError, timings = {} }:
       onChange(value);
     },
   });
-  const nodesOf = (key: string): ReadonlySet<string> =>
-    new Set(store.byIndex('policy', key).map(({ nodeName }) => nodeName));
   return {
     start: () => watch.start(),
     stop: async () => await watch.stop(),
@@ -90,9 +94,14 @@ export function createPodIndex({ client, onChange, onWatchError, timings = {} }:
     createdAt: (key) => (store.get(key) ?? deleted.get(key))?.createdAt,
     imageOf: (key, containerName) =>
       (store.get(key) ?? deleted.get(key))?.images.find(([name]) => name === containerName)?.[1],
-    nodesOf,
-    nodesOfUnlabelled: nodesOf,
+    nodesOf: (policy) => nodesOf(store.byIndex('policy', policy)),
+    nodesIn: (namespace, group) =>
+      nodesOf(store.byIndex('namespace', namespace).filter(({ policy }) => group === 'all' || policy === '')),
   };
+}
+
+function nodesOf(pods: readonly IndexedPod[]): ReadonlySet<string> {
+  return new Set(pods.map(({ nodeName }) => nodeName));
 }
 
 function toIndexedPod({ metadata, spec, status }: KubeObject): IndexedPod | undefined {

@@ -1,6 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
-import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
+import {
+  managerOf,
+  type NamespacePolicies,
+  summarizePolicies,
+} from '@runtime-enforcer/api/policy/applied-policies';
+import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import {
   type NamedVerdict,
   type NodeVerdict,
@@ -20,8 +24,9 @@ import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import { toStatusEntry, validateViolation } from './entry-validation.ts';
-import { type KnownPolicy, toKnownPolicy, statusOf, asksToBeDefault } from './known-policy.ts';
+import { type KnownPolicy, toKnownPolicy, statusOf, asksToBeImplicit } from './known-policy.ts';
 import type { PendingEntry } from './pending-entries.ts';
+import type { PodGroup } from './pod-index.ts';
 import { recordNotStored, recordPolicyEvents, toAcknowledgedEvent } from './policy-events.ts';
 import { createStatusWriter, type StatusContext, type StatusWriter } from './status-writer.ts';
 
@@ -30,49 +35,54 @@ const NEW_POLICY_MS = 10_000;
 const HEALTHY = { attached: true, override: 'none' };
 const NO_AGENT_MESSAGE = 'no agent runs on the node, but pods of the policy do';
 
+/** The names of the policies of a namespace that apply without being named. */
+type Selection = NamespacePolicies<string>;
+
 /** Writes the states of nodes, violations and acknowledgements to the status of each policy. */
 export function createPolicyReconciler(
   context: StatusContext & { readonly events: EventRecorder; readonly emit?: (event: ExportedEvent) => void },
-): StatusWriter<KnownPolicy, ReportedViolation> & { enqueueDefaults(namespace: string): void } {
+): StatusWriter<KnownPolicy, ReportedViolation> & { enqueueImplicit(namespace: string): void } {
   const { client, pods, completeness, metrics, events, emit } = context;
   const newUntilMs = new Map<string, number>();
   let isSynced = false;
-  const store = createObjectStore<KnownPolicy, 'defaults'>({
+  const store = createObjectStore<KnownPolicy, 'implicit'>({
     transform: toKnownPolicy,
     indexes: {
-      defaults: (policy) => (asksToBeDefault(policy) ? [policy.object.metadata.namespace ?? ''] : []),
+      implicit: ({ object }) => (asksToBeImplicit(object) ? [object.metadata.namespace ?? ''] : []),
     },
   });
-  /** The name of each namespace's default. */
-  const defaults = new Map<string, string>();
+  /** By namespace. */
+  const selections = new Map<string, Selection>();
   const writer = createStatusWriter<KnownPolicy, ReportedViolation>(context, {
     kind: 'policy',
     resource: WORKLOAD_POLICIES,
     store,
-    keyOf: ({ namespace, policyName }) => `${namespace}/${policyName}`,
+    keyOf: ({ namespace, policyName }) => toPolicyKey({ namespace, name: policyName }),
     reconcile,
     onChange(type, key) {
       if (type === 'added' && isSynced) newUntilMs.set(key, performance.now() + NEW_POLICY_MS);
       if (type === 'deleted') newUntilMs.delete(key);
-      selectDefault(parsePolicyKey(key).namespace);
+      select(parsePolicyKey(key).namespace);
     },
     onPermanentFailure: ({ object }, error) => recordNotStored(events, object, error),
   });
   void writer.watch.synced.then(() => (isSynced = true));
 
-  function enqueueDefaults(namespace: string): void {
-    for (const { object } of store.byIndex('defaults', namespace)) writer.enqueue(objectKey(object));
+  function enqueueImplicit(namespace: string): void {
+    for (const { object } of store.byIndex('implicit', namespace)) writer.enqueue(objectKey(object));
   }
 
-  function selectDefault(namespace: string): void {
-    const candidates = store
-      .byIndex('defaults', namespace)
-      .flatMap(({ object: { metadata }, reading }) => (reading.ok ? [{ metadata, spec: reading.spec }] : []));
-    const name = findNamespaceDefault(candidates)?.metadata.name;
-    if (name === defaults.get(namespace)) return;
-    if (name === undefined) defaults.delete(namespace);
-    else defaults.set(namespace, name);
-    enqueueDefaults(namespace);
+  function select(namespace: string): void {
+    const candidates = store.byIndex('implicit', namespace).flatMap(({ implicit }) => implicit ?? []);
+    const { namespaceDefault, namespaceWide, clusterWide } = summarizePolicies(candidates);
+    const selection = {
+      namespaceDefault: namespaceDefault?.metadata.name,
+      namespaceWide: namespaceWide?.metadata.name,
+      clusterWide: clusterWide?.metadata.name,
+    };
+    if (!isDeepStrictEqual(selection, selections.get(namespace))) enqueueImplicit(namespace);
+    if (candidates.length === 0) selections.delete(namespace);
+    else selections.set(namespace, selection);
   }
 
   async function reconcile(
@@ -88,14 +98,14 @@ export function createPolicyReconciler(
     const cachedStatus = statusOf(object);
     const knownNodes = new Set(cachedStatus.mergedFrom.map(({ nodeName }) => nodeName));
     const completeUntilMs = completeness.completeUntilMs();
-    const mayBeDefault = asksToBeDefault(policy);
-    const { namespace = '', name } = object.metadata;
+    const mayBeImplicit = asksToBeImplicit(object);
+    const { namespace = '' } = object.metadata;
     const validated = writer.pending.validate(key, (entry) =>
       validateViolation(entry, {
         pods,
         policy: key,
         policyCreatedAt,
-        mayBeDefault,
+        mayBeImplicit,
         knownNodes,
         completeUntilMs,
       }),
@@ -108,11 +118,10 @@ export function createPolicyReconciler(
       const latest = current === object ? policy : toKnownPolicy(current);
       const before = current === object ? cachedStatus : statusOf(current);
       const { reading, generation, requests } = latest;
-      const isDefault = defaults.get(namespace) === name;
-      const supersededBy = isDefault ? undefined : defaults.get(namespace);
-      const podNodes = isDefault
-        ? pods.nodesOf(key).union(pods.nodesOfUnlabelled(namespace))
-        : pods.nodesOf(key);
+      const { reach, supersededBy, allPodsSupersededBy } = standingOf(latest, selections.get(namespace));
+      const podNodes = pods
+        .nodesOf(key)
+        .union(reach === undefined ? new Set<string>() : pods.nodesIn(namespace, reach));
       const nodes = nodesOf(context, key, latest, { isNew, podNodes, before });
       const outcome = policyStatus({
         reading,
@@ -120,6 +129,7 @@ export function createPolicyReconciler(
         before,
         ...nodes,
         supersededBy,
+        allPodsSupersededBy,
         batches,
         requests,
         now,
@@ -149,7 +159,22 @@ export function createPolicyReconciler(
     return image === undefined || image === reported ? entry : { ...entry, value: { ...entry.value, image } };
   }
 
-  return { ...writer, enqueueDefaults };
+  return { ...writer, enqueueImplicit };
+}
+
+/** The pods that a policy applies to without being named, and the older policies that apply in its place. */
+function standingOf(
+  { implicit }: KnownPolicy,
+  { namespaceDefault, namespaceWide, clusterWide }: Selection = {},
+): Pick<StatusInput, 'supersededBy' | 'allPodsSupersededBy'> & { readonly reach?: PodGroup | undefined } {
+  if (implicit === undefined) return {};
+  const { name } = implicit.metadata;
+  const forAll = managerOf(implicit) === undefined ? namespaceWide : clusterWide;
+  return {
+    reach: forAll === name ? 'all' : namespaceDefault === name ? 'unlabelled' : undefined,
+    supersededBy: namespaceDefault === name ? undefined : namespaceDefault,
+    allPodsSupersededBy: forAll === name ? undefined : forAll,
+  };
 }
 
 /** Removes the annotations that request acknowledgements, after the status has stored them. */

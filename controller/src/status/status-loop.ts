@@ -89,8 +89,8 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     timings,
     onChange({ namespace: podNamespace, policy, nodeName }) {
       if (fleet.nodes().byName.has(nodeName)) return;
-      if (policy === '') policies.enqueueDefaults(podNamespace);
-      else policies.enqueue(policy);
+      policies.enqueueImplicit(podNamespace);
+      if (policy !== '') policies.enqueue(policy);
     },
     onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
   });

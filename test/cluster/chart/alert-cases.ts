@@ -166,6 +166,15 @@ export const ALERT_CASES: readonly AlertCase[] = [
       { [`runtime_enforcer_policies{${AGENT}, state="ready"}`]: '9+0x20' },
     ],
   },
+  {
+    alert: 'RuntimeEnforcerClusterPolicyFailed',
+    atMinute: 10,
+    fires: { 'runtime_enforcer_cluster_policy_namespaces{policy_name="images", state="failed"}': '1+0x20' },
+    quiet: [
+      { 'runtime_enforcer_cluster_policy_namespaces{policy_name="images", state="failed"}': '0+0x20' },
+      { 'runtime_enforcer_cluster_policy_namespaces{policy_name="images", state="overridden"}': '3+0x20' },
+    ],
+  },
   counter('RuntimeEnforcerLearningFull', `runtime_enforcer_learned_paths_refused_total{${AGENT}}`, 70),
   {
     alert: 'RuntimeEnforcerNoController',

@@ -152,6 +152,6 @@ export const LAYER_CASES: readonly ValueCase[] = [
         .map(({ object }) => object)
         .filter(({ metadata }) => metadata.labels?.['team'] !== 'x' || metadata.annotations?.['note'] !== 'x')
         .map(({ kind }) => kind),
-    ['CustomResourceDefinition', 'CustomResourceDefinition'],
+    Array.from({ length: 3 }, () => 'CustomResourceDefinition'),
   ],
 ];

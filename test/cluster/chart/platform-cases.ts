@@ -160,6 +160,18 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     expect.arrayContaining([expect.stringContaining('["kube-system","calico-system"]')]),
   ],
   [
+    'admission.exemptLabel.users',
+    { admission: { exemptLabel: { users: ['ann "a"'] } } },
+    fieldsOf('ValidatingAdmissionPolicy', 'expression'),
+    expect.arrayContaining([expect.stringContaining(String.raw`username in ["ann \"a\"",`)]),
+  ],
+  [
+    'admission.exemptLabel.groups',
+    { admission: { exemptLabel: { groups: ['platform'] } } },
+    fieldsOf('ValidatingAdmissionPolicy', 'expression'),
+    expect.arrayContaining([expect.stringContaining('group in ["platform",')]),
+  ],
+  [
     'clusterName',
     { clusterName: 'eu, 1' },
     environmentOf('agent', 'OTEL_RESOURCE_ATTRIBUTES'),

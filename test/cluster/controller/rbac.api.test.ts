@@ -211,6 +211,34 @@ async function countEvents(name: string): Promise<number> {
   return Math.max(0, ...items.map(({ count }) => count));
 }
 
+/** Whether a new controller gives a cluster policy a managed policy and a status, and then removes the former. */
+async function isManaged(): Promise<boolean> {
+  const name = fresh();
+  const clusterPolicies = `/apis/${API_VERSION}/clusterworkloadpolicies`;
+  const hasCopy = async () =>
+    (await send('GET', `${GROUP_PATH}/${name}/workloadpolicies/cluster-policy`)).status === 200;
+  // The running controller keeps its watches without the permission.
+  await controller.stop();
+  await send('DELETE', '/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations');
+  await send('POST', '/api/v1/namespaces', { metadata: { name } });
+  await send('POST', clusterPolicies, {
+    apiVersion: API_VERSION,
+    kind: 'ClusterWorkloadPolicy',
+    metadata: { name },
+    spec: {
+      mode: 'monitor',
+      namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': name } },
+      executables: {},
+    },
+  });
+  controller = await place.start();
+  const hasStatus = async () =>
+    (await send('GET', `${clusterPolicies}/${name}`)).body['status'] !== undefined;
+  const isCreated = await succeeds(async () => (await hasCopy()) && (await hasStatus()));
+  await send('DELETE', `${clusterPolicies}/${name}`);
+  return isCreated && (await succeeds(async () => !(await hasCopy())));
+}
+
 let next = 0;
 const fresh = () => `deploy-${++next}`;
 let ending = 0;
@@ -342,6 +370,11 @@ const FUNCTIONS: readonly VisibleFunction[] = [
   ['another controller finds the lease free', 'get leases', isElected],
   ['another controller acquires a free lease', 'update leases', isElected],
   ['metrics can be read', 'create tokenreviews', async () => (await metricsOf(controller)).status === 200],
+  // Last, because they remove the webhooks.
+  ['a new controller watches cluster policies', 'list,watch clusterworkloadpolicies', isManaged],
+  ['a new controller watches namespaces', 'list,watch namespaces', isManaged],
+  ['a cluster policy gets a status', 'update clusterworkloadpolicies/status', isManaged],
+  ['a managed policy is deleted with its cluster policy', 'delete workloadpolicies', isManaged],
 ];
 
 describe('without one right of the controller', () => {

@@ -32,6 +32,9 @@
   "--wp-status-reconciler-agent-grpc-mtls-cert-dir=/etc/runtime-enforcer/certs"
   "--webhook-cert-path=/tmp/k8s-webhook-server/serving-certs"
 }}
+{{- with .Values.admission.exemptNamespaces }}
+{{- $args = append $args (printf "--exempt-namespaces=%s" (join "," .)) }}
+{{- end }}
 {{- with .Values.workloadKinds }}
 {{- $args = append $args (printf "--workload-kinds=%s" (toJson .)) }}
 {{- end }}

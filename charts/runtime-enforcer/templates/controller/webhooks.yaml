@@ -1,4 +1,5 @@
 {{- $timeout := (.Values.controller.webhook).timeoutSeconds | default 10 }}
+{{- $exempt := concat (list "kube-system" .Release.Namespace) (.Values.admission.exemptNamespaces | default list) | uniq }}
 {{- $injection := dict }}
 {{- if eq .Values.certificates.mode "cert-manager-csi" }}
 {{- $authority := printf "%s/%s-ca" .Release.Namespace (include "runtime-enforcer.fullname" .) }}
@@ -22,7 +23,7 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [CREATE]
         resources: [workloadpolicyproposals]
-{{- /* Pods that come with the annotation must be checked; all others only gain by the call. */}}
+{{- /* Pods that come with the annotation must be checked. For other pods the call is optional. */}}
   {{- range $name, $failurePolicy := dict "check" "Fail" "mark" "Ignore" }}
   - name: {{ $name }}-namespace-default.runtimeenforcer.kubewarden.io
     admissionReviewVersions: [v1]
@@ -41,7 +42,7 @@ webhooks:
           operator: Exists
         - key: kubernetes.io/metadata.name
           operator: NotIn
-          values: {{ concat (list "kube-system" $.Release.Namespace) ($.Values.admission.exemptNamespaces | default list) | uniq | toJson }}
+          values: {{ toJson $exempt }}
     matchConditions:
       - name: no-policy-label
         expression: object.metadata.?labels[?'runtimeenforcer.kubewarden.io/policy'].orValue('') == ''
@@ -49,6 +50,26 @@ webhooks:
         expression: >-
           object.metadata.?annotations[?'runtimeenforcer.kubewarden.io/namespace-default'].hasValue() == {{ eq $name "check" }}
   {{- end }}
+  # Creates the managed policy of a new namespace before its first pod. Safe to skip: agents then bind the pod late.
+  - name: mark-managed-policy.runtimeenforcer.kubewarden.io
+    admissionReviewVersions: [v1]
+    sideEffects: NoneOnDryRun
+    failurePolicy: Ignore
+    timeoutSeconds: {{ min $timeout 3 }}
+    {{- include "runtime-enforcer.webhookClient" (list . "/mutate-managed-policy") | nindent 4 }}
+    rules:
+      - apiGroups: ['']
+        apiVersions: [v1]
+        operations: [CREATE]
+        resources: [pods]
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: NotIn
+          values: {{ toJson $exempt }}
+    matchConditions:
+      - name: not-static
+        expression: "!object.metadata.?annotations[?'kubernetes.io/config.mirror'].hasValue()"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -81,6 +102,24 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [DELETE]
         resources: [workloadpolicies]
+    {{- include "runtime-enforcer.unmanagedPolicies" . | nindent 4 }}
+  # Called only for changed rules, so that a change of the mode works while the controller is unavailable.
+  - name: validate-cluster-policy.runtimeenforcer.kubewarden.io
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    failurePolicy: Fail
+    timeoutSeconds: {{ $timeout }}
+    {{- include "runtime-enforcer.webhookClient" (list . "/validate-allow-lists") | nindent 4 }}
+    rules:
+      - apiGroups: [runtimeenforcer.kubewarden.io]
+        apiVersions: [v1alpha1]
+        operations: [CREATE, UPDATE]
+        resources: [clusterworkloadpolicies]
+    matchConditions:
+      - name: rules-changed
+        expression: >-
+          oldObject == null || object.spec.executables != oldObject.spec.executables
+          || object.spec.?exceptions.orValue([]) != oldObject.spec.?exceptions.orValue([])
   # Called only for changed patterns, so that every other edit works while the controller is unavailable.
   - name: validate-patterns.runtimeenforcer.kubewarden.io
     admissionReviewVersions: [v1]
@@ -93,10 +132,11 @@ webhooks:
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE]
         resources: [workloadpolicies, workloadpolicyproposals]
+    {{- include "runtime-enforcer.unmanagedPolicies" . | nindent 4 }}
     matchConditions:
       - name: patterns-changed
         expression: >-
-          ['allowedPatterns', 'allowedLibraries'].exists(f,
+          ['allowedPatterns', 'allowedLibraries', 'denied'].exists(f,
           (object.spec.?defaultRules.?executables[?f].hasValue()
           && (oldObject == null || object.spec.defaultRules.executables[f]
           != oldObject.spec.?defaultRules.?executables[?f].orValue([])))
@@ -104,7 +144,7 @@ webhooks:
           object.spec.rulesByContainer[c].?executables[?f].hasValue()
           && (oldObject == null || object.spec.rulesByContainer[c].executables[f]
           != oldObject.spec.?rulesByContainer[?c].?executables[?f].orValue([]))))
-  # Warns about paths with wildcards, variables or arguments.
+  # Warns about paths that probably name no file, and about changes that lower protection.
   - name: validate-paths.runtimeenforcer.kubewarden.io
     admissionReviewVersions: [v1]
     sideEffects: None
@@ -115,12 +155,11 @@ webhooks:
       - apiGroups: [runtimeenforcer.kubewarden.io]
         apiVersions: [v1alpha1]
         operations: [CREATE, UPDATE]
-        resources: [workloadpolicies]
+        resources: [workloadpolicies, clusterworkloadpolicies]
+    {{- include "runtime-enforcer.unmanagedPolicies" . | nindent 4 }}
     matchConditions:
-      - name: unusual-characters
-        expression: >-
-          (oldObject == null || object.spec != oldObject.spec) && object.spec.?rulesByContainer.orValue({}).exists(c,
-          object.spec.rulesByContainer[c].?executables.?allowed.orValue([]).exists(path, path.matches('[ *$<{]')))
+      - name: spec-changed
+        expression: oldObject == null || object.spec != oldObject.spec
   # Safe to skip: the agent refuses containers whose policy does not exist.
   - name: validate-pod-policy-label.runtimeenforcer.kubewarden.io
     admissionReviewVersions: [v1]
@@ -160,13 +199,6 @@ webhooks:
           || !object.metadata.ownerReferences.exists(o, has(o.controller) && o.controller)
       - name: labelled
         expression: >-
-          (has(object.metadata.labels) && 'runtimeenforcer.kubewarden.io/policy' in object.metadata.labels)
-          || (request.kind.kind != 'CronJob' && has(object.spec.template.metadata)
-          && has(object.spec.template.metadata.labels)
-          && 'runtimeenforcer.kubewarden.io/policy' in object.spec.template.metadata.labels)
-          || (request.kind.kind == 'CronJob' && (
-          (has(object.spec.jobTemplate.metadata) && has(object.spec.jobTemplate.metadata.labels)
-          && 'runtimeenforcer.kubewarden.io/policy' in object.spec.jobTemplate.metadata.labels)
-          || (has(object.spec.jobTemplate.spec.template.metadata)
-          && has(object.spec.jobTemplate.spec.template.metadata.labels)
-          && 'runtimeenforcer.kubewarden.io/policy' in object.spec.jobTemplate.spec.template.metadata.labels)))
+          [object, oldObject].exists(o, o != null && (request.kind.kind == 'CronJob'
+          ? [o, o.spec.jobTemplate, o.spec.jobTemplate.spec.template] : [o, o.spec.template]).exists(part,
+          part.?metadata.?labels[?'runtimeenforcer.kubewarden.io/policy'].hasValue()))

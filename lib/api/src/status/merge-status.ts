@@ -43,6 +43,8 @@ export interface StatusInput {
   readonly weaknesses: ReadonlyMap<string, string>;
   /** The name of an older policy that is the namespace's default. */
   readonly supersededBy?: string | undefined;
+  /** The name of an older policy that applies to all pods in this one's place. */
+  readonly allPodsSupersededBy?: string | undefined;
   readonly batches: readonly ViolationLogBatch[];
   readonly requests: readonly AcknowledgementRequest[];
   /** RFC 3339 */
@@ -88,22 +90,26 @@ export function policyStatus(input: StatusInput): StatusOutcome {
 
 type ConditionState = Pick<Condition, 'status' | 'reason' | 'message'>;
 
-/** The conditions `Ready`, `Progressing`, `Degraded` and `NamespaceDefault`; others stay as they are. */
+/** The conditions `Ready`, `Progressing`, `Degraded`, `NamespaceDefault` and `AllPods`; others stay as they are. */
 function policyConditions(
-  { reading, before, weaknesses, supersededBy, generation, now }: StatusInput,
+  { reading, before, weaknesses, supersededBy, allPodsSupersededBy, generation, now }: StatusInput,
   nodes: NodeStatus,
 ): readonly Condition[] {
   const isCandidate = reading.ok && reading.spec.binding.namespaceDefault === true;
+  const isForAll = reading.ok && reading.spec.binding.allPods === true;
   const states = {
     Ready: ready(reading, nodes),
     Progressing: progressing(nodes),
     Degraded: degraded(nodes, weaknesses),
     ...(isCandidate && { NamespaceDefault: namespaceDefault(supersededBy) }),
+    ...(isForAll && { AllPods: allPods(allPodsSupersededBy) }),
   };
   const observedGeneration = generation === undefined ? {} : { observedGeneration: generation };
   return Object.entries(states).reduce<readonly Condition[]>(
     (conditions, [type, each]) => setCondition(conditions, { type, ...each, ...observedGeneration }, now),
-    before.conditions.filter(({ type }) => isCandidate || type !== 'NamespaceDefault'),
+    before.conditions.filter(
+      ({ type }) => type in states || (type !== 'NamespaceDefault' && type !== 'AllPods'),
+    ),
   );
 }
 
@@ -111,6 +117,13 @@ function namespaceDefault(supersededBy: string | undefined): ConditionState {
   if (supersededBy === undefined)
     return { status: 'True', reason: 'Selected', message: 'the policy applies to pods that name no policy' };
   const message = `the older policy ${supersededBy} is the default; remove binding.namespaceDefault from one of them`;
+  return { status: 'False', reason: 'Superseded', message };
+}
+
+function allPods(supersededBy: string | undefined): ConditionState {
+  if (supersededBy === undefined)
+    return { status: 'True', reason: 'Selected', message: 'the policy applies to all pods of the namespace' };
+  const message = `the older policy ${supersededBy} applies to all pods instead; remove binding.allPods from one of them`;
   return { status: 'False', reason: 'Superseded', message };
 }
 

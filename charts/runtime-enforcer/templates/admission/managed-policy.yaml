@@ -1,0 +1,66 @@
+# Only the controller writes the WorkloadPolicies of a ClusterWorkloadPolicy. The API server checks this by itself, so
+# it also holds while no controller runs.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ include "runtime-enforcer.fullname" . }}-managed-policy
+  {{- include "runtime-enforcer.metadata" (list . "") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [runtimeenforcer.kubewarden.io]
+        apiVersions: [v1alpha1]
+        operations: [CREATE, UPDATE, DELETE]
+        resources: [workloadpolicies, workloadpolicies/status]
+    # Matches if the previous or the new object has the label.
+    objectSelector:
+      matchExpressions:
+        - key: runtimeenforcer.kubewarden.io/cluster-policy
+          operator: Exists
+  matchConditions:
+    - name: not-controller
+      expression: >-
+        request.userInfo.username
+        != 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "runtime-enforcer.controllerName" . }}'
+  variables:
+    - name: before
+      expression: dyn(oldObject)
+    - name: after
+      expression: dyn(object)
+    - name: isManaged
+      expression: >-
+        request.operation != 'CREATE'
+        && variables.before.metadata.?labels[?'runtimeenforcer.kubewarden.io/cluster-policy'].hasValue()
+    - name: isAcknowledgement
+      expression: >-
+        request.operation == 'UPDATE'
+        && ['spec', 'status'].all(f, variables.after[?f] == variables.before[?f])
+        && ['labels', 'finalizers', 'ownerReferences'].all(f, variables.after.metadata[?f] == variables.before.metadata[?f])
+        && [variables.before, variables.after].all(o, o.metadata.?annotations.orValue({}).all(key,
+        key.startsWith('runtimeenforcer.kubewarden.io/acknowledge-')
+        || variables.after.metadata.?annotations[?key] == variables.before.metadata.?annotations[?key]))
+    # The namespace controller has this permission. A tenant must not remove the policy ahead of the pods.
+    - name: isNamespaceDeletion
+      expression: >-
+        request.operation == 'DELETE' && has(dyn(namespaceObject).metadata.deletionTimestamp)
+        && authorizer.group('').resource('namespaces').subresource('finalize').check('update').allowed()
+  validations:
+    - expression: variables.isManaged
+      message: only the controller sets the label runtimeenforcer.kubewarden.io/cluster-policy; remove it
+      reason: Forbidden
+    - expression: '!variables.isManaged || variables.isAcknowledgement || variables.isNamespaceDeletion'
+      messageExpression: >-
+        'this policy is managed by ClusterWorkloadPolicy "'
+        + variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']
+        + '"; change that policy, or ask its administrator for an exception'
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ include "runtime-enforcer.fullname" . }}-managed-policy
+  {{- include "runtime-enforcer.metadata" (list . "") | nindent 2 }}
+spec:
+  policyName: {{ include "runtime-enforcer.fullname" . }}-managed-policy
+  validationActions: [Deny]

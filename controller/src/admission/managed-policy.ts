@@ -1,0 +1,39 @@
+import { selectClusterPolicies } from '@runtime-enforcer/api/policy/cluster-policy';
+import { MANAGED_POLICY_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { createManagedPolicy, readNamespace } from '../cluster-policies/managed-policies.ts';
+import { type AdmissionRequest, type Admit, ALLOWED, annotated } from './admission-review.ts';
+import type { KnownPolicies } from './known-policies.ts';
+
+export interface ManagedPolicyOptions {
+  readonly client: ApiClient;
+  readonly policies: Pick<KnownPolicies, 'clusterPolicies' | 'managedPolicyOf'>;
+  readonly exemptNamespaces: readonly string[];
+}
+
+/**
+ * Covers the first pod of a new namespace. Creates the namespace's managed policy before the pod is stored, because the
+ * leader may be behind, and names it in an annotation, because the agent's watch may be behind too.
+ */
+export function createManagedPolicyAdmission(options: ManagedPolicyOptions): Admit {
+  const { client, policies, exemptNamespaces } = options;
+
+  async function ensureManagedPolicy(
+    { namespace: name, isDryRun }: AdmissionRequest,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const cached = policies.managedPolicyOf(name);
+    const clusterPolicies = policies.clusterPolicies();
+    if (cached !== undefined || clusterPolicies.length === 0 || isDryRun) return cached;
+    const call = { client, signal };
+    const namespace = await readNamespace(call, name);
+    if (namespace === undefined || namespace.isTerminating) return undefined;
+    const [winner] = selectClusterPolicies(clusterPolicies, namespace, exemptNamespaces);
+    return winner && (await createManagedPolicy(call, winner, name)).name;
+  }
+
+  return async (request, signal) => {
+    if (request.object === undefined) return ALLOWED;
+    return annotated(request.object, MANAGED_POLICY_ANNOTATION, await ensureManagedPolicy(request, signal));
+  };
+}

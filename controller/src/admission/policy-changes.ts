@@ -1,0 +1,123 @@
+import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import {
+  readClusterPolicy,
+  toManagedPolicy,
+  WITHOUT_EXCEPTIONS,
+} from '@runtime-enforcer/api/policy/cluster-policy';
+import { describePodLosses, describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
+import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+import {
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  POLICY_LABEL,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { isEnabled, type SettingName } from '@runtime-enforcer/api/resources/rule-settings';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { toPolicy } from '../status/known-policy.ts';
+import {
+  type AdmissionRequest,
+  type AdmissionVerdict,
+  type Admit,
+  ALLOWED,
+  refused,
+} from './admission-review.ts';
+import { reviewAllowLists } from './allow-lists.ts';
+import type { KnownPolicies } from './known-policies.ts';
+
+const ALLOWING: readonly SettingName[] = ['imageFiles', 'allowed', 'allowedPatterns'];
+const ALLOWS_NOTHING =
+  'spec.executables allows no executable, so no container can start in protect mode; set imageFiles: All';
+
+/** Validates the rules of a policy, cluster policy or proposal, and warns if the change lowers protection. */
+export function createPolicyChangeAdmission(policies: Pick<KnownPolicies, 'implicitIn'>): Admit {
+  function review(request: AdmissionRequest): AdmissionVerdict {
+    const { kind, namespace, object, oldObject } = request;
+    if (object === undefined) return ALLOWED;
+    if (kind === CLUSTER_WORKLOAD_POLICY_KIND) return reviewClusterPolicy(object, oldObject);
+    const verdict = reviewAllowLists(request);
+    const after = kind === WORKLOAD_POLICY_KIND && verdict.allowed ? toPolicy(object) : undefined;
+    if (after === undefined) return verdict;
+    const before = oldObject && toPolicy(oldObject);
+    const startsBinding = after.spec.binding.autoBind && before?.spec.binding.autoBind !== true;
+    const warnings = [
+      ...(before ? describePolicyLosses(before.spec, after.spec).map(toLossWarning) : []),
+      ...(startsBinding ? autoBindLosses(after, policies.implicitIn(namespace)) : []),
+      ...(verdict.warnings ?? []),
+    ];
+    return { allowed: true, warnings };
+  }
+  return (request) => Promise.resolve(review(request));
+}
+
+function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefined): AdmissionVerdict {
+  const parse = ({ apiVersion, kind, spec }: KubeObject) =>
+    readClusterPolicy({ apiVersion, kind, metadata: { name: 'reviewed' }, spec });
+  const after = parse(object);
+  if (!after.ok) {
+    const [error] = after.errors;
+    return error === undefined ? ALLOWED : refused(422, formatFieldError(error), { field: error.path });
+  }
+  const before = oldObject && parse(oldObject);
+  const { executables, exceptions } = after.value.spec;
+  const { spec } = toManagedPolicy(after.value, WITHOUT_EXCEPTIONS);
+  const losses = before?.ok
+    ? describePolicyLosses(toManagedPolicy(before.value, WITHOUT_EXCEPTIONS).spec, spec)
+    : [];
+  const withExceptions = Array.from(
+    new Set(exceptions.map(({ namespace }) => namespace)),
+    (namespace) => toManagedPolicy(after.value, namespace).spec,
+  );
+  const warnings = new Set([
+    ...(ALLOWING.some((name) => isEnabled(executables, name)) ? [] : [ALLOWS_NOTHING]),
+    ...losses.map(toLossWarning),
+    ...[spec, ...withExceptions].flatMap((each) => pathWarnings(each).toArray()),
+  ]);
+  return { allowed: true, warnings: [...warnings] };
+}
+
+/** A bound pod leaves the namespace's default. */
+function autoBindLosses(policy: WorkloadPolicy, implicit: readonly WorkloadPolicy[]): string[] {
+  const { name } = policy.metadata;
+  const policies = [policy, ...implicit.filter(({ metadata }) => metadata.name !== name)];
+  return describePodLosses(
+    { labels: new Map(), policies },
+    { labels: new Map([[POLICY_LABEL, name]]), policies },
+    [...writtenRules(policy.spec).keys()],
+  ).map((loss) => `binding pods to ${quote(name)} lowers protection: ${loss}`);
+}
+
+/** The policy label of a pod or pod template. Undefined if it has none. */
+export interface LabelChange {
+  readonly namespace: string;
+  readonly before: string | undefined;
+  readonly after: string | undefined;
+  readonly containers: readonly string[];
+}
+
+/** Warnings about what the containers lose by a change of their policy label. @throws ApiError, ConnectionError */
+export async function describeLabelLosses(
+  known: Pick<KnownPolicies, 'implicitIn' | 'read'>,
+  { namespace, before, after, containers }: LabelChange,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const implicit = known.implicitIn(namespace);
+  const hasDefault = implicit.some(({ spec }) => spec.binding.namespaceDefault === true);
+  if (before === after || (before === undefined && !hasDefault)) return [];
+  const situationOf = async (label: string | undefined) => {
+    const labels = new Map(label === undefined ? [] : [[POLICY_LABEL, label]]);
+    const binding = readPolicyBinding(labels);
+    const named =
+      binding.kind === 'policy' ? await known.read(namespace, binding.policyName, signal) : undefined;
+    return { labels, policies: named === undefined ? implicit : [named, ...implicit] };
+  };
+  const [previous, next] = await Promise.all([situationOf(before), situationOf(after)]);
+  const cause = after ? `binding pods to ${quote(after)}` : 'unbinding the pods';
+  return describePodLosses(previous, next, containers).map((loss) => `${cause} lowers protection: ${loss}`);
+}
+
+function toLossWarning(loss: string): string {
+  return `this change lowers protection: ${loss}`;
+}

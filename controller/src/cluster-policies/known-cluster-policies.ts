@@ -1,0 +1,110 @@
+import { createHash } from 'node:crypto';
+import {
+  readClusterPolicy,
+  toManagedPolicy,
+  WITHOUT_EXCEPTIONS,
+} from '@runtime-enforcer/api/policy/cluster-policy';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { PolicyPhase } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { isJsonObject, type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
+import { statusOf, toPolicy } from '../status/known-policy.ts';
+
+/** A cluster policy in a cache, or why it is invalid. */
+export type KnownClusterPolicy = { readonly object: KubeObject } & (
+  | { readonly policy: ClusterWorkloadPolicy; readonly problem?: undefined }
+  | { readonly policy?: undefined; readonly problem: string }
+);
+
+/** Keeps the parsed spec of `previous` if only the status or the metadata has changed. */
+export function toKnownClusterPolicy(given: KubeObject, previous?: KnownClusterPolicy): KnownClusterPolicy {
+  const object = withoutManagedFields(given);
+  const { apiVersion, kind, metadata, spec } = object;
+  if (previous !== undefined && versionOf(previous.object) === versionOf(object))
+    return { ...previous, object };
+  const parsed = readClusterPolicy({ apiVersion, kind, metadata: { name: metadata.name }, spec });
+  return parsed.ok
+    ? { object, policy: parsed.value }
+    : { object, problem: parsed.errors.map(formatFieldError).join('; ') };
+}
+
+export function validPolicies(known: Iterable<KnownClusterPolicy>): ClusterWorkloadPolicy[] {
+  return Array.from(known).flatMap(({ policy }) => policy ?? []);
+}
+
+/** What a cache keeps of a managed policy. */
+export interface ManagedCopy {
+  readonly namespace: string;
+  readonly name: string;
+  readonly uid: string | undefined;
+  readonly createdAt: number;
+  /** Changes with the spec. */
+  readonly version: string;
+  readonly clusterPolicy: string;
+  /** Empty if the spec is invalid. */
+  readonly specHash: string;
+  /** Whether it has finalizers or owners, which would let others delay or cause its deletion. */
+  readonly hasDependencies: boolean;
+  /** `Transitioning` until the status describes the current spec. */
+  readonly phase: PolicyPhase;
+  readonly message: string;
+  readonly violationCount: number;
+  readonly activeViolationCount: number;
+}
+
+export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): ManagedCopy {
+  const { namespace = '', name, uid, labels, generation, finalizers, ownerReferences } = object.metadata;
+  const { observedGeneration, phase, conditions, violationCount, activeViolationCount } = statusOf(object);
+  const version = versionOf(object);
+  return {
+    namespace,
+    name,
+    uid,
+    createdAt: Date.parse(String(object.metadata['creationTimestamp'])) || 0,
+    version,
+    clusterPolicy: labels?.[CLUSTER_POLICY_LABEL] ?? '',
+    specHash: previous?.version === version ? previous.specHash : storedSpecHash(object),
+    hasDependencies: finalizers !== undefined || ownerReferences !== undefined,
+    phase: (observedGeneration === generation ? phase : undefined) ?? 'Transitioning',
+    message: conditions.find(({ type }) => type === 'Ready')?.message ?? '',
+    violationCount,
+    activeViolationCount,
+  };
+}
+
+/** By namespace. Namespaces without exceptions share one entry. */
+const wantedHashes = new WeakMap<ClusterWorkloadPolicy, ReadonlyMap<string, string>>();
+
+/** Whether a managed policy has the rules and the label that a cluster policy gives to its namespace. */
+export function isCopyOf(copy: ManagedCopy, policy: ClusterWorkloadPolicy): boolean {
+  let hashes = wantedHashes.get(policy);
+  if (hashes === undefined) {
+    const namespaces = new Set([
+      WITHOUT_EXCEPTIONS,
+      ...policy.spec.exceptions.map(({ namespace }) => namespace),
+    ]);
+    hashes = new Map(Array.from(namespaces, (each) => [each, specHash(toManagedPolicy(policy, each))]));
+    wantedHashes.set(policy, hashes);
+  }
+  const wanted = hashes.get(copy.namespace) ?? hashes.get(WITHOUT_EXCEPTIONS);
+  return copy.clusterPolicy === policy.metadata.name && copy.specHash === wanted;
+}
+
+function versionOf({ metadata: { uid, generation } }: KubeObject): string {
+  return `${uid}/${String(generation)}`;
+}
+
+function storedSpecHash(object: KubeObject): string {
+  const policy = toPolicy(object);
+  return policy === undefined ? '' : specHash(policy);
+}
+
+function specHash(policy: WorkloadPolicy): string {
+  const text = JSON.stringify(workloadPolicyObject(policy)['spec'], (_, value: unknown) =>
+    isJsonObject(value) ? Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1)) : value,
+  );
+  return createHash('sha256').update(text).digest('base64');
+}

@@ -1,0 +1,116 @@
+import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
+import { isAlreadyExists, isNotFound } from '@runtime-enforcer/kube/api-error';
+import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { listAllPages } from '@runtime-enforcer/kube/paged-list';
+import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
+import { isCopyOf, type ManagedCopy, toManagedCopy } from './known-cluster-policies.ts';
+
+/** Every function here throws ApiError and ConnectionError. */
+export interface Call {
+  readonly client: ApiClient;
+  readonly signal: AbortSignal;
+}
+
+export interface KnownNamespace {
+  readonly name: string;
+  readonly labels: ReadonlyMap<string, string>;
+  readonly isTerminating: boolean;
+}
+
+export function toKnownNamespace({ metadata }: KubeObject): KnownNamespace {
+  const { name, labels = {}, deletionTimestamp } = metadata;
+  return { name, labels: new Map(Object.entries(labels)), isTerminating: deletionTimestamp !== undefined };
+}
+
+/** Undefined if the namespace does not exist. */
+export async function readNamespace(call: Call, name: string): Promise<KnownNamespace | undefined> {
+  try {
+    return toKnownNamespace(await send(call, { path: objectPath({ resource: NAMESPACES, name }) }));
+  } catch (error) {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Creates the managed policy of a namespace, or returns the one that another replica has created. If a user's policy
+ * has the usual name, the API server generates another, so that no tenant can keep a cluster policy out.
+ */
+export async function createManagedPolicy(
+  call: Call,
+  policy: ClusterWorkloadPolicy,
+  namespace: string,
+): Promise<ManagedCopy> {
+  const wanted = toManagedPolicy(policy, namespace);
+  const path = collectionPath(WORKLOAD_POLICIES, namespace);
+  const body = workloadPolicyObject(wanted);
+  try {
+    return toManagedCopy(await send(call, { method: 'POST', path, body }));
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+  }
+  const query = { labelSelector: CLUSTER_POLICY_LABEL };
+  const [existing] = (await listAllPages(call.client, { path, query, signal: call.signal })).objects;
+  const { name, labels } = wanted.metadata;
+  const metadata = { generateName: `${name}-`, labels: Object.fromEntries(labels) };
+  return toManagedCopy(existing ?? (await send(call, { method: 'POST', path, body: { ...body, metadata } })));
+}
+
+/** Replaces the rules in one write, so that agents see the previous policy or the next one, and never none. */
+export async function updateManagedPolicy(
+  call: Call,
+  policy: ClusterWorkloadPolicy,
+  { namespace, name, uid }: ManagedCopy,
+): Promise<void> {
+  const wanted = toManagedPolicy(policy, namespace);
+  const stored = await send(call, {
+    method: 'PATCH',
+    path: objectPath({ resource: WORKLOAD_POLICIES, namespace, name }),
+    // Unlike an update, a patch does not conflict with writes of the status.
+    patchType: 'application/json-patch+json',
+    body: [
+      { op: 'test', path: '/metadata/uid', value: uid },
+      { op: 'add', path: '/metadata/labels', value: Object.fromEntries(wanted.metadata.labels) },
+      { op: 'add', path: '/metadata/finalizers', value: [] },
+      { op: 'add', path: '/metadata/ownerReferences', value: [] },
+      { op: 'add', path: '/spec', value: workloadPolicyObject(wanted)['spec'] },
+    ],
+  });
+  if (isCopyOf(toManagedCopy(stored), policy)) return;
+  throw new Error(
+    `the API server changed WorkloadPolicy ${name} while storing it; upgrade the CustomResourceDefinitions, ` +
+      'and exclude managed policies from mutating webhooks',
+  );
+}
+
+export async function deleteManagedPolicy(call: Call, copy: ManagedCopy): Promise<void> {
+  const { client, signal } = call;
+  const { namespace, name, uid, hasDependencies } = copy;
+  const path = objectPath({ resource: WORKLOAD_POLICIES, namespace, name });
+  try {
+    if (hasDependencies) {
+      const body = { metadata: { uid, finalizers: null } };
+      await client.request({
+        method: 'PATCH',
+        path,
+        patchType: 'application/merge-patch+json',
+        body,
+        signal,
+      });
+    }
+    await client.request({ method: 'DELETE', path, body: { preconditions: { uid } }, signal });
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
+}
+
+async function send({ client, signal }: Call, request: ApiRequest): Promise<KubeObject> {
+  const response = await client.request({ ...request, signal });
+  if (isKubeObject(response)) return response;
+  throw new Error(`${request.path}: the response is not an object with a name`);
+}
