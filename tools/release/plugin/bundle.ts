@@ -1,10 +1,10 @@
 import { mkdir, rm, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { build } from 'esbuild';
+import { bundlePage, type PageFiles } from '@runtime-enforcer/kubectl-plugin/ui/server/page-files';
+import { build, type Plugin } from 'esbuild';
 import { REPOSITORY } from '../../host/repository.ts';
 import { withLazyImports } from '../bundle/lazy-imports.ts';
 import { bundledPackages } from '../bundle/program-bundle.ts';
-import { bundlePage, withEmbeddedPage } from './page-bundle.ts';
 
 export interface Bundle {
   readonly file: string;
@@ -27,12 +27,21 @@ export async function bundlePlugin(directory: string): Promise<Bundle> {
     target: 'node24',
     minify: true,
     keepNames: true,
-    plugins: [withLazyImports(), withEmbeddedPage(page)],
+    plugins: [withLazyImports(), withEmbeddedPage(page.files)],
     metafile: true,
     logLevel: 'warning',
   });
   await writeFile(file, withAsciiNotices(await readFile(file, 'utf8')));
-  return { file, packages: [...bundledPackages(metafile), ...page.packages] };
+  return { file, packages: [...bundledPackages(metafile), ...bundledPackages(page.metafile)] };
+}
+
+/** Puts the built page in place of the module that builds it. */
+function withEmbeddedPage(files: PageFiles): Plugin {
+  const contents = `export const loadPageFiles = async () => (${JSON.stringify(files)});`;
+  return {
+    name: 'embedded-page',
+    setup: (bundler) => bundler.onLoad({ filter: /server[\\/]page-files\.ts$/ }, () => ({ contents })),
+  };
 }
 
 /** esbuild escapes the code, but not the licence notices. One non-ASCII letter slows decoding the script at each start. */
