@@ -3,74 +3,131 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { HostCommandError, runHostCommand } from '../../../tools/host/host-command.ts';
 import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
+import { createShopImage } from '../../harness/images/shop.ts';
 import { expectWorkingPlugin } from './installed-plugin.ts';
 
+const NPM_VERSIONS = { 10: '10.9.4', 11: '11.19.1', 12: '12.2.3' } as const;
 const SYSTEM_PATH = (process.env['PATH'] ?? '')
   .split(delimiter)
   .filter((path) => !path.includes('node_modules'));
-const NO_COMPILER = { CLANG: '/nonexistent' };
+// The tests clone the repository, so they see only what is committed.
+const GIT_URL = `git+file://${REPOSITORY}`;
+const POD = `apiVersion: v1
+kind: Pod
+metadata: { name: shop, labels: { runtimeenforcer.kubewarden.io/policy: shop } }
+spec: { containers: [{ name: app, image: 'example.org/shop:1.0', command: [/usr/bin/ls] }] }
+---
+apiVersion: runtimeenforcer.kubewarden.io/v1alpha1
+kind: WorkloadPolicy
+metadata: { name: shop }
+spec: { mode: protect, rulesByContainer: { app: { executables: { allowed: [/usr/bin/ls] } } } }
+`;
 
 let directory: string;
+let imageArchive: string;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-npm-'));
+  const tools = Object.entries(NPM_VERSIONS).map(([major, version]) => [`npm-${major}`, `npm@${version}`]);
+  for (const [name = '', spec = ''] of [...tools, ['node-20', `node-linux-${process.arch}@20`]]) {
+    await runHostCommand(['npm', 'install', '--prefer-offline', '--prefix', join(directory, name), spec]);
+  }
+  // No installation may compile anything.
+  await mkdir(join(directory, 'no-compiler'));
+  for (const name of ['make', 'clang', 'g++']) {
+    await writeFile(join(directory, 'no-compiler', name), `#!/bin/sh\ntouch ${directory}/compiled; exit 1`, {
+      mode: 0o755,
+    });
+  }
+  imageArchive = (await createShopImage(directory, '1.0')).tarPath;
+  await writeFile(join(directory, 'pod.yaml'), POD);
 });
 afterAll(async () => await rm(directory, { recursive: true }));
 
-const pathWith = (...directories: string[]): string => [...directories, ...SYSTEM_PATH].join(delimiter);
-
-async function npm(
-  cwd: string,
-  args: readonly string[],
-  env: Readonly<Record<string, string>>,
-): Promise<string> {
-  return await runHostCommand(['npm', ...args, '--prefer-offline', '--no-audit'], { cwd, env });
+/** A user with these versions, no compiler, and an empty directory for global packages. */
+function createUser(name: string, npm: keyof typeof NPM_VERSIONS, node: 20 | 24) {
+  const prefix = join(directory, name);
+  const commands = [
+    join(prefix, 'bin'),
+    join(prefix, 'node_modules/.bin'),
+    join(directory, `npm-${npm}/node_modules/.bin`),
+    node === 24 ? dirname(NODE_BINARY) : join(directory, 'node-20/node_modules/.bin'),
+  ];
+  const path = [...commands, ...SYSTEM_PATH].join(delimiter);
+  // The npm that runs the tests exports its own settings.
+  const inherited = Object.keys(process.env).filter((key) => /^npm_(?!config_(registry|cache)$)/.test(key));
+  const variables = [
+    `PATH=${join(directory, 'no-compiler')}:${path}`,
+    `XDG_CACHE_HOME=${join(prefix, 'cache')}`,
+    `npm_config_prefix=${prefix}`,
+    'npm_config_prefer_offline=true',
+  ];
+  const shell = ['env', ...inherited.map((key) => `--unset=${key}`), ...variables] as const;
+  /** Returns both output streams. */
+  const run = async (script: string, cwd = directory): Promise<string> =>
+    await runHostCommand([...shell, 'sh', '-ec', `exec 2>&1; ${script}`], { cwd }).catch((error: unknown) =>
+      expect.fail(`${script}\n${error instanceof HostCommandError ? error.stdout : String(error)}`),
+    );
+  return {
+    prefix,
+    path,
+    run,
+    /** Runs an installation, and then `check` outside any checkout. */
+    async install(script: string, cwd = directory): Promise<void> {
+      expect(await run(script, cwd)).not.toContain('EBADENGINE');
+      expect(existsSync(join(directory, 'compiled')), 'a compiler ran').toBe(false);
+      const check = `kubectl-runtime_enforcer check -f pod.yaml --image-archive ${imageArchive}`;
+      await run(`${check}; sed 's|\\[/usr/bin/ls\\] } } }|[/usr/bin/id] } } }|' pod.yaml > denied.yaml`);
+      expect(await run(`${check.replace('pod.yaml', 'denied.yaml')} || echo "exit $?"`)).toMatch(
+        /\/usr\/bin\/ls.*exit 1/s,
+      );
+    },
+  };
 }
 
-// The tests clone the repository, so they see only what is committed.
-it('installs the plugin and the agent from a git URL, on Node 20', async () => {
-  const oldNode = join(directory, 'node-20');
-  await npm(directory, ['install', '--prefix', oldNode, `node-linux-${process.arch}@20`], {});
-  const project = join(directory, 'project');
-  const commands = join(project, 'node_modules/.bin');
-  const env = { PATH: pathWith(commands, join(oldNode, 'node_modules/.bin')) };
-  await mkdir(project);
-  await writeFile(join(project, 'package.json'), '{}');
-  await npm(project, ['install', `git+file://${REPOSITORY}`], env);
-
-  expect(await runHostCommand(['node', '--version'], { env })).toMatch(/^v20\./);
-  await expectWorkingPlugin(env.PATH);
-  // The host-package suite enforces with this agent. Here it loads its addon and finds no runtime.
-  const check = runHostCommand(['runtime-enforcer-agent', 'check', '--nri-socket-path', 'nri.sock'], {
-    cwd: project,
-    env,
-  });
-  await expect(check).rejects.toHaveProperty('stdout', expect.stringMatching(/^ok +kernel/m));
-});
-
-it('installs globally from a git URL', async () => {
-  const prefix = join(directory, 'global-git');
-  const env = { PATH: pathWith(join(prefix, 'bin')), ...NO_COMPILER };
-  await npm(directory, ['install', '--global', '--prefix', prefix, `git+file://${REPOSITORY}`], env);
-  await expectWorkingPlugin(env.PATH);
-});
-
-it('installs a tarball globally that was packed without a compiler', async () => {
-  const clone = join(directory, 'clone');
-  const prefix = join(directory, 'global');
-  const env = { PATH: pathWith(join(prefix, 'bin'), dirname(NODE_BINARY)), ...NO_COMPILER };
-  await runHostCommand(['git', 'clone', '--quiet', REPOSITORY, clone]);
-  await npm(clone, ['ci'], env);
-  expect(existsSync(join(clone, 'dist')), 'npm ci builds nothing').toBe(false);
-  const tarball = await npm(clone, ['pack', '--silent', '--pack-destination', directory], env);
-  await rm(clone, { recursive: true });
-  await npm(directory, ['install', '--global', '--offline', '--prefix', prefix, tarball.trim()], env);
-
-  await expectWorkingPlugin(env.PATH);
-  await expect(runHostCommand(['runtime-enforcer-agent', '--version'], { env })).rejects.toThrow(
-    'libbpf-dev',
+it('npm 10 on Node 20 installs into a project from a git URL; the agent compiles at its first use', async () => {
+  const user = createUser('project', 10, 20);
+  await user.install(
+    `mkdir ${user.prefix}; cd ${user.prefix}; echo {} > package.json; npm install ${GIT_URL}`,
   );
-  await npm(directory, ['uninstall', '--global', '--prefix', prefix, 'runtime-enforcer'], env);
-  expect(await readdir(join(prefix, 'bin'))).toEqual([]);
+  expect(await user.run('node --version; npm --version')).toMatch(/^v20\..*\n10\./);
+  await expectWorkingPlugin(user.path);
+
+  expect(await user.run(`runtime-enforcer-agent --version || rm compiled`)).toContain('libbpf-dev');
+  // The host-package suite enforces with this agent. Here it loads its addon and finds no runtime.
+  const check = `PATH=${user.path} runtime-enforcer-agent check --nri-socket-path nri.sock || true`;
+  expect(await user.run(check)).toMatch(/compiling the native addon.*^ok +kernel/ms);
+  expect(await user.run(check)).not.toContain('compiling');
+});
+
+it.each([
+  [11, ''],
+  [12, '--allow-git=all'],
+] as const)('npm %d installs globally from a git URL', async (npm, flags) => {
+  await createUser(`git-${npm}`, npm, 24).install(`npm install -g ${flags} ${GIT_URL}`);
+});
+
+it('npm 12 installs from a fresh clone, and packs a tarball that every npm installs', async () => {
+  const clone = join(directory, 'clone');
+  await runHostCommand(['git', 'clone', '--quiet', REPOSITORY, clone]);
+  const packer = createUser('packer', 12, 24);
+  await packer.install('npm install -g --install-links .', clone);
+  await packer.run('rm -r dist; npm ci; test -x node_modules/node/bin/node; test ! -e dist', clone);
+  await packer.run(`npm pack --pack-destination ${directory}`, clone);
+  await rm(clone, { recursive: true });
+  await packer.run('wpgen --help');
+
+  const install = 'npm install -g --offline ./runtime-enforcer-*.tgz';
+  for (const npm of [10, 11, 12] as const) {
+    const user = createUser(`tarball-${npm}`, npm, 24);
+    await user.install(install);
+    await user.run('npm uninstall -g runtime-enforcer');
+    expect(await readdir(join(user.prefix, 'bin'))).toEqual([]);
+  }
+
+  // npm 12 runs no install script by default, and Node 22 is too old for the commands, like Node 20.
+  const user = createUser('no-scripts', 11, 20);
+  const printed = await user.run(`${install} --ignore-scripts; wpgen --help || true`);
+  await user.install(/or run: (.*)/.exec(printed)?.[1] ?? expect.fail(printed));
 });

@@ -11,6 +11,7 @@ import {
   unlinkSync,
 } from 'node:fs';
 import process from 'node:process';
+import { fileURLToPath } from 'node:url';
 
 const NODE_MAJOR = 24;
 const OUTPUT = 'dist/npm';
@@ -27,7 +28,9 @@ function npm(...args) {
 /** Builds the package for `npm pack` and for an installation from git or from a directory. */
 function prepare() {
   delete process.env.npm_package_resolved;
-  if (!existsSync('node_modules/esbuild')) npm('ci', '--include=dev', '--prefix=.');
+  // The build runs on the pinned Node, so the `engines` of its tools do not concern the user's.
+  if (!existsSync('node_modules/esbuild') || !existsSync(PINNED_NODE))
+    npm('ci', '--include=dev', '--prefix=.', '--loglevel=error');
   execFileSync(PINNED_NODE, ['tools/release/npm/npm-package.ts'], { stdio: ['ignore', 2, 2] });
 }
 
@@ -38,7 +41,9 @@ function prepare() {
 function provideNode() {
   const { platform, arch, env } = process;
   // In a directory with development dependencies, this script runs on the pinned Node.
-  const version = execFileSync(env.npm_node_execpath ?? 'node', ['--version'], { encoding: 'utf8' });
+  const version = execFileSync(env.npm_node_execpath ?? process.execPath, ['--version'], {
+    encoding: 'utf8',
+  });
   if (Number(/\d+/.exec(version)?.[0]) >= NODE_MAJOR) return;
   if (platform === 'win32') throw new Error(`runtime-enforcer needs Node ${NODE_MAJOR} or later on Windows`);
   const name = `node-${platform === 'darwin' && arch === 'arm64' ? 'bin-' : ''}${platform}-${arch}`;
@@ -66,8 +71,12 @@ function restoreGlobalDirectory() {
   mkdirSync(destination);
 }
 
+if (process.argv[2] === 'provide-node') {
+  process.chdir(fileURLToPath(new URL('../../..', import.meta.url)));
+  provideNode();
+}
 // `npm ci` in a checkout runs both scripts too, but without this variable.
-if (process.env.npm_package_resolved !== undefined) {
+else if (process.env.npm_package_resolved !== undefined) {
   if (process.argv[2] === 'prepare') prepare();
   else if ('_PACOTE_NO_PREPARE_' in process.env && existsSync('package-lock.json')) restoreGlobalDirectory();
   else provideNode();

@@ -1,21 +1,21 @@
-import { mkdir, rm, writeFile } from 'node:fs/promises';
-import { availableParallelism } from 'node:os';
-import { basename, dirname, join, resolve } from 'node:path';
-import { AGENT } from '../bundle/agent-program.ts';
-import { bundleProgram } from '../bundle/program-bundle.ts';
+import { cp, glob, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { build } from 'esbuild';
 import manifest from '../../../package.json' with { type: 'json' };
-import { runHostCommand } from '../../host/host-command.ts';
+import { contentKey } from '../../host/cache.ts';
 import { REPOSITORY } from '../../host/repository.ts';
-import { bundlePlugin } from '../plugin/bundle.ts';
+import { AGENT } from '../bundle/agent-program.ts';
 import { licenseTexts } from '../bundle/licenses.ts';
+import { bundleProgram } from '../bundle/program-bundle.ts';
+import { bundlePlugin } from '../plugin/bundle.ts';
 
 const OUTPUT = join(REPOSITORY, 'dist/npm');
 const NODE_MAJOR = Number(process.versions.node.split('.')[0]);
-const OLD_NODE = `runtime-enforcer needs Node ${NODE_MAJOR} or later; upgrade Node, or install the package again with its scripts enabled`;
-const NO_AGENT =
-  'this package has no agent for this machine; install it from git on Linux with make, g++, clang, llvm and libbpf-dev, or use the Debian package';
+const NATIVE_SOURCES = ['bpf/{Makefile,*.c,*.h}', 'agent/native/{Makefile,src/*}'];
+/** npm packs no directory of the name `node_modules`; see `NODE_MODULES` in the addon's Makefile. */
+const NODE_HEADERS = ['node-addon-api/*.h', 'node-api-headers/include/*.h'];
 
-/** Writes the bundles and the commands of the npm package. It has no dependencies. */
+/** Writes the bundles and the commands of the npm package. It has no dependencies, and nothing is compiled. */
 async function main(): Promise<void> {
   await rm(OUTPUT, { recursive: true, force: true });
   const plugin = await bundlePlugin(OUTPUT);
@@ -26,44 +26,54 @@ async function main(): Promise<void> {
     'kubectl_complete-runtime_enforcer',
     `process.argv.splice(2, 0, '__complete');\n${runPlugin}`,
   );
-
-  const hasAgent = await compileAgent();
-  const agentPackages = hasAgent ? await bundleProgram(AGENT, join(OUTPUT, 'agent')) : [];
-  const isForeign = `process.platform !== 'linux' || process.arch !== '${process.arch}'`;
-  await writeCommand(
-    'runtime-enforcer-agent',
-    hasAgent ? `if (${isForeign}) ${failure(NO_AGENT)}\nimport('../agent/agent.mjs');` : failure(NO_AGENT),
-  );
-  const packages = new Set([...plugin.packages, ...agentPackages].map((directory) => resolve(directory)));
-  await writeFile(join(OUTPUT, 'THIRD-PARTY-LICENSES'), await licenseTexts([...packages]));
+  const packages = [...plugin.packages, ...(await writeAgent())].map((directory) => resolve(directory));
+  await writeFile(join(OUTPUT, 'THIRD-PARTY-LICENSES'), await licenseTexts([...new Set(packages)]));
 }
 
-/** Returns whether this machine could compile the BPF program and the addon. */
-async function compileAgent(): Promise<boolean> {
-  if (process.platform !== 'linux') return false;
-  try {
-    for (const directory of ['bpf', 'agent/native']) {
-      await runHostCommand(['make', '-s', `-j${availableParallelism()}`, '-C', join(REPOSITORY, directory)]);
-    }
-    return true;
-  } catch (error) {
-    console.error(`warning: packaging without the agent: ${String(error)}`);
-    return false;
-  }
+/** Writes the agent's bundle, its native sources and the command that compiles them. Returns the bundled packages. */
+async function writeAgent(): Promise<readonly string[]> {
+  const sources = join(OUTPUT, 'agent');
+  const packages = await bundleProgram({ ...AGENT, builtFiles: [] }, join(sources, 'bundle'));
+  await copyMatches(NATIVE_SOURCES, REPOSITORY, sources);
+  await copyMatches(NODE_HEADERS, join(REPOSITORY, 'node_modules'), join(sources, 'agent/native/headers'));
+  await build({
+    entryPoints: [join(import.meta.dirname, 'agent-launcher.ts')],
+    outfile: join(OUTPUT, 'agent-launcher.cjs'),
+    bundle: true,
+    platform: 'node',
+    logLevel: 'warning',
+  });
+  const entries = await readdir(sources, { recursive: true, withFileTypes: true });
+  const files = entries
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => join(parentPath, name));
+  const key = contentKey(await Promise.all(files.toSorted().map(async (file) => await readFile(file))));
+  const builtFiles = AGENT.builtFiles.map((file) => relative(REPOSITORY, file));
+  await writeCommand(
+    'runtime-enforcer-agent',
+    `const sources = require('node:path').join(__dirname, '../agent');
+require('../agent-launcher.cjs').launchAgent({ sources, ...${JSON.stringify({ key, builtFiles })} });`,
+  );
+  return packages;
+}
+
+async function copyMatches(patterns: readonly string[], from: string, to: string): Promise<void> {
+  for await (const file of glob(patterns, { cwd: from })) await cp(join(from, file), join(to, file));
 }
 
 async function writeCommand(name: keyof typeof manifest.bin, code: string): Promise<void> {
   const file = join(REPOSITORY, manifest.bin[name]);
   const text = `#!/usr/bin/env node
-if (parseInt(process.versions.node) < ${NODE_MAJOR}) ${failure(OLD_NODE)}
+if (parseInt(process.versions.node) < ${NODE_MAJOR}) {
+  const hooks = require('node:path').join(__dirname, '../../../tools/release/npm/npm-hooks.mjs');
+  console.error('error: runtime-enforcer needs Node ${NODE_MAJOR}, and npm did not run the script that provides it');
+  console.error('to fix it, upgrade Node, or run: node ' + JSON.stringify(hooks) + ' provide-node');
+  process.exit(1);
+}
 ${code}
 `;
   await mkdir(dirname(file), { recursive: true });
   await writeFile(file, text, { mode: 0o755 });
-}
-
-function failure(message: string): string {
-  return `{\n  console.error(${JSON.stringify(`error: ${message}`)});\n  process.exit(1);\n}`;
 }
 
 await main();

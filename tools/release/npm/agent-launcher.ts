@@ -1,0 +1,63 @@
+import { spawnSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { describeError } from '@runtime-enforcer/api/base/errors';
+import { cacheDirectory } from '../../host/cache.ts';
+import { printProgress } from '../../host/progress.ts';
+
+const REQUIREMENTS =
+  'the agent is compiled at its first use, which needs Linux, make, g++, clang, llvm and libbpf-dev; install them, or use the Debian package';
+
+/** The directories of the package that have a Makefile. */
+const NATIVE_PARTS = [
+  { directory: 'bpf', title: 'the kernel program' },
+  { directory: 'agent/native', title: 'the native addon' },
+] as const;
+
+/** The agent in the npm package. */
+export interface PackagedAgent {
+  /** Holds `bundle`, and the sources of the native parts at their paths in the repository. */
+  readonly sources: string;
+  /** A digest of all these files. */
+  readonly key: string;
+  /** What make builds, relative to `sources`. */
+  readonly builtFiles: readonly string[];
+}
+
+/** Runs the agent in this process. The first call compiles it in the user's cache, since the package may be read-only. */
+export async function launchAgent(agent: PackagedAgent): Promise<void> {
+  const directory = join(cacheDirectory(), `npm-agent-${process.arch}-${agent.key}`);
+  try {
+    if (!existsSync(directory)) compile(agent, directory);
+  } catch (error) {
+    console.error(`error: ${describeError(error)}`);
+    process.exitCode = 1;
+    return;
+  }
+  await import(pathToFileURL(join(directory, 'agent.mjs')).href);
+}
+
+function compile({ sources, builtFiles }: PackagedAgent, target: string): void {
+  if (process.platform !== 'linux') throw new Error(REQUIREMENTS);
+  mkdirSync(dirname(target), { recursive: true });
+  const work = mkdtempSync(`${target}.`);
+  try {
+    cpSync(sources, work, { recursive: true });
+    for (const { directory, title } of NATIVE_PARTS) {
+      printProgress(`compiling ${title}; only the first use does this`);
+      const { status } = spawnSync('make', ['-s', `-j${availableParallelism()}`, 'NODE_MODULES=headers'], {
+        cwd: join(work, directory),
+        // Standard output belongs to the agent.
+        stdio: ['ignore', 2, 2],
+      });
+      if (status !== 0) throw new Error(`${title} cannot be built: ${REQUIREMENTS}`);
+    }
+    for (const file of builtFiles) renameSync(join(work, file), join(work, 'bundle', basename(file)));
+    // A concurrent first use may have finished meanwhile.
+    if (!existsSync(target)) renameSync(join(work, 'bundle'), target);
+  } finally {
+    rmSync(work, { recursive: true, force: true });
+  }
+}
