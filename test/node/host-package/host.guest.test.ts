@@ -16,6 +16,8 @@ const AGENT = 'runtime-enforcer-agent';
 const PACKAGES = '/run/payload/packages';
 const POLICIES = '/etc/runtime-enforcer/policies';
 const CONFIGURATION = '/etc/runtime-enforcer/agent.conf';
+const POLICY_RC = '/usr/sbin/policy-rc.d';
+const STATE = `systemctl is-enabled ${AGENT} || true; systemctl is-active ${AGENT} || true`;
 const PAUSE = '/opt/test/pause';
 const CONTAINERS = [{ name: 'main', command: [PAUSE] }];
 const POLICY = { name: 'web', mode: 'protect', allowed: { main: [PAUSE, '/usr/bin/cat'] } } as const;
@@ -53,11 +55,27 @@ async function mustBePurged(pod: Pod): Promise<void> {
 function defineFirstBoot(): void {
   let pod: Pod;
 
-  it('the Debian package enforces after systemctl enable --now', async () => {
+  it('the Debian package enables its unit, and does not start it if policy-rc.d forbids that', async () => {
+    await sh(`printf '#!/bin/sh\\nexit 101' > ${POLICY_RC}; chmod +x ${POLICY_RC}
+      dpkg --install ${PACKAGES}/*.deb; rm ${POLICY_RC}`);
+    assert.equal(await sh(STATE), 'enabled\ninactive\n');
+    await sh(`dpkg --purge ${AGENT}`);
+  });
+
+  it('it leaves the host to another agent', async () => {
+    await sh(
+      `mkdir -p /run/runtime-enforcer; flock /run/runtime-enforcer/owner.lock dpkg --install ${PACKAGES}/*.deb`,
+    );
+    assert.equal(await sh(STATE), 'disabled\ninactive\n');
+    await sh(`dpkg --purge ${AGENT}`);
+  });
+
+  it('otherwise it starts the agent, which enforces', async () => {
     await sh(`dpkg --install ${PACKAGES}/*.deb`);
+    assert.equal(await sh(STATE), 'enabled\nactive\n');
     assert.equal(await sh(`ls -A ${POLICIES}`), '');
     await writePolicy(POLICIES, POLICY);
-    await sh(`systemctl enable --now ${AGENT}`);
+    await eventually('the policy is loaded', () => sh(`${AGENT} status | grep ${POLICY.name}`));
     pod = await runBoundPod('first');
     await mustBeEnforced(pod);
     await eventually('the violation is stored', () =>
@@ -106,6 +124,19 @@ function defineSecondBoot(): void {
     await mustBePurged(pod);
   });
 
+  it('it can be removed when release fails, and prints how to end enforcement', async () => {
+    await writePolicy(POLICIES, POLICY);
+    await sh(`dpkg --install ${PACKAGES}/*.deb`);
+    const printed = await sh(
+      `rm /usr/lib/runtime-enforcer/node ${POLICIES}/web.yaml; dpkg --purge ${AGENT} 2>&1`,
+    );
+    await mustBeEnforced(pod);
+    await sh(/until you run: (.*)/.exec(printed)?.[1] ?? assert.fail(printed));
+    // The kernel frees an unpinned link asynchronously.
+    await eventually('enforcement ends', () => mustRun(cri, pod, 'main', ['/usr/bin/id']).then(() => true));
+    await mustBePurged(pod);
+  });
+
   it('the archive installs, enforces, upgrades and leaves nothing', async () => {
     const setup = `/tmp/${AGENT}_*/setup.sh`;
     await sh(`tar -xzf ${PACKAGES}/*.tar.gz -C /tmp; ${setup} install`);
@@ -119,8 +150,8 @@ function defineSecondBoot(): void {
 
   it('the agent of the npm package enforces', async () => {
     await writePolicy(POLICIES, POLICY);
-    await sh(`tar -xzf ${PACKAGES}/*.tgz -C /tmp
-      systemd-run -u ${AGENT} -p Type=notify -p NotifyAccess=all /tmp/package/dist/npm/bin/${AGENT}.cjs --policy-dir ${POLICIES}`);
+    await sh(`tar -xzf ${PACKAGES}/*.tgz -C /tmp; mkdir /tmp/cache; cp -r ${PACKAGES}/compiled /tmp/cache/runtime-enforcer
+      systemd-run -u ${AGENT} -p Type=notify -p NotifyAccess=all -E XDG_CACHE_HOME=/tmp/cache /tmp/package/dist/npm/bin/${AGENT}.cjs --policy-dir ${POLICIES}`);
     await mustBeEnforced(pod);
   });
 }

@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { RunSuite } from '../../harness/runner/report.ts';
@@ -14,6 +14,12 @@ export const run: RunSuite = async (report) => {
       cwd: REPOSITORY,
     });
     await runHostCommand(['npm', 'pack', '--pack-destination', directory], { cwd: REPOSITORY });
+    // The guest has no compiler, so the first use of the npm package's agent happens here.
+    await runHostCommand([NODE_BINARY, 'dist/npm/bin/runtime-enforcer-agent.cjs', '--version'], {
+      cwd: REPOSITORY,
+      env: { XDG_CACHE_HOME: directory },
+    });
+    await rename(join(directory, 'runtime-enforcer'), join(directory, 'compiled'));
     await runGuestSuite(
       {
         kernel: '6.12',
