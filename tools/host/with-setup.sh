@@ -1,9 +1,17 @@
 #!/bin/bash
-# Usage: with-setup.sh [--cross] COMMAND...
+# Usage: with-setup.sh [--for npm|plugin|release | --cross] COMMAND...
+#        with-setup.sh [--for ...] --missing
 #
 # Installs missing Debian and npm packages, builds the native code, and execs COMMAND with the pinned Node in PATH.
-# --cross also installs the compiler for arm64. Tests fetch QEMU, kernels and disks when they need them.
-# Requires apt, npm, and root if a Debian package is missing.
+# By default it prepares for the tests, which fetch QEMU, kernels and disks when they need them.
+#
+#   --cross        also installs the compiler for the other architecture
+#   --for npm      installs only the npm packages; this works on macOS too
+#   --for plugin   adds the tools for the plugin's archives, and compiles nothing
+#   --for release  adds the tools for images and host packages, and compiles only the agent
+#   --missing      prints the missing Debian packages, and changes nothing
+#
+# Requires npm. If a Debian package is missing, it also requires apt and root.
 set -euo pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -21,29 +29,46 @@ fail() { # fail WHAT REMEDY
 
 # Prints lines of FILE PACKAGE. The package counts as installed if the file exists.
 needed_packages() {
+  [ "$purpose" != npm ] || return 0
+  cat << 'END'
+/usr/bin/flock util-linux
+/usr/bin/strip binutils
+/usr/bin/zip zip
+END
+  [ "$purpose" != plugin ] || return 0
   cat << 'END'
 /usr/bin/clang clang
-/usr/bin/clang-format clang-format
 /usr/bin/llvm-strip llvm
-/usr/sbin/bpftool bpftool
 /usr/include/bpf/libbpf.h libbpf-dev
 /usr/include/libelf.h libelf-dev
 /usr/include/zlib.h zlib1g-dev
 /usr/bin/g++ g++
 /usr/bin/gcc gcc
 /usr/bin/make make
+/usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
+/usr/bin/unzip unzip
+END
+  if [ "$cross" = yes ]; then
+    case $(uname -m) in
+      x86_64) echo /usr/bin/aarch64-linux-gnu-g++ g++-aarch64-linux-gnu ;;
+      *) echo /usr/bin/x86_64-linux-gnu-g++ g++-x86-64-linux-gnu ;;
+    esac
+    echo /usr/bin/skopeo skopeo
+    echo /usr/sbin/update-ca-certificates ca-certificates
+  fi
+  [ "$purpose" != release ] || return 0
+  cat << 'END'
+/usr/bin/clang-format clang-format
+/usr/sbin/bpftool bpftool
 /usr/bin/busybox busybox-static
 /usr/bin/mmdebstrap mmdebstrap
-/usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
 /usr/sbin/mke2fs e2fsprogs
 /usr/sbin/depmod kmod
 /usr/bin/xz xz-utils
 /usr/bin/zstd zstd
 /usr/bin/setpriv util-linux
-/usr/bin/unzip unzip
-/usr/bin/zip zip
+/usr/bin/ip iproute2
 END
-  [ "$cross" = no ] || echo /usr/bin/aarch64-linux-gnu-g++ g++-aarch64-linux-gnu
 }
 
 missing_packages() {
@@ -55,7 +80,6 @@ missing_packages() {
 }
 
 check_disk() {
-  mkdir -p "$CACHE"
   local free
   free=$(df -Pm "$CACHE" | awk 'NR == 2 { print $4 }')
   # Cached guests need no more space.
@@ -104,6 +128,8 @@ install_node_modules() {
     tail -n 20 "$CACHE/npm.log" >&2
     fail "npm packages cannot be installed" "npm ci"
   }
+  [ -x node_modules/node/bin/node ] ||
+    fail "npm did not run the script that installs the pinned Node" "npm rebuild node --ignore-scripts=false"
   touch "$NODE_MODULES_STAMP"
 }
 
@@ -118,6 +144,7 @@ build() { # build DIRECTORY WHAT [TARGET...]
 
 # Concurrent commands would build the same files.
 lock_checkout() {
+  command -v flock > /dev/null || return 0
   exec 9< .
   flock --nonblock 9 && return 0
   step "waiting for another command that sets up this checkout"
@@ -126,20 +153,41 @@ lock_checkout() {
 
 unlock_checkout() { exec 9<&-; }
 
+purpose=tests
 cross=no
-if [ "${1:-}" = --cross ]; then
-  cross=yes
-  shift
-fi
+case "${1:-}" in
+  --cross)
+    cross=yes
+    shift
+    ;;
+  --for)
+    purpose=$2
+    [ "$purpose" != release ] || cross=yes
+    shift 2
+    ;;
+esac
 [ $# -gt 0 ] || fail "no command given" "$0 COMMAND..."
+if [ "$1" = --missing ]; then
+  missing_packages
+  exit
+fi
 lock_checkout
-check_disk
-fetch_package_lists
+mkdir -p "$CACHE"
+[ "$purpose" != tests ] || check_disk
+case $purpose in tests | release) fetch_package_lists ;; esac
 install_packages
 install_node_modules
 export PATH="$PWD/node_modules/.bin:$PATH"
-build bpf "the kernel program" all variants
-build agent/native "the native addon" all tests
-build test/harness/guest-programs "the programs for guests"
+case $purpose in
+  tests)
+    build bpf "the kernel program" all variants
+    build agent/native "the native addon" all tests
+    build test/harness/guest-programs "the programs for guests"
+    ;;
+  release)
+    build bpf "the kernel program" all
+    build agent/native "the native addon" all
+    ;;
+esac
 unlock_checkout
 exec "$@"

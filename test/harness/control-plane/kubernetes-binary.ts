@@ -1,7 +1,7 @@
-import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
-import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { unpackCondaProgram } from '../../../tools/host/conda-package.ts';
 import type { Progress } from '../../../tools/host/progress.ts';
 import { goBuild, goModule, type GoModule } from '../../../tools/host/go-build.ts';
 import { goToolchain } from '../../../tools/host/go-toolchain.ts';
@@ -87,15 +87,8 @@ function createPackagedAsset(program: KubernetesProgram): Asset {
     kind: `packaged-${program}`,
     key: contentKey([RECIPE, PACKAGED_VERSION]),
     title: `${program} ${PACKAGED_VERSION} (from conda-forge)`,
-    async make(directory) {
-      const prefix = join(directory, 'environment');
-      // The programs need no library except glibc.
-      const flags = ['--yes', '--quiet', '--no-deps', '--override-channels', '--channel', 'conda-forge'];
-      const spec = `${PACKAGES[program]}=${PACKAGED_VERSION}`;
-      await runHostCommand(['micromamba', 'create', ...flags, '--prefix', prefix, spec]);
-      await rename(join(prefix, 'bin', program), join(directory, program));
-      await rm(prefix, { recursive: true });
-    },
+    make: async (directory) =>
+      await unpackCondaProgram(`${PACKAGES[program]}=${PACKAGED_VERSION}`, program, directory),
   };
 }
 

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { hostArchitecture } from '../../../tools/host/architecture.ts';
 import { buildImages } from '../../../tools/release/images/build.ts';
 import { IMAGE_PROGRAMS } from '../../../tools/release/images/programs.ts';
+import { UNTAGGED_RELEASES } from '../../../tools/release/version.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { etcdBinaries } from '../control-plane/etcd-binary.ts';
 import { type KubernetesProgram, kubernetesBinary } from '../control-plane/kubernetes-binary.ts';
@@ -11,6 +12,7 @@ import { buildTestImages } from '../images/build.ts';
 import { createShopImages } from '../images/shop.ts';
 import { kubectlDirectory } from '../plugin/kubectl-binary.ts';
 import { setup as packagePlugin } from '../plugin/package-plugin.ts';
+import { buildRelease } from '../released/released-images.ts';
 import type { SuiteReport, SuiteResult, SuiteScope } from '../runner/report.ts';
 import { SCOPE_VARIABLE } from '../runner/scope.ts';
 import { runVitestSuite } from '../runner/vitest-suite.ts';
@@ -49,6 +51,8 @@ export interface SuiteNeeds {
   readonly certManager?: true;
   /** Include the images of real applications. */
   readonly applications?: true;
+  /** Include the images of both releases of version 0.1.0, each below a repository of its own. */
+  readonly released?: true;
   /** `part` leaves out the slow tests of a file. */
   readonly scope?: SuiteScope;
 }
@@ -95,8 +99,8 @@ export async function runWholeCluster(
  */
 export async function prepareWholeCluster(needs: SuiteNeeds = {}): Promise<Readonly<Record<string, string>>> {
   await (programs ??= preparePrograms());
-  const { newestContainerd, nextAgent, certManager, applications } = needs;
-  const key = JSON.stringify({ nextAgent, certManager, applications });
+  const { newestContainerd, nextAgent, certManager, applications, released } = needs;
+  const key = JSON.stringify({ nextAgent, certManager, applications, released });
   const disk = disks.get(key) ?? nodeDisk(needs);
   disks.set(key, disk);
   return {
@@ -119,7 +123,7 @@ async function preparePrograms(): Promise<void> {
 }
 
 /** A guest disk with the test, product and collector images. */
-async function nodeDisk({ nextAgent, certManager, applications }: SuiteNeeds): Promise<string> {
+async function nodeDisk({ nextAgent, certManager, applications, released }: SuiteNeeds): Promise<string> {
   const directory = await createRunDirectory();
   try {
     const product = await buildImages(IMAGE_PROGRAMS, {
@@ -136,6 +140,9 @@ async function nodeDisk({ nextAgent, certManager, applications }: SuiteNeeds): P
     ];
     if (applications) images.push(...(await buildApplicationImages()));
     if (certManager) images.push(...(await createCsiDriverImages(directory)));
+    if (released) {
+      for (const { commit } of UNTAGGED_RELEASES) images.push(...(await buildRelease(commit)).images);
+    }
     if (nextAgent) images.push(await createNextAgentImage(join(directory, 'next-agent')));
     return await diskAsset(images, printProgress, 'e2e-disk');
   } finally {

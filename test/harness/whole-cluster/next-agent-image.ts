@@ -41,6 +41,6 @@ export async function createNextAgentImage(directory: string): Promise<ImageTar>
     directory,
     'agent',
   );
-  const lines = printed.trim().split('\n');
-  return { ref: lines[0]?.trim() ?? '', tarPath: lines.at(-1)?.trim() ?? '' };
+  const [ref = '', , , tarPath = ''] = printed.split('\n');
+  return { ref, tarPath: tarPath.trim() };
 }

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import type { Architecture } from '../../host/architecture.ts';
+import { createBillOfMaterials } from '../images/bill-of-materials.ts';
 import { withAddonFor } from '../images/build.ts';
 import { ADDON_FILE } from '../images/cross-build.ts';
 import { NODE_ENVIRONMENT, nodeRuntime } from '../images/node-runtime.ts';
@@ -14,6 +15,7 @@ import { printProgress } from '../../host/progress.ts';
 import { REPOSITORY } from '../../host/repository.ts';
 import { AGENT } from '../bundle/agent-program.ts';
 
+export const LOCAL_MAINTAINER = 'Local build <root@localhost>';
 const NAME = 'runtime-enforcer-agent';
 const LIBRARY = 'lib/runtime-enforcer';
 const CONFIGURATION = '/etc/runtime-enforcer/agent.conf';
@@ -33,7 +35,7 @@ export interface HostPackageOptions {
   readonly maintainer: string;
 }
 
-/** Packages the agent with Node, a systemd unit and a configuration. Returns the paths of both packages. */
+/** Packages the agent with Node, a systemd unit and a configuration, next to a bill of materials. Returns their paths. */
 export async function buildHostPackages(
   options: HostPackageOptions,
 ): Promise<{ deb: string; archive: string }> {
@@ -45,7 +47,7 @@ export async function buildHostPackages(
   const work = await mkdtemp(join(tmpdir(), 'runtime-enforcer-package-'));
   try {
     const program = join(work, 'program');
-    await writeProgram(program, architecture);
+    await writeFile(join(directory, `${archiveName}.cdx.json`), await writeProgram(program, architecture));
 
     const local: Layout = { root: join(work, archiveName), prefix: '/usr/local', scripts: 'scripts' };
     await writeTree(local, program);
@@ -63,8 +65,8 @@ export async function buildHostPackages(
   }
 }
 
-/** Writes the files that are the same below every prefix. */
-async function writeProgram(directory: string, architecture: Architecture): Promise<void> {
+/** Writes the files that are the same below every prefix, and returns their bill of materials. */
+async function writeProgram(directory: string, architecture: Architecture): Promise<string> {
   const agent = await withAddonFor(AGENT, architecture, printProgress);
   const packages = await bundleProgram(agent, join(directory, LIBRARY));
   const node = await nodeRuntime(architecture, printProgress);
@@ -76,6 +78,13 @@ async function writeProgram(directory: string, architecture: Architecture): Prom
   for (const path of ['LICENSES', 'docs/operate/standalone.md', 'docs/operate/packages.md']) {
     await cp(join(REPOSITORY, path), join(documents, basename(path)), { recursive: true });
   }
+  return await createBillOfMaterials(NAME, PRODUCT_VERSION, {
+    kind: 'package',
+    debian: [],
+    architecture: architecture.name,
+    nodeVersion: node.version,
+    npmPackages: packages,
+  });
 }
 
 async function writeTree(layout: Layout, program: string): Promise<void> {

@@ -1,18 +1,18 @@
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { REPOSITORY } from '../../host/repository.ts';
-import { describeError } from '@runtime-enforcer/api/base/errors';
 import { architectureNamed, hostArchitecture } from '../../host/architecture.ts';
-import { buildHostPackages } from './host-package.ts';
+import { REPOSITORY } from '../../host/repository.ts';
+import { runScript } from '../command-line.ts';
+import { buildHostPackages, LOCAL_MAINTAINER } from './host-package.ts';
 
 const USAGE =
   'usage: npm run package:agent -- [--architecture amd64|arm64] [--maintainer "NAME <ADDRESS>"] [--output DIRECTORY]';
 
-try {
+await runScript('package:agent', USAGE, async () => {
   const { architecture, maintainer, output } = parseArgs({
     options: {
       architecture: { type: 'string', default: hostArchitecture().name },
-      maintainer: { type: 'string', default: 'Local build <root@localhost>' },
+      maintainer: { type: 'string', default: LOCAL_MAINTAINER },
       output: { type: 'string', default: join(REPOSITORY, 'dist/agent') },
     },
   }).values;
@@ -22,7 +22,4 @@ try {
     directory: output,
   });
   console.log(`${deb}\n${archive}`);
-} catch (error) {
-  console.error(`package:agent: ${describeError(error)}\n${USAGE}`);
-  process.exitCode = 1;
-}
+});

@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { Enums, Models, Serialize, Spec } from '@cyclonedx/cyclonedx-library';
 import { DEBIAN_SUITE } from './debian-packages.ts';
 
-/** The third-party components of an image. */
+/** The third-party components of an image or a package. */
 export interface Materials {
+  readonly kind: 'image' | 'package';
   readonly debian: readonly { readonly name: string; readonly version: string }[];
   readonly architecture: string;
   readonly nodeVersion: string;
@@ -19,10 +20,8 @@ export async function createBillOfMaterials(
   materials: Materials,
 ): Promise<string> {
   const bom = new Models.Bom();
-  bom.metadata.component = new Models.Component(Enums.ComponentType.Container, name, {
-    version,
-    bomRef: 'image',
-  });
+  const type = materials.kind === 'image' ? Enums.ComponentType.Container : Enums.ComponentType.Application;
+  bom.metadata.component = new Models.Component(type, name, { version, bomRef: materials.kind });
   for (const { name: packageName, version: packageVersion } of materials.debian) {
     const place = `arch=${materials.architecture}&distro=${DEBIAN_SUITE}`;
     const url = `pkg:deb/debian/${purlPart(packageName)}@${purlPart(packageVersion)}?${place}`;
@@ -30,7 +29,7 @@ export async function createBillOfMaterials(
   }
   const { nodeVersion } = materials;
   const node = library('node', nodeVersion, `pkg:generic/node@${nodeVersion}`);
-  node.licenses.add(new Models.NamedLicense('see /usr/share/doc/node/LICENSE'));
+  node.licenses.add(new Models.NamedLicense('the licence of Node.js, which is included'));
   bom.components.add(node);
   for (const directory of materials.npmPackages) bom.components.add(await npmPackage(directory));
   const format = new Serialize.JSON.Normalize.Factory(Spec.Spec1dot6);

@@ -137,6 +137,7 @@ async function programPart(
     const libraries = await sharedLibraries(addons, architecture, packages);
     const debian = [...new Set([...basePackages, ...packagesOf(libraries)])].toSorted();
     const bill = await createBillOfMaterials(program.name, PRODUCT_VERSION, {
+      kind: 'image',
       debian: packages.packages.filter(({ name }) => debian.includes(name)),
       architecture: architecture.name,
       nodeVersion,

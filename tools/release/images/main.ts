@@ -1,45 +1,47 @@
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
-import { describeError } from '@runtime-enforcer/api/base/errors';
-import { REPOSITORY } from '../../host/repository.ts';
-import { architectureNamed, hostArchitecture } from '../../host/architecture.ts';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { runScript, toShellWord } from '../command-line.ts';
+import { type RegistryPath, withRegistryLogin } from '../registry.ts';
 import { buildImages } from './build.ts';
-import { IMAGE_PROGRAMS, imageProgramNamed } from './programs.ts';
+import { type ImagesOptions, parseImagesOptions, USAGE } from './options.ts';
+import { pushImages, toImageValues } from './push.ts';
 
 const MEBIBYTE = 1_048_576;
-const LOCAL_REPOSITORY = 'localhost/runtime-enforcer';
-const USAGE = `usage: npm run images -- [--architecture amd64|arm64] [--repository NAME] [--output DIRECTORY] [PROGRAM...]
-Builds the container images, or those of the programs named: ${IMAGE_PROGRAMS.map(({ program }) => program.name).join(', ')}.`;
 
-async function main(): Promise<number> {
-  const { values, positionals } = parseArgs({
-    options: {
-      architecture: { type: 'string', default: hostArchitecture().name },
-      repository: { type: 'string', default: LOCAL_REPOSITORY },
-      output: { type: 'string', default: join(REPOSITORY, 'images/dist') },
-    },
-    allowPositionals: true,
-  });
-  const programs = positionals.length === 0 ? IMAGE_PROGRAMS : positionals.map(imageProgramNamed);
-  const images = await buildImages(programs, {
-    architecture: architectureNamed(values.architecture),
-    repository: values.repository.replace(/\/$/, ''),
-    directory: values.output,
-  });
+async function build({ programs, architecture, repository, directory }: ImagesOptions): Promise<void> {
+  const images = await buildImages(programs, { architecture, repository, directory });
   for (const { ref, digest, tarPath, unpackedBytes, compressedBytes } of images) {
     const sizes = `${mebibytes(unpackedBytes)}, compressed ${mebibytes(compressedBytes)}`;
     console.log(`${ref}\n  ${digest}\n  ${sizes}\n  ${tarPath}`);
   }
-  return 0;
+  const archives = `${toShellWord(directory)}/*_${PRODUCT_VERSION}_linux-${architecture.name}.oci.tar`;
+  console.log(`
+To load the images into a local cluster:
+  for image in ${archives}; do kind load image-archive "$image"; done
+  k3d image import ${archives}
+  minikube image load ${archives}
+For any other cluster: npm run images -- --push REGISTRY/PATH`);
+}
+
+async function push(registry: RegistryPath, { programs, directory }: ImagesOptions): Promise<void> {
+  const images = await withRegistryLogin(
+    registry,
+    async (loginFile) => await pushImages(programs, { registry, loginFile, directory }),
+  );
+  const file = join(directory, 'values.yaml');
+  const values = Object.fromEntries(images.map((image) => [image.name, { image: toImageValues(image) }]));
+  await writeFile(file, yamlText(values));
+  for (const { repository, digest } of images) console.log(`${repository}:${PRODUCT_VERSION}@${digest}`);
+  console.log(`\nTo use these images, pass to helm install or helm upgrade: -f ${toShellWord(file)}`);
 }
 
 function mebibytes(bytes: number): string {
   return `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
 }
 
-try {
-  process.exitCode = await main();
-} catch (error) {
-  console.error(`images: ${describeError(error)}\n${USAGE}`);
-  process.exitCode = 1;
-}
+await runScript('images', USAGE, async () => {
+  const options = parseImagesOptions(process.argv.slice(2));
+  await (options.registry === undefined ? build(options) : push(options.registry, options));
+});

@@ -36,10 +36,12 @@ export interface OciImage {
   readonly tar: Buffer;
 }
 
-interface Descriptor {
+export interface Descriptor {
   readonly mediaType: string;
   readonly digest: string;
   readonly size: number;
+  readonly platform?: { readonly architecture: string; readonly os: string };
+  readonly annotations?: Readonly<Record<string, string>>;
 }
 
 /** A layer with the entries in the given order. The same entries give the same bytes. */
@@ -86,28 +88,29 @@ export function createOciImage(
     MANIFEST_TYPE,
     json({ schemaVersion: 2, mediaType: MANIFEST_TYPE, config, layers: layerDescriptors }),
   );
-  const index = {
-    schemaVersion: 2,
-    mediaType: INDEX_TYPE,
-    manifests: [
-      {
-        ...manifest,
-        platform: { architecture, os: 'linux' },
-        annotations: {
-          'io.containerd.image.name': ref,
-          'org.opencontainers.image.ref.name': ref.slice(ref.lastIndexOf(':') + 1),
-        },
+  const index = createIndex([
+    {
+      ...manifest,
+      platform: { architecture, os: 'linux' },
+      annotations: {
+        'io.containerd.image.name': ref,
+        'org.opencontainers.image.ref.name': ref.slice(ref.lastIndexOf(':') + 1),
       },
-    ],
-  };
+    },
+  ]);
   const tar = createTarArchive([
     { kind: 'file', path: 'oci-layout', mode: 0o644, content: json({ imageLayoutVersion: '1.0.0' }) },
-    { kind: 'file', path: 'index.json', mode: 0o644, content: json(index) },
+    { kind: 'file', path: 'index.json', mode: 0o644, content: index.content },
     { kind: 'directory', path: 'blobs', mode: 0o755 },
     { kind: 'directory', path: 'blobs/sha256', mode: 0o755 },
     ...blobs.values(),
   ]);
   return { digest: manifest.digest, tar };
+}
+
+export function createIndex(manifests: readonly Descriptor[]): { content: Buffer; descriptor: Descriptor } {
+  const content = json({ schemaVersion: 2, mediaType: INDEX_TYPE, manifests });
+  return { content, descriptor: { mediaType: INDEX_TYPE, digest: digestOf(content), size: content.length } };
 }
 
 function configOf({

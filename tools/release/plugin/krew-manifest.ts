@@ -44,7 +44,7 @@ export function createKrewManifest(
   });
 }
 
-/** `kubectl-runtime_enforcer_v0.1.0_linux-amd64.tar.gz` */
+/** `kubectl-runtime_enforcer_vVERSION_linux-amd64.tar.gz` */
 export function archiveName(version: string, platform: Platform): string {
   const extension = platform.os === 'windows' ? 'zip' : 'tar.gz';
   return `kubectl-runtime_enforcer_v${version}_${platformName(platform)}.${extension}`;

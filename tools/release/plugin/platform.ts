@@ -19,6 +19,18 @@ export function platformName({ os, arch }: Platform): string {
   return `${os}-${arch}`;
 }
 
+/** @throws RangeError for a name that is neither a platform nor `all` */
+export function platformsNamed(names: readonly string[]): readonly Platform[] {
+  const known = PLATFORMS.map(platformName);
+  const unknown = names.find((name) => name !== 'all' && !known.includes(name));
+  if (unknown !== undefined) {
+    throw new RangeError(
+      `unknown platform ${JSON.stringify(unknown)}; expected all or one of ${known.join(', ')}`,
+    );
+  }
+  return PLATFORMS.filter((platform) => names.includes('all') || names.includes(platformName(platform)));
+}
+
 export function executableName(name: string, { os }: Platform): string {
   return os === 'windows' ? `${name}.exe` : name;
 }

@@ -1,0 +1,28 @@
+import { join } from 'node:path';
+import { ARCHITECTURES, hostArchitecture } from '../../../tools/host/architecture.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { AGENT } from '../../../tools/release/bundle/agent-program.ts';
+import { withAddonFor } from '../../../tools/release/images/build.ts';
+import { nodeRuntime } from '../../../tools/release/images/node-runtime.ts';
+import { registryTool } from '../../cluster/registry/registry-server.ts';
+import type { RunSuite } from '../../harness/runner/report.ts';
+import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
+import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
+import { cosignBinary } from './cosign-binary.ts';
+
+/** The README's installation, `npm run release`, upgrades from 0.1.0, and the build of the images in a container. */
+export const run: RunSuite = async (report) => {
+  // The cluster's network reaches no package registry.
+  await registryTool('docker-registry');
+  await cosignBinary();
+  for (const architecture of ARCHITECTURES.filter((each) => each !== hostArchitecture())) {
+    await nodeRuntime(architecture, printProgress);
+    await withAddonFor(AGENT, architecture, printProgress);
+  }
+  for (const name of ['published', 'from-first', 'from-second']) {
+    await runWholeCluster(name, report, { released: true });
+  }
+  const only = process.env['RUNTIME_ENFORCER_SUITE']?.split(',');
+  if (only?.includes('builder') === false) return report.result();
+  return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')]);
+};

@@ -1,0 +1,12 @@
+# The builder of `npm run images` for hosts other than Debian. It is not an image of the product.
+ARG BASE=docker.io/library/node:24-bookworm-slim
+FROM $BASE
+WORKDIR /source
+
+# This layer does not depend on the other sources, so the engine reuses it.
+COPY tools/host/with-setup.sh tools/host/
+RUN apt-get -qq update && DEBIAN_FRONTEND=noninteractive \
+  apt-get -qq install -y --no-install-recommends $(tools/host/with-setup.sh --for release --missing) > /dev/null
+
+COPY . .
+ENTRYPOINT ["tools/host/with-setup.sh", "--for", "release", "node", "tools/release/images/main.ts"]

@@ -1,0 +1,37 @@
+#!/bin/bash
+# `npm run images`. Builds on this host if it is a Debian that has or can install the tools, and otherwise in a container.
+set -euo pipefail
+
+cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
+
+readonly SETUP=tools/host/with-setup.sh
+
+# Prints why this host cannot build the images itself, or nothing if it can.
+obstacle() {
+  local missing
+  if [ "$(uname -s)" != Linux ] || ! command -v apt-get > /dev/null; then
+    echo 'it is not Debian'
+  elif [ -z "${RUNTIME_ENFORCER_DEBIAN_MIRROR:-}" ] && ! grep -qx ID=debian /etc/os-release; then
+    echo 'it is not Debian, and RUNTIME_ENFORCER_DEBIAN_MIRROR is not set'
+  elif [ "$(id -u)" != 0 ]; then
+    missing=$($SETUP --for release --missing)
+    [ -z "$missing" ] || echo "only root can install ${missing% }"
+  fi
+}
+
+if [ -z "${RUNTIME_ENFORCER_ENGINE:-}" ]; then
+  reason=$(obstacle)
+  [ -n "$reason" ] || exec $SETUP --for release node tools/release/images/main.ts "$@"
+  for engine in docker podman; do
+    if $engine info > /dev/null 2>&1; then
+      export RUNTIME_ENFORCER_ENGINE=$engine
+      break
+    fi
+  done
+  if [ -z "${RUNTIME_ENFORCER_ENGINE:-}" ]; then
+    echo "images: neither Docker nor Podman is running, and this host cannot build without them: $reason" >&2
+    echo 'to fix it: install or start Docker or Podman' >&2
+    exit 1
+  fi
+fi
+exec $SETUP --for npm node tools/release/images/in-container.ts "$@"

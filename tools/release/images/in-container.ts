@@ -1,0 +1,91 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdir, realpath } from 'node:fs/promises';
+import { join } from 'node:path';
+import { runHostCommand } from '../../host/host-command.ts';
+import { printProgress } from '../../host/progress.ts';
+import { REPOSITORY } from '../../host/repository.ts';
+import { runScript } from '../command-line.ts';
+import { withRegistryLogin } from '../registry.ts';
+import { parseImagesOptions, USAGE } from './options.ts';
+
+const BUILDER = 'localhost/runtime-enforcer/builder';
+/** Keeps Debian's packages, Node and the cross-compiled addon between builds. */
+const CACHE_VOLUME = 'runtime-enforcer-cache';
+const ENGINE = process.env['RUNTIME_ENFORCER_ENGINE'] ?? 'docker';
+const BASE = process.env['RUNTIME_ENFORCER_BASE_IMAGE'];
+const PASSED_VARIABLES = [
+  'RUNTIME_ENFORCER_DEBIAN_MIRROR',
+  'RUNTIME_ENFORCER_REFRESH_IMAGES',
+  'HTTPS_PROXY',
+  'NO_PROXY',
+].filter((name) => name in process.env);
+
+/** Runs the engine with its output shown. */
+async function runEngine(...args: readonly string[]): Promise<void> {
+  const child = spawn(ENGINE, args, { stdio: ['ignore', 'inherit', 'inherit'] });
+  const [code] = (await once(child, 'exit')) as [number | null];
+  if (code !== 0) throw new Error(`\`${ENGINE} ${args[0] ?? ''}\` failed; see its output above`);
+}
+
+/**
+ * Runs `npm run images` in a container. Files are copied instead of mounted, so that the results belong to the user and
+ * the engine may run in a virtual machine. The output directory has the same path inside, for the printed commands.
+ *
+ * @param files host files by the variable that names them in the container
+ */
+async function buildInContainer(directory: string, files: Readonly<Record<string, string>>): Promise<void> {
+  printProgress(`building in a ${ENGINE} container`);
+  // The host's network includes a registry on its loopback interface.
+  const network = '--network=host';
+  const base = BASE === undefined ? [] : [`--build-arg=BASE=${BASE}`];
+  await runEngine(
+    'build',
+    network,
+    ...base,
+    '-t',
+    BUILDER,
+    '-f',
+    join(import.meta.dirname, 'Dockerfile'),
+    REPOSITORY,
+  );
+  const variables = [...PASSED_VARIABLES, ...Object.keys(files).map((name) => `${name}=/tmp/${name}`)];
+  const created = await runHostCommand([
+    ENGINE,
+    'create',
+    network,
+    `--volume=${CACHE_VOLUME}:/root/.cache`,
+    ...variables.map((variable) => `--env=${variable}`),
+    BUILDER,
+    ...process.argv.slice(2),
+    `--output=${directory}`,
+  ]);
+  const container = created.trim();
+  // Ctrl-C reaches the engine too. This process stays to remove the container, which holds the login.
+  process.on('SIGINT', () => undefined);
+  try {
+    for (const [name, file] of Object.entries(files)) {
+      await runEngine('cp', await realpath(file), `${container}:/tmp/${name}`);
+    }
+    await runEngine('start', '--attach', container);
+    await mkdir(directory, { recursive: true });
+    await runEngine('cp', `${container}:${directory}/.`, directory);
+  } finally {
+    await runHostCommand([ENGINE, 'rm', '--force', container]);
+  }
+}
+
+await runScript('images', USAGE, async () => {
+  const { registry, directory } = parseImagesOptions(process.argv.slice(2));
+  if (registry === undefined) {
+    await buildInContainer(directory, {});
+    return;
+  }
+  const { SSL_CERT_FILE } = process.env;
+  await withRegistryLogin(registry, async (loginFile) => {
+    await buildInContainer(directory, {
+      REGISTRY_AUTH_FILE: loginFile,
+      ...(SSL_CERT_FILE && { SSL_CERT_FILE }),
+    });
+  });
+});

@@ -1,0 +1,108 @@
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describeError } from '@runtime-enforcer/api/base/errors';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import { ARCHITECTURES } from '../../host/architecture.ts';
+import { runHostCommand } from '../../host/host-command.ts';
+import { printProgress } from '../../host/progress.ts';
+import type { RegistryPath } from '../registry.ts';
+import { buildImages, type BuiltImage } from './build.ts';
+import { createIndex, type Descriptor } from './oci-image.ts';
+import type { ImageProgram } from './programs.ts';
+
+export interface PushedImage {
+  /** The program, which is also the key of its chart values. */
+  readonly name: string;
+  /** With the host. */
+  readonly repository: string;
+  /** The digest of the index over all architectures. */
+  readonly digest: string;
+}
+
+export interface PushOptions {
+  readonly registry: RegistryPath;
+  /** See `withRegistryLogin`. */
+  readonly loginFile: string;
+  /** Receives the archives and their bills of materials. */
+  readonly directory: string;
+}
+
+/** Builds the images for all architectures, and pushes one index for each program, tagged with the version. */
+export async function pushImages(
+  programs: readonly ImageProgram[],
+  options: PushOptions,
+): Promise<readonly PushedImage[]> {
+  const { registry, directory } = options;
+  const built: BuiltImage[] = [];
+  for (const architecture of ARCHITECTURES) {
+    built.push(...(await buildImages(programs, { architecture, repository: registry.prefix, directory })));
+  }
+  const pushed: PushedImage[] = [];
+  for (const [name, images] of Map.groupBy(built, (image) => image.name)) {
+    const repository = `${registry.prefix}/${name}`;
+    printProgress(`pushing ${repository}:${PRODUCT_VERSION}`);
+    pushed.push({ name, repository, digest: await pushIndex(repository, images, options) });
+  }
+  return pushed;
+}
+
+async function pushIndex(
+  repository: string,
+  images: readonly BuiltImage[],
+  { registry, loginFile }: PushOptions,
+): Promise<string> {
+  const layout = await mkdtemp(join(tmpdir(), 'runtime-enforcer-layout-'));
+  try {
+    const manifests: Descriptor[] = [];
+    for (const { tarPath } of images) {
+      await runHostCommand(['tar', '-xf', tarPath, '-C', layout]);
+      const own = JSON.parse(await readFile(join(layout, 'index.json'), 'utf8')) as {
+        manifests: Descriptor[];
+      };
+      // The annotations name the repository. Without them the index has the same digest in every registry.
+      manifests.push(...own.manifests.map(({ annotations: _, ...manifest }) => manifest));
+    }
+    const { content, descriptor } = createIndex(manifests);
+    await writeFile(join(layout, 'blobs', descriptor.digest.replace(':', '/')), content);
+    await writeFile(join(layout, 'index.json'), createIndex([descriptor]).content);
+    const flags = ['--all', '--preserve-digests', '--retry-times=3', `--authfile=${loginFile}`];
+    if (registry.isPlainHttp) flags.push('--dest-tls-verify=false');
+    const target = `docker://${repository}:${PRODUCT_VERSION}`;
+    await runHostCommand(['skopeo', '--insecure-policy', 'copy', ...flags, `oci:${layout}`, target]).catch(
+      (error: unknown) => {
+        throw toPushError(registry, describeError(error));
+      },
+    );
+    return descriptor.digest;
+  } finally {
+    await rm(layout, { recursive: true });
+  }
+}
+
+function toPushError({ host }: RegistryPath, failure: string): Error {
+  const remedies: readonly (readonly [RegExp, string])[] = [
+    [
+      /unauthorized|authentication required|denied/i,
+      `run \`docker login ${host}\` or \`podman login ${host}\``,
+    ],
+    [/HTTP response to HTTPS client/, 'add --plain-http'],
+    [/unknown authority/, "set SSL_CERT_FILE to a file that also has the registry's CA"],
+  ];
+  const remedy = remedies.find(([pattern]) => pattern.test(failure))?.[1];
+  return new Error(
+    `cannot push to ${host}: ${failure}${remedy === undefined ? '' : `\nto fix it: ${remedy}`}`,
+  );
+}
+
+/** The values of a component's `image` that select a pushed image. `global.imageRegistry` can replace its host. */
+export function toImageValues({ repository, digest }: PushedImage): Readonly<Record<string, string>> {
+  const [host = '', ...path] = repository.split('/');
+  // The chart would take such a first component for a host.
+  const isAmbiguous = /\.|^localhost$/.test(path[0] ?? '');
+  return {
+    ...(isAmbiguous ? { repository } : { registry: host, repository: path.join('/') }),
+    tag: PRODUCT_VERSION,
+    digest,
+  };
+}

@@ -1,0 +1,55 @@
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { runHostCommand } from '../host/host-command.ts';
+
+/** The releases that have no tag. Every later one is the commit of the tag `vVERSION`. */
+export const UNTAGGED_RELEASES = [
+  { version: '0.1.0', commit: 'fd2c9938a1a403dac9601170fb14d123a1f063b0' },
+  { version: '0.1.0', commit: '3413e28c194019cba83f1502920afb7a323bc341' },
+] as const;
+
+/** Changes of these files change nothing that a user runs. */
+const NOT_RELEASED = ['.ci', '.github', 'docs', 'test', '*.md', '*.test.ts', '*/testing/*'];
+
+/**
+ * Checks the version in package.json. Nodes keep an image by its tag, so two releases must never share a version.
+ *
+ * @param checkout a clone with its tags
+ * @throws Error if the chart or the tag of this commit has another version, or a release with other code has the same
+ */
+export async function checkVersion(checkout: string): Promise<void> {
+  const read = async (file: string) =>
+    parse(await readFile(join(checkout, file), 'utf8')) as { version: string; appVersion?: string };
+  const git = async (...args: readonly string[]): Promise<readonly string[]> =>
+    (await runHostCommand(['git', ...args], { cwd: checkout })).split('\n').filter((line) => line !== '');
+
+  const { version } = await read('package.json');
+  const chart = await read('charts/runtime-enforcer/Chart.yaml');
+  if (chart.version !== version || chart.appVersion !== version) {
+    throw new Error(
+      `package.json has the version ${version}; set version and appVersion in Chart.yaml to it`,
+    );
+  }
+  const tag = `v${version}`;
+  const ownTags = await git('tag', '--points-at=HEAD', '--list', 'v[0-9]*');
+  const hasChanges = async (commit: string): Promise<boolean> =>
+    (await git('diff', '--name-only', commit, '--', '.', ...NOT_RELEASED.map((path) => `:!${path}`))).length >
+    0;
+  if (ownTags.length > 0 && !ownTags.includes(tag) && !(await hasChanges('HEAD'))) {
+    throw new Error(
+      `this commit has the tag ${ownTags.join(', ')}, and package.json has the version ${version}`,
+    );
+  }
+  const releases = [
+    ...UNTAGGED_RELEASES.filter((release) => release.version === version).map(({ commit }) => commit),
+    ...(await git('tag', '--list', tag)),
+  ];
+  for (const release of releases) {
+    if (await hasChanges(release)) {
+      throw new Error(
+        `version ${version} is released as ${release}, whose code differs; raise the version in package.json and Chart.yaml`,
+      );
+    }
+  }
+}
