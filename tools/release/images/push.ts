@@ -61,7 +61,9 @@ async function pushIndex(
         manifests: Descriptor[];
       };
       // The annotations name the repository. Without them the index has the same digest in every registry.
-      manifests.push(...own.manifests.map(({ annotations: _, ...manifest }) => manifest));
+      for (const { mediaType, digest, size, platform } of own.manifests) {
+        manifests.push({ mediaType, digest, size, ...(platform && { platform }) });
+      }
     }
     const { content, descriptor } = createIndex(manifests);
     await writeFile(join(layout, 'blobs', descriptor.digest.replace(':', '/')), content);

@@ -1,0 +1,42 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  suite:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        # By name, a suite includes its slow tests.
+        suites:
+          - api kubectl plugin-output controller chart telemetry
+          - compat
+          - kernel
+          - runtime cluster-agent host-package
+          - arm64
+          - drafts
+          - walk-through
+          - installation
+          - faults
+          - conformance
+          - release
+    container:
+      image: node:24-bookworm
+      # The tests create namespaces, mounts and BPF maps.
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # Tests build earlier releases from the history, and the version check reads the tags.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --global --add safe.directory '*'
+      - run: npm test -- ${{ matrix.suites }}
