@@ -38,9 +38,9 @@ async function importBase(root: string, env: Readonly<Record<string, string>>): 
 }
 
 it('builds and pushes in a container of Podman, with the login of the host', async () => {
-  if (!existsSync('/usr/bin/podman')) {
+  if (!existsSync('/usr/bin/podman') || !existsSync('/usr/sbin/runc')) {
     const flags = ['-qq', '-y', '--no-remove', '--no-install-recommends'];
-    await runHostCommand(['apt-get', 'install', ...flags, 'podman', 'crun'], {
+    await runHostCommand(['apt-get', 'install', ...flags, 'podman', 'runc'], {
       env: { DEBIAN_FRONTEND: 'noninteractive' },
     });
   }
@@ -48,6 +48,7 @@ it('builds and pushes in a container of Podman, with the login of the host', asy
   const registries = await startRegistries(directory);
   const env = {
     CONTAINERS_STORAGE_CONF: join(directory, 'storage.conf'),
+    CONTAINERS_CONF: join(directory, 'containers.conf'),
     DOCKER_CONFIG: join(directory, 'docker-config'),
     SSL_CERT_FILE: join(registries.certificates, 'ca.crt'),
     RUNTIME_ENFORCER_ENGINE: 'podman',
@@ -61,6 +62,11 @@ it('builds and pushes in a container of Podman, with the login of the host', asy
   await writeFile(
     env.CONTAINERS_STORAGE_CONF,
     `[storage]\ndriver = "overlay"\ngraphroot = "${directory}/storage"\nrunroot = "${directory}/run"\n`,
+  );
+  // crun rejects hybrid cgroups, and Podman's default limits can exceed those of the host.
+  await writeFile(
+    env.CONTAINERS_CONF,
+    '[engine]\nruntime = "runc"\n[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n',
   );
   await mkdir(env.DOCKER_CONFIG);
   const auths = { [registries.basic]: { auth: btoa(LOGIN) } };

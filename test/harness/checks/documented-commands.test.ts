@@ -1,7 +1,7 @@
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { COMMANDS, helpText, readCommand } from '@runtime-enforcer/agent/commands/command';
-import { IMAGE_PROGRAMS } from '../../../tools/release/images/programs.ts';
+import { parseImagesOptions } from '../../../tools/release/images/options.ts';
 import { describe, expect, it } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { documentBlocks, typedCommands } from './document-blocks.ts';
@@ -30,10 +30,9 @@ const DOCUMENT_TESTS = [
   'test/cluster/chart/documents.chart.test.ts',
   'test/e2e/faults/pipeline.e2e.test.ts',
   'test/e2e/faults/quick-start.e2e.test.ts',
+  'test/e2e/release/published.e2e.test.ts',
   'test/e2e/walk-through/updates.e2e.test.ts',
 ].map(read);
-
-const IMAGES = IMAGE_PROGRAMS.map(({ program }) => program.name);
 
 function read(file: string): string {
   return readFileSync(join(REPOSITORY, file), 'utf8');
@@ -115,7 +114,9 @@ describe('documented commands', () => {
       if (script === 'bench')
         for (const name of given) expect([...benches, 'all', 'NAME'], at).toContain(name);
       else if (script === 'test') for (const name of given) expect([...suites, 'SUITE'], at).toContain(name);
-      else if (script === 'images') for (const name of given) expect(IMAGES, at).toContain(name);
+      else if (script === 'images')
+        expect(() => parseImagesOptions(given.map((word) => word.replace(/.*REGISTRY.*/, 'r.example/a'))), at).not.toThrow();
+      else if (script === 'release') expect(['--registry', undefined], at).toContain(given[0]);
       else if (script === 'demo:cluster') expect(['', '--no-shell'], at).toContain(given.join(' '));
       else expect(given, `${at}: npm run ${script ?? ''} takes no arguments`).toEqual([]);
     }

@@ -79,6 +79,7 @@ const SUITES: readonly Suite[] = [
     run: suiteModule('test/e2e/installation/suite.ts'),
     isByNameOnly: true,
   },
+  { name: 'release', level: 'e2e', run: suiteModule('test/e2e/release/suite.ts'), isByNameOnly: true },
   { name: 'faults', level: 'e2e', run: suiteModule('test/e2e/faults/suite.ts'), isByNameOnly: true },
   {
     name: 'conformance',
