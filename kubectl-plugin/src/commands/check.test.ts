@@ -17,8 +17,8 @@ import {
 
 type Objects = readonly Readonly<Record<string, unknown>>[];
 
-const image = () =>
-  writeImage(
+const image = async () =>
+  await writeImage(
     [
       BASE_FILES,
       programs('chmod cp cron nsenter'),
@@ -30,7 +30,7 @@ const image = () =>
   );
 const run = async (line: string) => await createFakeCluster().run(`check --image-src file ${line}`.trim());
 const check = async (objects: Objects, flags = '') =>
-  await run(`-f ${writeManifests(...objects)} --image-archive ${image()} ${flags}`);
+  await run(`-f ${writeManifests(...objects)} --image-archive ${await image()} ${flags}`);
 const allow = (...paths: readonly string[]) => examplePolicy({ allowed: ['/usr/bin/a', ...paths] });
 const deploy = (...args: Parameters<typeof exampleTemplate>) => exampleDeployment(exampleTemplate(...args));
 const probe = (...command: readonly string[]) => ({ readinessProbe: { exec: { command } } });
@@ -181,7 +181,9 @@ describe('with several policies', () => {
   });
 
   it('checks an image against a cluster policy', async () => {
-    const { code, stdout } = await run(`-f ${writeManifests(cluster(noA))} --image ${image()} --strict`);
+    const { code, stdout } = await run(
+      `-f ${writeManifests(cluster(noA))} --image ${await image()} --strict`,
+    );
     expect([code, stdout]).toEqual([1, expect.stringContaining('/usr/bin/a is started and denied')]);
   });
 });
@@ -228,16 +230,16 @@ describe('with --strict', () => {
 
 describe('with --image', () => {
   it('passes over ignored paths', async () => {
-    const line = `-f ${writeManifests(allow('/data/x'))} --image ${image()}`;
+    const line = `-f ${writeManifests(allow('/data/x'))} --image ${await image()}`;
     expect((await run(line)).code).toBe(1);
     expect((await run(`${line} --ignore /data/`)).code).toBe(0);
   });
 
   it('replaces the image of one container', async () => {
     const objects = [deploy([{ image: 'placeholder' }, { name: 'side' }]), allow(), DEFAULT];
-    expect((await check(objects, `--image ${image()}`)).stderr).toContain(
+    expect((await check(objects, `--image ${await image()}`)).stderr).toContain(
       '--container with one of: app, side',
     );
-    expect((await check(objects, `--image ${image()} -c app`)).code).toBe(0);
+    expect((await check(objects, `--image ${await image()} -c app`)).code).toBe(0);
   });
 });

@@ -12,11 +12,14 @@ import {
   writeTestFile,
 } from '../testing/image-example.ts';
 
-const image = () =>
-  writeImage([BASE_FILES, { start: '#!/bin/sh\nb\nexec "$@"' }], { entrypoint: ['/start'], command: ['a'] });
+const image = async () =>
+  await writeImage([BASE_FILES, { start: '#!/bin/sh\nb\nexec "$@"' }], {
+    entrypoint: ['/start'],
+    command: ['a'],
+  });
 const generate = async (line: string) => await createFakeCluster().run(`generate ${line} --image-src file`);
 const forWorkloads = async (file: string, flags = '-o json') =>
-  await generate(`workload -f ${file} --image-archive ${image()} ${flags}`);
+  await generate(`workload -f ${file} --image-archive ${await image()} ${flags}`);
 
 it('names the source of each entry', async () => {
   const template = exampleTemplate([{ name: 'on', livenessProbe: { exec: { command: ['b'] } } }]);
@@ -42,12 +45,12 @@ spec:
 });
 
 it('escapes the characters that YAML forbids', async () => {
-  const file = writeImage([{ 'a\uffff': PROGRAM }], { entrypoint: ['/a\uffff'] });
+  const file = await writeImage([{ 'a\uffff': PROGRAM }], { entrypoint: ['/a\uffff'] });
   expect((await generate(`image ${file}`)).stdout).toContain(String.raw`- "/a\uffff"`);
 });
 
 it('adds the rest of the image with --all', async () => {
-  const { stdout } = await generate(`image ${image()} --all`);
+  const { stdout } = await generate(`image ${await image()} --all`);
   expect(stdout).toMatch(/name: web\n.*monitor.*main:.*start # entrypoint\n.*dash # image\n/s);
 });
 
@@ -126,7 +129,7 @@ it('lists with --image-files what a volume of the image holds and what the entry
     'data/job': '#!/data/python',
     start: '#!/bin/sh\nchown 1 /bin/b\nb; c; /data/job',
   };
-  const archive = writeImage([BASE_FILES, files], { command: ['/start'], volumes: ['/data/'] });
+  const archive = await writeImage([BASE_FILES, files], { command: ['/start'], volumes: ['/data/'] });
   const { stdout, stderr } = await generate(`image ${archive} --image-files`);
   expect(stdout.match(/(?<=- ).*/g)).toEqual([
     '/data/job # entrypoint, /start:3 (on a volume)',
@@ -142,7 +145,7 @@ it('follows the scripts of an image volume, and marks the draft if it cannot rea
   ]);
   const volumes = [{ name: 't', image: { reference: 'tools:1' } }];
   const file = writeManifests(exampleDeployment({ metadata, spec: { ...spec, volumes } }));
-  const tools = writeImage([{ 'bin/run': '#!/bin/sh\nc' }]);
+  const tools = await writeImage([{ 'bin/run': '#!/bin/sh\nc' }]);
   expect((await forWorkloads(file, `--image-archive tools:1=${tools}`)).stdout).toContain(
     '/usr/bin/c # entrypoint, /t/run:2',
   );
@@ -160,7 +163,7 @@ it('warns about what a policy for all pods denies', async () => {
 });
 
 it('warns that busybox includes a shell', async () => {
-  const archive = writeImage([{ 'bin/busybox': PROGRAM, 'bin/sleep': { symlink: 'busybox' } }], {
+  const archive = await writeImage([{ 'bin/busybox': PROGRAM, 'bin/sleep': { symlink: 'busybox' } }], {
     command: ['sleep'],
   });
   expect((await generate(`image ${archive}`)).stderr).toContain(
@@ -169,10 +172,12 @@ it('warns that busybox includes a shell', async () => {
 });
 
 it('prints no policy that a cluster would reject', async () => {
-  const large = writeImage([Object.fromEntries(Array.from({ length: 1_001 }, (_, n) => [`p${n}`, PROGRAM]))]);
+  const large = await writeImage([
+    Object.fromEntries(Array.from({ length: 1_001 }, (_, n) => [`p${n}`, PROGRAM])),
+  ]);
   for (const [line, message] of [
     [`${large} --all`, '--image-files'],
-    [`${image()} --name Web`, 'metadata.name'],
+    [`${await image()} --name Web`, 'metadata.name'],
   ] as const) {
     const { code, stdout, stderr } = await generate(`image ${line}`);
     expect([code, stdout, stderr]).toEqual([1, '', expect.stringContaining(message)]);

@@ -21,7 +21,7 @@ const IMAGES = {
 const KEPT = ['/current', '/data/tool', '/downloaded', '/revision', '/rollback', '/running', '/tmp/unpacked'];
 const apps = (plural: string) => ({ group: 'apps', version: 'v1', plural });
 
-function setUp(imageID = `docker-pullable://${RUNNING}`) {
+async function setUp(imageID = `docker-pullable://${RUNNING}`) {
   const cluster = createFakeCluster();
   const current = exampleTemplate([
     { image: 'web:3', command: ['/downloaded'], volumeMounts: [{ mountPath: '/data' }] },
@@ -46,8 +46,10 @@ function setUp(imageID = `docker-pullable://${RUNNING}`) {
     metadata: { ...current.metadata, name: 'web' },
     status: { containerStatuses: [{ name: 'app', imageID }] },
   });
-  const archives = Object.entries(IMAGES).map(
-    ([name, file]) => `--image-archive ${name}=${writeImage([{ [file]: PROGRAM }])}`,
+  const archives = await Promise.all(
+    Object.entries(IMAGES).map(
+      async ([name, file]) => `--image-archive ${name}=${await writeImage([{ [file]: PROGRAM }])}`,
+    ),
   );
   return {
     prune: async (flags: string, answer?: string) =>
@@ -58,7 +60,7 @@ function setUp(imageID = `docker-pullable://${RUNNING}`) {
 }
 
 it('removes only what no revision has and no pod may run', async () => {
-  const { prune, allowed } = setUp();
+  const { prune, allowed } = await setUp();
   expect((await prune('', 'y')).stdout).toBe(`Container app: web:2, web:3, web:4, ${RUNNING}
   keep /data/tool: it is on a volume
   keep /downloaded: a command of the container starts it
@@ -77,7 +79,7 @@ it.each([
   { flags: '--yes', imageId: 'web@sha256:bb', message: 'image web@sha256:bb: not found' },
   { flags: '--yes', imageId: 'sha256:bb', message: 'web:3 now names another one' },
 ])('changes nothing: $message', async ({ flags, answer, imageId, message }) => {
-  const { prune, allowed } = setUp(imageId);
+  const { prune, allowed } = await setUp(imageId);
   const { stdout, stderr } = await prune(flags, answer);
   expect(stdout + stderr).toContain(message);
   expect(allowed()).toContain('/removed');

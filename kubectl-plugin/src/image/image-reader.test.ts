@@ -30,8 +30,8 @@ import { toImageReference } from './reference.ts';
 const FILES = toTarEntries({ app: PROGRAM, data: randomBytes(300_000) });
 const list = async (name: string, flags = {}) =>
   await withImage(name, ({ root }) => listExecutables(root), flags);
-const toArchive = (layer: Layer) =>
-  createOciImage(EXAMPLE_IMAGE, { name: 'amd64' }, [layer], { path: '/' }).tar;
+const toArchive = async (layer: Layer) =>
+  (await createOciImage(EXAMPLE_IMAGE, { name: 'amd64' }, [layer], { path: '/' })).tar;
 
 afterEach(() => vi.unstubAllEnvs());
 
@@ -88,7 +88,7 @@ describe('layers', () => {
       ['/a'],
     ],
   ])('%s', async (_, layers, expected) => {
-    expect(await list(writeImage(layers))).toEqual(expected);
+    expect(await list(await writeImage(layers))).toEqual(expected);
   });
 
   it('resolves links like the kernel', async () => {
@@ -98,7 +98,7 @@ describe('layers', () => {
       'x/a': { symlink: '/now/../bin/a' },
       loop: { symlink: 'loop' },
     };
-    await withImage(writeImage([files]), ({ root }) => {
+    await withImage(await writeImage([files]), ({ root }) => {
       expect(resolvePath(root, '/x/a')).toMatchObject({ path: '/v/1/bin/a', node: { format: 'program' } });
       expect(resolvePath(root, '/loop').node).toBeUndefined();
     });
@@ -116,9 +116,9 @@ describe('layers', () => {
   });
 });
 
-describe('archives', () => {
-  const layer = createImageLayer(FILES, 'gzip');
-  const tar = toArchive(layer);
+describe('archives', async () => {
+  const layer = await createImageLayer(FILES, 'gzip');
+  const tar = await toArchive(layer);
 
   it('reads an OCI layout and a compressed archive', async () => {
     const cwd = createTestDirectory();
@@ -134,7 +134,7 @@ describe('archives', () => {
       Layers: ['2/layer.tar'],
     }));
     const files = {
-      '1/layer.tar': createTarArchive(FILES),
+      '1/layer.tar': await createTarArchive(FILES),
       '2/layer.tar': { symlink: '../1/layer.tar' },
       'c.json': JSON.stringify({
         os: 'linux',
@@ -144,7 +144,7 @@ describe('archives', () => {
       }),
       'manifest.json': JSON.stringify(images),
     };
-    const imageArchive = writeTestFile('saved.tar', createTarArchive(toTarEntries(files)));
+    const imageArchive = writeTestFile('saved.tar', await createTarArchive(toTarEntries(files)));
     expect(await list('docker.io/library/a:1', { imageArchive })).toEqual(['/app']);
     expect(await list('b', { imageArchive, platform: 'aarch64' })).toEqual(['/app']);
     await expect(list(imageArchive)).rejects.toThrow('has 2 images: a:1, localhost/b:latest');
@@ -167,19 +167,22 @@ describe('archives', () => {
   it.each<[string, Uint8Array]>([
     ['the archive is truncated', tar.subarray(0, 100_000)],
     ['is not a tar archive', readFileSync(import.meta.filename)],
-    ['has neither index.json nor manifest.json', createTarArchive(FILES)],
+    ['has neither index.json nor manifest.json', await createTarArchive(FILES)],
     ['layer 1 has the wrong digest', Buffer.from(tar).fill(7, tar.indexOf(layer.content) + 10, 5_000)],
     [
       'the content of layer 1 has the wrong digest',
-      toArchive({ ...layer, diffId: `sha256:${'0'.repeat(64)}` }),
+      await toArchive({ ...layer, diffId: `sha256:${'0'.repeat(64)}` }),
     ],
-    ['is not a sha256 or sha512 digest', toArchive({ ...layer, diffId: '../../x' })],
+    ['is not a sha256 or sha512 digest', await toArchive({ ...layer, diffId: '../../x' })],
     [
       'layer 1 cannot be unpacked: unexpected end',
-      toArchive({ ...layer, content: layer.content.subarray(0, 99_000) }),
+      await toArchive({ ...layer, content: layer.content.subarray(0, 99_000) }),
     ],
-    ['layer 1 cannot be unpacked: Invalid tar', toArchive(toLayer(Buffer.alloc(900_000, 'x'), 'gzip'))],
-    ['"/a" has no target', toArchive(createImageLayer(toTarEntries({ a: { hardlink: 'b' } }), 'none'))],
+    ['layer 1 cannot be unpacked: Invalid tar', await toArchive(toLayer(Buffer.alloc(900_000, 'x'), 'gzip'))],
+    [
+      '"/a" has no target',
+      await toArchive(await createImageLayer(toTarEntries({ a: { hardlink: 'b' } }), 'none')),
+    ],
   ])('reports that %s', async (message, content) => {
     await expect(list(writeTestFile('bad.tar', content))).rejects.toThrow(message);
   });

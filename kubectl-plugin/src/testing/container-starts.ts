@@ -25,7 +25,7 @@ export async function findExampleStarts(
   source: Partial<ContainerSource> = {},
 ): Promise<Starts> {
   const defaults = { entrypoint: ['/opt/start'], command: ['a', '--serve'] };
-  return await withImage(writeImage([BASE_FILES, { ...FILES, ...files }], defaults), (image) =>
+  return await withImage(await writeImage([BASE_FILES, { ...FILES, ...files }], defaults), (image) =>
     findStarts(createContainerView(image, { container, ...SOURCE, ...source })),
   );
 }

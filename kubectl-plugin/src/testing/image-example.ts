@@ -48,15 +48,17 @@ export function writeTestFile(name: string, content: string | Uint8Array): strin
 }
 
 /** @returns the path of an OCI archive */
-export function writeImage(
+export async function writeImage(
   layers: readonly ImageFiles[],
   defaults: Partial<ImageDefaults> = {},
   name = EXAMPLE_IMAGE,
-): string {
-  const packed = layers.map((files) => createImageLayer(toTarEntries(files), 'gzip'));
+): Promise<string> {
+  const packed = await Promise.all(
+    layers.map(async (files) => await createImageLayer(toTarEntries(files), 'gzip')),
+  );
   return writeTestFile(
     'image.tar',
-    createOciImage(name, { name: 'amd64' }, packed, { path: '/usr/local/bin:/bin', ...defaults }).tar,
+    (await createOciImage(name, { name: 'amd64' }, packed, { path: '/usr/local/bin:/bin', ...defaults })).tar,
   );
 }
 

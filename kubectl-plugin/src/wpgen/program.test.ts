@@ -15,7 +15,7 @@ const FILES = { a: PROGRAM, b: '#!/a', 'c.so': PROGRAM, d: Buffer.from('data'), 
 
 async function wpgen(line: string) {
   const output = { stdout: '', stderr: '' };
-  const args = `--color never ${line} --platform amd64 --image-src file --image-archive ${writeImage([FILES])}`;
+  const args = `--color never ${line} --platform amd64 --image-src file --image-archive ${await writeImage([FILES])}`;
   const code = await runWpgen(args.split(' '), {
     colors,
     interactive: false,

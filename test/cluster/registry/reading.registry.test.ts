@@ -243,12 +243,15 @@ it('reads an image of over 1 GB and 100,000 files in 256 MiB', async () => {
     (_, n) => [`app/package-${n >> 3}/source-${n}.js`, 'x'.repeat(2_000)] as const,
   );
   const layers = [
-    createImageLayer(toTarEntries({ model: Buffer.alloc(800e6, randomBytes(1e7)) }), 'none'),
-    createImageLayer(toTarEntries({ ...Object.fromEntries(small), server: await readBusybox() }), 'none'),
+    await createImageLayer(toTarEntries({ model: Buffer.alloc(800e6, randomBytes(1e7)) }), 'none'),
+    await createImageLayer(
+      toTarEntries({ ...Object.fromEntries(small), server: await readBusybox() }),
+      'none',
+    ),
   ];
   await write(
     'large.tar',
-    createOciImage('large:1', { name: 'amd64' }, layers, { path: '/', command: ['server'] }).tar,
+    (await createOciImage('large:1', { name: 'amd64' }, layers, { path: '/', command: ['server'] })).tar,
   );
   await run(`${COPY} --dest-compress-level 1 oci-archive:large.tar docker://${open}/large`);
   for (const image of [`${basic}/large`, 'large.tar']) {

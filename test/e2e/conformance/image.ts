@@ -30,9 +30,11 @@ export async function conformanceImage(): Promise<Buffer> {
     file('bin/busybox', 0o755, busybox),
     ...applets.map((name): TarEntry => ({ kind: 'hardlink', path: `bin/${name}`, target: 'bin/busybox' })),
   ];
-  const layer = createImageLayer(entries, 'none');
-  return createOciImage(CONFORMANCE_IMAGE, hostArchitecture(), [layer], {
-    command: ['/bin/sh'],
-    path: '/bin',
-  }).tar;
+  const layer = await createImageLayer(entries, 'none');
+  return (
+    await createOciImage(CONFORMANCE_IMAGE, hostArchitecture(), [layer], {
+      command: ['/bin/sh'],
+      path: '/bin',
+    })
+  ).tar;
 }

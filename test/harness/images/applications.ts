@@ -198,7 +198,7 @@ const ASSET: Asset = {
       const defaults = { entrypoint, command, path: PATH, environment: { PORT: String(port) } };
       await writeFile(
         join(directory, `${name}.tar`),
-        createOciImage(image, { name: 'amd64' }, layers, defaults).tar,
+        (await createOciImage(image, { name: 'amd64' }, layers, defaults)).tar,
       );
     }
     await rm(root, { recursive: true });

@@ -26,8 +26,19 @@ export async function buildTestImages(
   progress: Progress = printProgress,
   architecture: ArchitectureName = 'amd64',
 ): Promise<readonly ImageTar[]> {
-  const imageTar = (ref: string, entries: readonly TarEntry[], defaults: ImageDefaults): Buffer =>
-    createOciImage(ref, architectureNamed(architecture), [createImageLayer(entries, 'none')], defaults).tar;
+  const imageTar = async (
+    ref: string,
+    entries: readonly TarEntry[],
+    defaults: ImageDefaults,
+  ): Promise<Buffer> =>
+    (
+      await createOciImage(
+        ref,
+        architectureNamed(architecture),
+        [await createImageLayer(entries, 'none')],
+        defaults,
+      )
+    ).tar;
   const paths = await buildGuestPrograms(architecture);
   const programs = new Map<string, Uint8Array>();
   for (const name of GUEST_PROGRAMS.filter((each) => each !== 'fileuse'))
@@ -36,14 +47,14 @@ export async function buildTestImages(
   const images = [
     {
       ref: PAUSE_IMAGE,
-      tar: imageTar(PAUSE_IMAGE, [{ kind: 'file', path: 'pause', mode: 0o755, content: pause }], {
+      tar: await imageTar(PAUSE_IMAGE, [{ kind: 'file', path: 'pause', mode: 0o755, content: pause }], {
         entrypoint: ['/pause'],
         path: '/',
       }),
     },
     {
       ref: TOOLBOX_IMAGE,
-      tar: imageTar(TOOLBOX_IMAGE, createToolboxLayer(await readBusybox(architecture), programs), {
+      tar: await imageTar(TOOLBOX_IMAGE, createToolboxLayer(await readBusybox(architecture), programs), {
         command: ['/bin/sh'],
         path: CONTAINER_PATH,
       }),

@@ -21,8 +21,10 @@ export async function createShopImage(
     [`opt/shop-${version}/server`]: '#!/bin/sh\ntrap exit TERM\n/usr/bin/sleep 9999 & wait\n',
     'usr/local/bin/server': { symlink: `/opt/shop-${version}/server` },
   });
-  const layers = [createToolboxLayer(await readBusybox(), new Map()), withParents(files)].map((entries) =>
-    createImageLayer(entries, 'none'),
+  const layers = await Promise.all(
+    [createToolboxLayer(await readBusybox(), new Map()), withParents(files)].map(
+      async (entries) => await createImageLayer(entries, 'none'),
+    ),
   );
   const [ref, tarPath] = [`example.org/shop:${version}`, join(directory, `shop-${version}.tar`)];
   const defaults = {
@@ -30,7 +32,7 @@ export async function createShopImage(
     command: ['server'],
     path: '/usr/local/bin:/usr/bin:/bin',
   };
-  await writeFile(tarPath, createOciImage(ref, { name: architecture }, layers, defaults).tar);
+  await writeFile(tarPath, (await createOciImage(ref, { name: architecture }, layers, defaults)).tar);
   return { ref, tarPath };
 }
 

@@ -19,7 +19,8 @@ const PATH = '/usr/local/bin:/usr/sbin:/usr/bin:/bin';
 export async function createLayoutImages(directory: string): Promise<readonly ImageTar[]> {
   const busybox = await readBusybox();
   const debian = toLayer(await readDebianBase(), 'none');
-  const layer = (files: ImageFiles): Layer => createImageLayer(withParents(toTarEntries(files)), 'gzip');
+  const layer = async (files: ImageFiles): Promise<Layer> =>
+    await createImageLayer(withParents(toTarEntries(files)), 'gzip');
   const release = (version: string): ImageFiles => ({
     [`opt/engine-${version}/libexec/httpd`]: busybox,
     [`opt/engine-${version}/bin/engine`]:
@@ -30,42 +31,46 @@ export async function createLayoutImages(directory: string): Promise<readonly Im
     alpine: {
       entrypoint: ['/entrypoint.sh'],
       layers: [
-        layer({ 'bin/busybox': busybox, 'bin/sh': { symlink: '/bin/busybox' } }),
-        layer({
+        await layer({ 'bin/busybox': busybox, 'bin/sh': { symlink: '/bin/busybox' } }),
+        await layer({
           'bin/busybox-extras': busybox,
           'usr/sbin/httpd': { symlink: '/bin/busybox-extras' },
           'entrypoint.sh': '#!/bin/sh\necho starting\nexec /usr/sbin/httpd "$@"\n',
         }),
       ],
     },
-    distroless: { entrypoint: ['/httpd'], layers: [layer({ httpd: busybox, 'busybox/sh': busybox })] },
+    distroless: { entrypoint: ['/httpd'], layers: [await layer({ httpd: busybox, 'busybox/sh': busybox })] },
     busybox: {
       entrypoint: ['httpd'],
       layers: [
-        layer({ 'bin/sh': busybox, 'bin/cat': { hardlink: 'bin/sh' }, 'bin/httpd': { hardlink: 'bin/sh' } }),
+        await layer({
+          'bin/sh': busybox,
+          'bin/cat': { hardlink: 'bin/sh' },
+          'bin/httpd': { hardlink: 'bin/sh' },
+        }),
       ],
     },
     versioned: {
       entrypoint: ['engine'],
       layers: [
         debian,
-        layer({
+        await layer({
           ...release('1.9'),
           'usr/local/bin/engine': busybox,
           'usr/bin/engine': { symlink: '/opt/engine/bin/engine' },
         }),
-        layer({ ...release('2.0'), 'opt/.wh.engine-1.9': '', 'usr/local/bin/.wh..wh..opq': '' }),
+        await layer({ ...release('2.0'), 'opt/.wh.engine-1.9': '', 'usr/local/bin/.wh..wh..opq': '' }),
       ],
     },
-    debian: { entrypoint: ['bash'], layers: [debian, layer({ 'usr/sbin/httpd': busybox })] },
+    debian: { entrypoint: ['bash'], layers: [debian, await layer({ 'usr/sbin/httpd': busybox })] },
   };
   return await Promise.all(
     LAYOUTS.map(async ({ name, image, port }) => {
       const { entrypoint, layers } = recipes[name];
-      const { tar } = createOciImage(
+      const { tar } = await createOciImage(
         image,
         { name: 'amd64' },
-        [...layers, layer({ 'www/index.html': `${name} serves` })],
+        [...layers, await layer({ 'www/index.html': `${name} serves` })],
         {
           entrypoint,
           command: ['-f', '-p', String(port), '-h', '/www'],

@@ -72,7 +72,7 @@ export async function certManagerDirectory(): Promise<string> {
 export async function createCsiDriverImages(directory: string): Promise<readonly ImageTar[]> {
   const programs = await certManagerDirectory();
   // The driver runs mount and umount.
-  const tools = createImageLayer(
+  const tools = await createImageLayer(
     [
       { kind: 'file', path: 'mount', mode: 0o755, content: await readBusybox() },
       { kind: 'hardlink', path: 'umount', target: 'mount' },
@@ -82,9 +82,12 @@ export async function createCsiDriverImages(directory: string): Promise<readonly
   return await Promise.all(
     Object.keys(DRIVER_PROGRAMS).map(async (name) => {
       const content = await readFile(join(programs, name));
-      const layers = [tools, createImageLayer([{ kind: 'file', path: name, mode: 0o755, content }], 'none')];
+      const layers = [
+        tools,
+        await createImageLayer([{ kind: 'file', path: name, mode: 0o755, content }], 'none'),
+      ];
       const ref = `${CSI_DRIVER_REGISTRY}/jetstack/${name}:v0.0.0`;
-      const { tar } = createOciImage(ref, hostArchitecture(), layers, {
+      const { tar } = await createOciImage(ref, hostArchitecture(), layers, {
         entrypoint: [`/${name}`],
         path: '/',
       });

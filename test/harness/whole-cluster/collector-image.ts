@@ -13,8 +13,11 @@ export const COLLECTOR_TAG = '1';
 export async function createCollectorImage(directory: string): Promise<ImageTar> {
   const ref = `${COLLECTOR_REPOSITORY}:${COLLECTOR_TAG}`;
   const content = await readFile(await collectorBinary(printProgress));
-  const layer = createImageLayer([{ kind: 'file', path: 'otelcol', mode: 0o755, content }], 'none');
-  const { tar } = createOciImage(ref, hostArchitecture(), [layer], { entrypoint: ['/otelcol'], path: '/' });
+  const layer = await createImageLayer([{ kind: 'file', path: 'otelcol', mode: 0o755, content }], 'none');
+  const { tar } = await createOciImage(ref, hostArchitecture(), [layer], {
+    entrypoint: ['/otelcol'],
+    path: '/',
+  });
   const tarPath = join(directory, 'collector.oci.tar');
   await writeFile(tarPath, tar);
   return { ref, tarPath };

@@ -13,7 +13,7 @@ const ENGINES = { '1.0.1': '', '1.0.2': '', '1.0.3': '', '2.0.0': '/usr/bin/unam
 
 /** Versions of an application with a versioned directory. It also runs a job of the checkout that `REVISION` names. */
 export async function createWebImages(directory: string): Promise<ImageTar[]> {
-  const base = createImageLayer(createToolboxLayer(await readBusybox(), new Map()), 'none');
+  const base = await createImageLayer(createToolboxLayer(await readBusybox(), new Map()), 'none');
   const script = (path: string, text: string): TarEntry => ({
     kind: 'file',
     path,
@@ -23,7 +23,7 @@ export async function createWebImages(directory: string): Promise<ImageTar[]> {
   const images: ImageTar[] = [];
   for (const [version, work] of Object.entries(ENGINES)) {
     const engine = `opt/engine-${version}`;
-    const layer = createImageLayer(
+    const layer = await createImageLayer(
       [
         { kind: 'directory', path: engine, mode: 0o755 },
         script(`${engine}/run`, work),
@@ -35,7 +35,7 @@ export async function createWebImages(directory: string): Promise<ImageTar[]> {
       'none',
     );
     const ref = `${WEB_REPOSITORY}:${version}`;
-    const { tar } = createOciImage(ref, hostArchitecture(), [base, layer], {
+    const { tar } = await createOciImage(ref, hostArchitecture(), [base, layer], {
       entrypoint: ['/opt/start'],
       path: '/usr/local/bin:/usr/bin:/bin',
     });

@@ -29,7 +29,7 @@ export async function buildImage({ name, image, port }: Application<ApplicationN
     const defaults = { ...recipe, path: PATH, environment: { ...recipe.environment, PORT: String(port) } };
     await writeFile(
       join(directory, 'image.tar'),
-      createOciImage(image, { name: 'amd64' }, [layer], defaults).tar,
+      (await createOciImage(image, { name: 'amd64' }, [layer], defaults)).tar,
     );
   };
   const key = contentKey([DEBIAN_SUITE, JSON.stringify([PATH, EXCLUDED, BASE, recipe, image, port])]);

@@ -64,16 +64,16 @@ export async function buildImages(
     parts.push({ ...image, ...part });
   }
   const shared = [
-    createImageLayer(base.entries, 'gzip'),
-    createImageLayer(await createNodeLayer(node), 'gzip'),
+    await createImageLayer(base.entries, 'gzip'),
+    await createImageLayer(await createNodeLayer(node), 'gzip'),
   ];
   const basePaths = new Set(base.entries.map(({ path }) => path));
   const built: BuiltImage[] = [];
   for (const { program, description, userId, entries, bill } of parts) {
     const own = withParents(entries).filter(({ path }) => !basePaths.has(path));
-    const layers = [...shared, createImageLayer(own, 'gzip')];
+    const layers = [...shared, await createImageLayer(own, 'gzip')];
     const ref = `${repository}/${program.name}:${PRODUCT_VERSION}`;
-    const { digest, tar } = createOciImage(ref, architecture, layers, {
+    const { digest, tar } = await createOciImage(ref, architecture, layers, {
       ...imageDefaults(program, userId),
       labels: {
         'org.opencontainers.image.title': `runtime-enforcer-${program.name}`,

@@ -45,8 +45,11 @@ export interface Descriptor {
 }
 
 /** A layer with the entries in the given order. The same entries give the same bytes. */
-export function createImageLayer(entries: readonly TarEntry[], compression: 'none' | 'gzip'): Layer {
-  return toLayer(createTarArchive(entries), compression);
+export async function createImageLayer(
+  entries: readonly TarEntry[],
+  compression: 'none' | 'gzip',
+): Promise<Layer> {
+  return toLayer(await createTarArchive(entries), compression);
 }
 
 export function toLayer(archive: Buffer, compression: 'none' | 'gzip'): Layer {
@@ -61,12 +64,12 @@ export function toLayer(archive: Buffer, compression: 'none' | 'gzip'): Layer {
  *
  * @param ref the full reference, such as `test.local/pause:1`
  */
-export function createOciImage(
+export async function createOciImage(
   ref: string,
   { name: architecture }: Pick<Architecture, 'name'>,
   layers: readonly Layer[],
   defaults: ImageDefaults,
-): OciImage {
+): Promise<OciImage> {
   const blobs = new Map<string, TarEntry>();
   const add = (mediaType: string, content: Buffer): Descriptor => {
     const digest = digestOf(content);
@@ -98,7 +101,7 @@ export function createOciImage(
       },
     },
   ]);
-  const tar = createTarArchive([
+  const tar = await createTarArchive([
     { kind: 'file', path: 'oci-layout', mode: 0o644, content: json({ imageLayoutVersion: '1.0.0' }) },
     { kind: 'file', path: 'index.json', mode: 0o644, content: index.content },
     { kind: 'directory', path: 'blobs', mode: 0o755 },

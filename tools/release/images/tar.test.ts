@@ -18,8 +18,8 @@ function list(archive: Buffer): string[] {
     .map((line) => line.replaceAll(/ +/g, ' '));
 }
 
-it('is readable by tar, with root as owner and no timestamps', () => {
-  expect(list(createTarArchive(ENTRIES))).toEqual([
+it('is readable by tar, with root as owner and no timestamps', async () => {
+  expect(list(await createTarArchive(ENTRIES))).toEqual([
     'drwxr-xr-x 0/0 0 1970-01-01 00:00 bin/',
     '-rwsr-xr-x 0/0 513 1970-01-01 00:00 bin/a',
     'hrwxrwxrwx 0/0 0 1970-01-01 00:00 bin/b link to bin/a',
@@ -28,16 +28,14 @@ it('is readable by tar, with root as owner and no timestamps', () => {
   ]);
 });
 
-it('is the same for the same entries', () => {
-  expect(createTarArchive(ENTRIES).equals(createTarArchive(ENTRIES))).toBe(true);
+it('is the same for the same entries', async () => {
+  expect((await createTarArchive(ENTRIES)).equals(await createTarArchive(ENTRIES))).toBe(true);
 });
 
-it('names an entry that the format cannot hold', () => {
+it('holds names and link targets beyond the limits of ustar', async () => {
   const long = 'x'.repeat(101);
-  expect(() => createTarArchive([{ kind: 'directory', path: long, mode: 0o755 }])).toThrow(
-    `tar entry ${long}/`,
-  );
-  expect(() => createTarArchive([{ kind: 'symlink', path: 'link', target: long }])).toThrow('tar entry link');
+  const archive = await createTarArchive([{ kind: 'symlink', path: long, target: long }]);
+  expect(list(archive)).toEqual([`lrwxrwxrwx 0/0 0 1970-01-01 00:00 ${long} -> ${long}`]);
 });
 
 it('adds each parent directory once before its entries, and keeps explicit modes', () => {
