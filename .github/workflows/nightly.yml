@@ -22,7 +22,7 @@ jobs:
           - kernel
           - runtime cluster-agent host-package
           - arm64
-          - drafts
+          - drafts applications
           - walk-through
           - installation
           - faults

@@ -10,7 +10,11 @@ const WORKFLOWS = globSync('.github/workflows/*.yml', { cwd: REPOSITORY });
 const read = (file: string): string => readFileSync(join(REPOSITORY, file), 'utf8');
 
 it('the workflows pass actionlint', async () => {
-  const actionlint = await packagedGoProgram('github.com/rhysd/actionlint/cmd/actionlint', '1.7.12', printProgress);
+  const actionlint = await packagedGoProgram(
+    'github.com/rhysd/actionlint/cmd/actionlint',
+    '1.7.12',
+    printProgress,
+  );
   expect(WORKFLOWS).toHaveLength(3);
   expect(await runHostCommand([actionlint, ...WORKFLOWS], { cwd: REPOSITORY })).toBe('');
 });
@@ -21,7 +25,9 @@ it('the workflows name only existing suites, and all that npm test omits', () =>
     name,
     isByNameOnly: rest.includes('isByNameOnly'),
   }));
-  const lists = WORKFLOWS.map(read).join('').matchAll(/(?:npm test --|^ {10}-) ([a-z][\w -]*)$/gm);
+  const lists = WORKFLOWS.map(read)
+    .join('')
+    .matchAll(/(?:npm test --|^ {10}-) ([a-z][\w -]*)$/gm);
   const named = Array.from(lists, ([, list = '']) => list.split(' ')).flat();
   expect(suites.map(({ name }) => name)).toEqual(expect.arrayContaining(named));
   expect(suites.filter(({ name, isByNameOnly }) => isByNameOnly && !named.includes(name))).toEqual([]);

@@ -115,7 +115,10 @@ describe('documented commands', () => {
         for (const name of given) expect([...benches, 'all', 'NAME'], at).toContain(name);
       else if (script === 'test') for (const name of given) expect([...suites, 'SUITE'], at).toContain(name);
       else if (script === 'images')
-        expect(() => parseImagesOptions(given.map((word) => word.replace(/.*REGISTRY.*/, 'r.example/a'))), at).not.toThrow();
+        expect(
+          () => parseImagesOptions(given.map((word) => word.replace(/.*REGISTRY.*/, 'r.example/a'))),
+          at,
+        ).not.toThrow();
       else if (script === 'release') expect(['--registry', undefined], at).toContain(given[0]);
       else if (script === 'demo:cluster') expect(['', '--no-shell'], at).toContain(given.join(' '));
       else expect(given, `${at}: npm run ${script ?? ''} takes no arguments`).toEqual([]);
