@@ -250,7 +250,7 @@ enum event_kind {
 
 enum event_flag {
 	EVENT_HOST_FILE = 1,	     /* see is_host_file in decide.h */
-	EVENT_READ_ONLY_VOLUME = 64, /* see is_read_only_volume in image.h */
+	EVENT_READ_ONLY_VOLUME = 64, /* see volume.h */
 };
 
 /* The flags of an event also hold an enum file_state in three bits, and an enum file_use in two. */

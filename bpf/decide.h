@@ -8,6 +8,7 @@
 #include "image.h"
 #include "path.h"
 #include "self_test.h"
+#include "volume.h"
 
 #define EPERM 1
 #define ALLOW 0
@@ -28,6 +29,22 @@ enum attachment {
 	ATTACHED_FMOD_RET, /* the only one, or the first of three */
 	ATTACHED_COPY,	   /* only denies what the first one was skipped for */
 };
+
+/* Only an LSM program shares its buffers with other runs, see scratch.h. A missing buffer is counted. */
+static __always_inline struct scratch *take_scratch(enum attachment attachment, __u32 slot, __u32 *id)
+{
+	struct scratch *scratch = attachment == ATTACHED_LSM ? scratch_claim(slot, id) : scratch_by_id(*id);
+
+	if (!scratch)
+		count(OUTCOME_NO_SCRATCH);
+	return scratch;
+}
+
+static __always_inline void return_scratch(enum attachment attachment, struct scratch *scratch)
+{
+	if (attachment == ATTACHED_LSM)
+		scratch_release(scratch);
+}
 
 static __always_inline void count_reason(__u32 reason)
 {
@@ -73,9 +90,9 @@ static __always_inline bool is_host_file(struct exec *exec, __u32 reason)
 	return BPF_CORE_READ(mount, mnt_ns, ns.inum) == host_mount_namespace;
 }
 
-/* Reports the executable to the agent. For a container with a policy, the caller counts the outcome. */
-static __always_inline void learn(struct exec *exec, struct found *found, struct scratch *scratch,
-				  __u32 scratch_id)
+/* Reports the executable to the agent. Returns the outcome for a container without a policy. */
+static __always_inline __u32 learn(struct exec *exec, struct found *found, struct scratch *scratch,
+				   __u32 scratch_id)
 {
 	__u32 slot = found->slot;
 	__u32 reason = build_path(scratch, scratch_id, exec->bprm->file, exec->namespace);
@@ -84,21 +101,17 @@ static __always_inline void learn(struct exec *exec, struct found *found, struct
 		reason = REASON_FOREIGN_MOUNT | OF_HOST_FILE;
 	} else if (reason || exec->other_namespace) {
 		/* what can never match is never proposed */
-		if (found->container->policy)
-			return;
-		if (!exec->other_namespace)
+		if (!found->container->policy && !exec->other_namespace)
 			count_reason(reason);
-		count(OUTCOME_UNBOUND);
-		return;
+		return OUTCOME_UNBOUND;
 	}
 
 	struct container_counters *counters = bpf_map_lookup_elem(&container_counters, &slot);
 
 	if (counters)
 		__sync_fetch_and_add(&counters->learned, 1);
-	if (!found->container->policy)
-		count(OUTCOME_LEARNED);
 	send_record(scratch_id, slot, 0, REPORT(EVENT_LEARNED, MODE_NONE, reason));
+	return OUTCOME_LEARNED;
 }
 
 /* Counts the outcome of an exec and answers it. */
@@ -270,10 +283,6 @@ static __always_inline __u32 check_without_path(struct exec *exec, struct found 
 {
 	__u32 outcome = UNDECIDED;
 
-	if (!found->container->policy)
-		return OUTCOME_UNBOUND;
-	if (exec->node->override == OVERRIDE_OFF)
-		return OUTCOME_OVERRIDDEN;
 	FOR_EACH_BINDING (binding) {
 		if (!has_flag(binding->policy, EXEMPTING_FLAGS) ||
 		    has_flag(binding->policy, POLICY_HAS_DENIED))
@@ -314,6 +323,26 @@ static __always_inline __u32 check_without_scratch(struct exec *exec, struct bin
 	return monitored ? OUTCOME_MONITORED : OUTCOME_DENIED;
 }
 
+static __always_inline int enforce(struct exec *exec, struct found *found, __u32 scratch_id)
+{
+	if (exec->node->override == OVERRIDE_OFF)
+		return conclude(exec, OUTCOME_OVERRIDDEN);
+
+	struct binding binding = first_binding(found);
+	__u32 outcome = check_without_path(exec, found, &binding);
+
+	if (outcome != UNDECIDED)
+		return conclude(exec, outcome);
+
+	struct scratch *scratch = take_scratch(exec->attachment, found->slot, &scratch_id);
+
+	if (!scratch)
+		return conclude(exec, check_without_scratch(exec, &binding));
+	outcome = check_with_path(exec, found, &binding, scratch, scratch_id);
+	return_scratch(exec->attachment, scratch);
+	return conclude(exec, outcome);
+}
+
 static __always_inline bool is_learned(struct exec *exec, struct container *container)
 {
 	return container->flags & CONTAINER_LEARN && is_primary(exec->attachment) &&
@@ -324,31 +353,19 @@ static __always_inline int decide(struct exec *exec, struct found *found, __u32 
 {
 	if (exec->other_namespace && is_runtime_bootstrap(exec->task, exec->node))
 		return conclude(exec, OUTCOME_BOOTSTRAP);
+	if (found->container->policy && enforce(exec, found, scratch_id) != ALLOW)
+		return answer(false);
+	if (!is_learned(exec, found->container))
+		return found->container->policy ? ALLOW : conclude(exec, OUTCOME_UNBOUND);
 
-	struct binding binding = first_binding(found);
-	__u32 outcome = check_without_path(exec, found, &binding);
+	struct scratch *scratch = take_scratch(exec->attachment, found->slot, &scratch_id);
+	__u32 outcome = OUTCOME_UNBOUND;
 
-	if (outcome != UNDECIDED && !is_learned(exec, found->container))
-		return conclude(exec, outcome);
-
-	bool is_claimed = exec->attachment == ATTACHED_LSM;
-	struct scratch *scratch =
-	    is_claimed ? scratch_claim(found->slot, &scratch_id) : scratch_by_id(scratch_id);
-	int result = ALLOW;
-
-	if (!scratch) {
-		count(OUTCOME_NO_SCRATCH);
-		return conclude(exec, outcome == UNDECIDED ? check_without_scratch(exec, &binding) : outcome);
+	if (scratch) {
+		outcome = learn(exec, found, scratch, scratch_id);
+		return_scratch(exec->attachment, scratch);
 	}
-	if (outcome == UNDECIDED)
-		outcome = check_with_path(exec, found, &binding, scratch, scratch_id);
-	if (outcome != OUTCOME_UNBOUND)
-		result = conclude(exec, outcome);
-	if (result == ALLOW && is_learned(exec, found->container))
-		learn(exec, found, scratch, scratch_id);
-	if (is_claimed)
-		scratch_release(scratch);
-	return result;
+	return found->container->policy ? ALLOW : conclude(exec, outcome);
 }
 
 /* The whole check of one exec; the caller is one of the attached programs. */

@@ -186,15 +186,12 @@ static __always_inline int check_file(struct found *found, struct path *path, en
 	if (!skip_exempting(&file, &binding))
 		return ALLOW;
 
-	struct scratch *scratch =
-	    attachment == ATTACHED_LSM ? scratch_claim(found->slot, &scratch_id) : scratch_by_id(scratch_id);
+	struct scratch *scratch = take_scratch(attachment, found->slot, &scratch_id);
 	__u32 facts = OF_FILE(file.state, use) | (file.read_only_volume ? OF_READ_ONLY_VOLUME : 0);
 	bool allowed = true;
 
 	if (scratch)
 		file.path_reason = read_path(scratch_id, (__u64)file.mount, (__u64)dentry);
-	else
-		count(OUTCOME_NO_SCRATCH);
 	FOR_EACH_BINDING (&binding) {
 		if (!needs_path(&file, binding.policy))
 			continue;
@@ -212,8 +209,8 @@ static __always_inline int check_file(struct found *found, struct path *path, en
 			send_record(scratch_id, binding.slot, (__u32)binding.policy,
 				    REPORT(EVENT_VIOLATION, mode, reason | facts));
 	}
-	if (scratch && attachment == ATTACHED_LSM)
-		scratch_release(scratch);
+	if (scratch)
+		return_scratch(attachment, scratch);
 	return answer(allowed);
 }
 

@@ -9,8 +9,8 @@
 #ifndef RUNTIME_ENFORCER_IMAGE_H
 #define RUNTIME_ENFORCER_IMAGE_H
 
+#include "abi.h"
 #include "kernel_types.h"
-#include "maps.h"
 
 #define OVERLAYFS_SUPER_MAGIC 0x794c7630
 #define OVL_UPPERDATA 0x08 /* the content was copied */
@@ -55,31 +55,6 @@ __attribute__((noinline)) int read_file_state(__u64 inode_address, __u32 device)
 	if (!(flags & OVL_UPPERDATA))
 		return FILE_METADATA;
 	return flags & OVL_CONST_INO ? FILE_MODIFIED : FILE_CREATED;
-}
-
-/*
- * Whether a mount is a volume that the container cannot write: it is read-only, in the current task's mount
- * namespace, and not among the writable mounts that the agent found. `slot` is the container's first.
- */
-__attribute__((noinline)) int is_read_only_volume(__u32 slot, __u64 mount_address)
-{
-	struct container *container = bpf_map_lookup_elem(&containers, &slot);
-	struct container_extension *extension = bpf_map_lookup_elem(&container_extensions, &slot);
-	struct task_struct *task = (void *)bpf_get_current_task();
-	struct mount *mount = (void *)mount_address;
-
-	if (!container || !extension || !(container->flags & CONTAINER_MOUNTS_CHECKED) ||
-	    !root_device(container) || !(BPF_CORE_READ(mount, mnt.mnt_flags) & MNT_READONLY) ||
-	    BPF_CORE_READ(mount, mnt.mnt_root, d_inode, i_sb, s_dev) == root_device(container) ||
-	    BPF_CORE_READ(mount, mnt_ns) != BPF_CORE_READ(task, nsproxy, mnt_ns))
-		return false;
-
-	__u32 id = BPF_CORE_READ(mount, mnt_id);
-
-	for (int i = 0; i < WRITABLE_MOUNTS_MAX; i++)
-		if (extension->writable_mounts[i] == id)
-			return false;
-	return true;
 }
 
 #endif
