@@ -33,6 +33,8 @@ interface Call extends Caller {
   readonly isGuess?: boolean;
   /** The command interprets a script whose arguments are already accounted for. */
   readonly isExplained?: boolean;
+  /** The script that the command interprets, as its arguments name it. */
+  readonly script?: string;
 }
 
 /** Follows one command of a container. */
@@ -225,7 +227,10 @@ export class CommandTrace implements Tracer {
     // A shell script is followed, whatever its name. Another script gets its guesses from its interpreter.
     const guesses =
       known === undefined && (script === undefined || (isOpenEnded(name) && !SHELL_SCRIPT.test(script)));
-    for (const effect of known ?? (guesses ? guessEffects(invocation) : [])) this.#apply(effect, call);
+    // An unknown interpreter does not start its script again.
+    const own = args.findIndex((word) => !word.startsWith('-'));
+    const rest = { ...invocation, args: args.filter((word, index) => index !== own || word !== call.script) };
+    for (const effect of known ?? (guesses ? guessEffects(rest) : [])) this.#apply(effect, call);
     this.#files.apply(invocation, place);
     if (known === undefined && !SHELL_SCRIPT.test(script ?? ''))
       this.#files.mention(invocation, args.includes('--') ? args.slice(0, args.indexOf('--')) : args, place);
@@ -252,7 +257,7 @@ export class CommandTrace implements Tracer {
   #followInterpreter({ file, args }: Invocation, text: string, call: Call): void {
     const [, interpreter, option = ''] = /^#![ \t]*(\S+)(.*)/.exec(text) ?? [];
     const words = [...(option.trim() === '' ? [] : [option.trim()]), file.called, ...args];
-    const inner = { ...call, place: `${file.path}:1` };
+    const inner = { ...call, place: `${file.path}:1`, script: file.called };
     // The kernel refuses a file without `#!`. dash and `execvp` then start the shell.
     if (interpreter === undefined && this.#counts.depth === 1)
       this.warn(file.path, 'it has no "#!" line, so a container runtime cannot start it');

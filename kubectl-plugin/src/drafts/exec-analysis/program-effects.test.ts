@@ -20,6 +20,8 @@ const FILES: ImageFiles = {
   'srv/web/wsgi.py': 'import os\nfrom jobs import mail\n',
   'srv/web/jobs/mail.py': 'from ctypes.util import find_library\nfind_library("c")\n',
   'srv/web/tasks.py': 'import subprocess\nsubprocess.run(command)\nsubprocess.run(other)\n',
+  'opt/odd': '#!/usr/bin/env spy',
+  'opt/wrapped': '#!/usr/bin/spy bash\nb',
   'sbin/ldconfig': PROGRAM,
 };
 
@@ -34,6 +36,8 @@ describe('a complete draft', () => {
     ['spy vault -- "$@"', 'a spy'],
     ['spy --hook=/hooks/1.sh --before /usr/bin/c a', '/hooks/1.sh? a? b? c? spy'],
     ['spy run lint --all', '/srv/api/node_modules/.bin/lint? spy'],
+    ['/opt/odd c', '/opt/odd c? spy'],
+    ['/opt/wrapped', '/opt/wrapped b? bash?'],
     ['bundle exec c', 'bundle c?'],
     ['python3 -m tracer run c', 'c? python3'],
     ['python3 /hooks/1.sh', 'python3'],
