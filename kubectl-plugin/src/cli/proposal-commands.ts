@@ -1,4 +1,5 @@
 import type { CommandSpec } from './command-spec.ts';
+import { IMAGE_OPTIONS } from './image-commands.ts';
 import {
   ALL_FORMATS,
   ALL_NAMESPACES,
@@ -19,6 +20,12 @@ const MODE: OptionSpec = {
 const AMENDMENTS: readonly OptionSpec[] = [
   { flags: '--patterns', help: 'replace paths that change with the suggested patterns' },
   { flags: '--hook-commands', help: 'add the files of probes and lifecycle hooks that never ran' },
+  {
+    flags: '--compare-draft',
+    help: "read the workload's images, and list the paths that only their draft has",
+  },
+  { flags: '--add-draft', help: 'like --compare-draft, and add those paths' },
+  ...IMAGE_OPTIONS,
 ];
 
 const ENTRIES = {

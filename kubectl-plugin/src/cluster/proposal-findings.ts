@@ -1,6 +1,7 @@
 import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns, type ReviewedPattern } from '@runtime-enforcer/api/learning/pattern-review';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { Concern } from '@runtime-enforcer/api/learning/proposal-review';
 import { allowEntries, denyEntries } from '@runtime-enforcer/api/policy/rule-changes';
@@ -61,7 +62,7 @@ export function suggestionNotes(patterns: readonly ReviewedPattern[]): readonly 
   return patterns.flatMap((each) => {
     if (each.replaces === undefined) return [];
     const { containerName, pattern, replaces } = each;
-    const line = `container ${containerName}: --patterns replaces ${listSome(replaces)} with ${pattern}`;
+    const line = `container ${containerName}: --patterns would replace ${listSome(replaces)} with ${pattern}`;
     return [line, ...risksOf(each).map((risk) => `  warning: it ${risk}`)].map(escapeUnprintable);
   });
 }
@@ -107,7 +108,7 @@ function listSome(paths: readonly string[]): string {
   return `${paths.slice(0, SHOWN_PATHS).join(', ')}${more}`;
 }
 
-/** The changes that `--hook-commands` and `--patterns` make to a proposal. */
+/** The changes that `--add-draft`, `--hook-commands` and `--patterns` make to a proposal. */
 export interface Amendments {
   /** Such as "/usr/bin/sleep to container web". */
   readonly added: readonly string[];
@@ -115,11 +116,22 @@ export interface Amendments {
   readonly apply: (object: KubeObject) => KubeObject;
 }
 
-export function planAmendments(current: KubeObject, podSpec: unknown, options: CommandOptions): Amendments {
+/** @param drafted further paths to add, by container */
+export function planAmendments(
+  current: KubeObject,
+  podSpec: unknown,
+  options: CommandOptions,
+  drafted: ReadonlyMap<string, readonly ExecutablePath[]>,
+): Amendments {
   const edits: RuleEdit[] = [];
   const added = new Set<string>();
   const apply = (object: KubeObject): KubeObject =>
     edits.length === 0 ? object : editRules(object, proposalOf(object).spec.rulesByContainer, edits).object;
+  for (const [container, paths] of drafted) {
+    if (paths.length === 0) continue;
+    edits.push({ container, apply: (rules) => allowEntries(rules, container, { paths }, 'add') });
+    added.add(`${counted(paths.length, 'path')} of the draft to container ${container}`);
+  }
   if (options.flag('hook-commands')) {
     for (const { containerName: container, missingCommands } of learningCoverage(
       proposalOf(current),

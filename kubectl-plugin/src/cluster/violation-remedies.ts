@@ -21,7 +21,7 @@ const LISTING_OPTIONS = new Map([
 
 /** The option of `policy allow --from-violations` that a change needs, because it gives up more than some files. */
 export function consentFor(settings: Settings): 'foreign-root' | 'allow-drift' | 'none' | 'unavailable' {
-  if (settings.otherMountNamespaces !== undefined) return 'unavailable';
+  if (settings.otherMountNamespaces !== undefined || settings.libraries === 'Allow') return 'unavailable';
   if (settings.foreignRoot !== undefined) return 'foreign-root';
   return settings.drift === undefined ? 'none' : 'allow-drift';
 }

@@ -57,6 +57,7 @@ import {
   suggestionNotes,
 } from '../cluster/proposal-findings.ts';
 import { confirm, type Terminal } from '../base/terminal.ts';
+import { compareWithDraft, volumeGaps } from './proposal-draft.ts';
 
 const POLL_MS = 500;
 const WAIT_MS = 30_000;
@@ -131,13 +132,14 @@ async function promoteOne(
   if (current === undefined) throw notFound(PROPOSALS, place);
   const mode = asked ?? requestedMode(current) ?? 'monitor';
   const podSpec = await findPodSpec(connection, proposalOf(current));
-  const { added, apply } = planAmendments(current, podSpec, options);
+  const drafted = await compareWithDraft(terminal, proposalOf(current), podSpec, options);
+  const { added, apply } = planAmendments(current, podSpec, options, drafted);
   const request = (object: KubeObject): KubeObject => labelled(apply(object), mode, options.text('name'));
   const proposal = proposalOf(request(current));
   const policy = policyFrom(proposal, mode);
   if (!policy.ok) throw new PluginError(`${title}: ${policy.errors.map(formatFieldError).join('; ')}`);
   for (const each of added) terminal.note(`Adding ${each}.`);
-  const hasGaps = reportFindings(terminal, proposal, podSpec);
+  const hasGaps = reportFindings(terminal, proposal, podSpec, options);
   const mustAsk =
     hasGaps && mode === 'protect' && dryRun === 'none' && terminal.interactive && !options.flag('yes');
   if (mustAsk && !(await confirm(terminal, 'Protect mode may deny what learning missed. Promote anyway?')))
@@ -175,18 +177,24 @@ function describeNextStep(proposal: WorkloadPolicyProposal, { metadata, spec }: 
 }
 
 /** Returns whether learning has gaps. */
-function reportFindings({ note }: Terminal, proposal: WorkloadPolicyProposal, podSpec: unknown): boolean {
+function reportFindings(
+  { note }: Terminal,
+  proposal: WorkloadPolicyProposal,
+  podSpec: unknown,
+  options: CommandOptions,
+): boolean {
   const { name, namespace } = proposal.metadata;
   const containers = learningCoverage(proposal, podSpec);
   const patterns = reviewPatterns(proposal.spec.rulesByContainer, podSpec);
   for (const line of [...coverageNotes(containers), ...suggestionNotes(patterns)]) note(line);
-  for (const risk of ruleWarnings(proposal, patterns)) note(`warning: ${risk}`);
+  const volumes = volumeGaps(containers, options);
+  for (const risk of [...volumes, ...ruleWarnings(proposal, patterns)]) note(`warning: ${risk}`);
   const { warnings, paths } = reviewProposal(proposal);
   if (warnings > 0)
     note(
       `Review ${warnings} of ${counted(paths.length, 'path')}: kubectl runtime-enforcer proposal review ${name} -n ${namespace}`,
     );
-  return containers.some((each) => describeGaps(each).length > 0);
+  return volumes.length > 0 || containers.some((each) => describeGaps(each).length > 0);
 }
 
 interface Waiting {

@@ -8,6 +8,7 @@ import { PODS, PROPOSALS } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
+import { BASE_FILES, EXAMPLE_IMAGE, writeImage } from '../testing/image-example.ts';
 
 const NOW = Date.now();
 const daysAgo = (days: number): string => new Date(NOW - days * 86_400_000).toISOString();
@@ -77,8 +78,9 @@ it.each(['proposal review deploy-web', 'promote deploy-web --mode protect --no-w
       '  warning: the probe or hook command "drain" never ran; --hook-commands adds /usr/bin/drain',
       'container setup has no observations',
       '  warning: no start was seen; restart the workload before promoting',
-      'container app: --patterns replaces /git/3f9a1c2e/job, /git/b07d44e1/job with /git/*/job',
+      'container app: --patterns would replace /git/3f9a1c2e/job, /git/b07d44e1/job with /git/*/job',
       '  warning: it matches files that the container can create in the root file system',
+      ...(line.startsWith('promote') ? [expect.stringContaining('Next, bind the workload') as string] : []),
     ]);
     expect([code, rules()]).toEqual([0, before]);
   },
@@ -106,6 +108,29 @@ it.each([
   await cluster.run(`promote deploy-web --no-wait ${flags}`, answer);
   expect(stored()?.metadata.labels?.[PROMOTE_LABEL]).toBe(label);
 });
+
+it.each(['proposal review deploy-web', 'promote deploy-web --no-wait'])(
+  '%s names the gap of a persistent volume, and adds what only the draft has',
+  async (line) => {
+    const { cluster, rules } = createLearnedCluster();
+    const command = ['/bin/sh', '-c', '[ -O /data ] || find /data; exec node'];
+    const containers = [
+      { name: 'app', image: EXAMPLE_IMAGE, command, volumeMounts: [{ name: 'data', mountPath: '/data' }] },
+    ];
+    const spec = { containers, volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] };
+    cluster.put(parseWorkload('deploy/web').resource, {
+      metadata: { name: 'web' },
+      spec: { template: { spec } },
+    });
+    const images = `--image-src file --image-archive ${await writeImage([BASE_FILES])}`;
+    const { stderr } = await cluster.run(`${line} --compare-draft ${images}`);
+    expect(stderr).toContain('warning: container app keeps data in /data');
+    expect(stderr).toMatch(/only its draft has:\n[^]* \/usr\/bin\/find /);
+    expect(rules()['allowed']).not.toContain('/usr/bin/find');
+    expect((await cluster.run(`${line} --add-draft ${images}`)).stderr).not.toContain('keeps data');
+    expect(rules()['allowed']).toEqual(expect.arrayContaining(['/app/server', '/usr/bin/find']));
+  },
+);
 
 it('promote --name requests only a valid name', async () => {
   const { cluster, stored } = createLearnedCluster();

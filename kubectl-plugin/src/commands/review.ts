@@ -18,6 +18,7 @@ import {
   suggestionNotes,
   CONCERN_TEXTS,
 } from '../cluster/proposal-findings.ts';
+import { compareWithDraft, volumeGaps } from './proposal-draft.ts';
 import { findUnused } from './prune.ts';
 
 /** `proposal review`: prints the evidence and concerns for each path, and what learning missed. Exit code 3 on warnings. */
@@ -31,7 +32,8 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   const unusedFor = options.text('unused-for');
   const unused =
     unusedFor === undefined ? [] : await findUnused(connection, proposalOf(current), unusedFor, now());
-  const { added, apply } = planAmendments(current, podSpec, options);
+  const drafted = await compareWithDraft(terminal, proposalOf(current), podSpec, options);
+  const { added, apply } = planAmendments(current, podSpec, options, drafted);
   const proposal = proposalOf(
     added.length === 0 ? current : await updateObject(connection, PROPOSALS, place, apply),
   );
@@ -80,7 +82,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   if (full) terminal.note('The proposal is full: some executables of the workload were not recorded.');
   for (const note of paths.flatMap(({ executablePath }) => dangerNotes(executablePath))) terminal.note(note);
   for (const note of [...coverageNotes(containers), ...suggestionNotes(patterns)]) terminal.note(note);
-  for (const risk of risks) terminal.note(`warning: ${risk}`);
+  for (const risk of [...volumeGaps(containers, options), ...risks]) terminal.note(`warning: ${risk}`);
   if (unused.length > 0) {
     const command = `proposal prune ${name} -n ${place.namespace} --unused-for ${unusedFor ?? ''}`;
     terminal.note(`To remove ${counted(unused.length, 'unused path')}: kubectl runtime-enforcer ${command}`);

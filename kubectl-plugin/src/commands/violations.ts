@@ -63,11 +63,10 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     empty:
       exitCode === EXIT_OK ? `No violations found${where}.` : `Not all violations${where} could be read.`,
   });
-  const byPolicy = Map.groupBy(wanted.acknowledged ? [] : rows, (row) => `${row.namespace}/${row.policy}`);
-  for (const [key, each] of parsePolicies(objects).policies) {
-    for (const note of remedyNotes(each, byPolicy.get(key)?.map(({ record }) => record) ?? []))
-      terminal.note(note);
-  }
+  // The suggested command resolves all active violations, so it is shown only with all of them.
+  const isComplete = !wanted.acknowledged && since === undefined;
+  for (const each of isComplete ? parsePolicies(objects).policies.values() : [])
+    for (const note of remedyNotes(each, each.status?.violations ?? [])) terminal.note(note);
   if (watching) await watchViolations(context, connection, { ...wanted, printed: rows }, options);
   return exitCode;
 };

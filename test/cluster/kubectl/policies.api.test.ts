@@ -3,11 +3,13 @@ import { join } from 'node:path';
 import {
   ACKNOWLEDGE_ANNOTATION_PREFIX,
   API_VERSION,
+  CLUSTER_POLICY_LABEL,
   POLICY_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
+import { collectionPath } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
-import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import {
@@ -187,6 +189,73 @@ describe('policy allow and deny', () => {
     expect(await list('violated', 'side')).toEqual([]);
     expect((await shell.plugin('policy allow violated --from-violations')).code).toBe(0);
     expect(await list('violated', 'side')).toEqual(['/usr/bin/id']);
+  });
+
+  it('resolve the violations of 70 containers under default rules', async () => {
+    const onVolume = { fileState: 'Volume', reason: 'Unlisted' } as const;
+    const violations = [
+      ...Array.from({ length: 70 }, (_, id) =>
+        violation(id, '/runner/start', { ...onVolume, containerName: `step-${id}` }),
+      ),
+      violation(70, '/tmp/libcodec8812345678901234567.so', { ...onVolume, loadedAs: 'Library' }),
+    ];
+    const spec = { defaultRules: { executables: { drift: 'Deny', imageFiles: 'All' } } };
+    await cluster.policy('shared', {}, { spec, status: violationStatus(violations) });
+    const [, printed = 'false'] = (await shell.plugin('violations shared')).stderr.split('are intended: ');
+    expect((await shell.command(printed)).code).toBe(0);
+    expect((await cluster.get(WORKLOAD_POLICIES, 'shared'))?.['spec']).toMatchObject({
+      defaultRules: { executables: { allowed: ['/runner/start'] } },
+      rulesByContainer: {
+        app: { extendsDefault: true, executables: { allowedLibraries: ['/tmp/libcodec*.so'] } },
+      },
+    });
+    expect((await shell.plugin('simulate shared')).code).toBe(0);
+    await cluster.remove(WORKLOAD_POLICIES, 'shared');
+  });
+
+  it('add an exception for a managed policy, or print it for an administrator', async () => {
+    const path = collectionPath(CLUSTER_WORKLOAD_POLICIES, undefined);
+    const executables = { drift: 'Deny', imageFiles: 'All' };
+    const body = {
+      apiVersion: API_VERSION,
+      kind: 'ClusterWorkloadPolicy',
+      metadata: { name: 'images' },
+      spec: { mode: 'protect', executables },
+    };
+    await plane.admin.client.request({ method: 'POST', path, body });
+    const metadata = { labels: { [CLUSTER_POLICY_LABEL]: 'images' } };
+    await cluster.policy('managed', {}, { metadata, spec: { defaultRules: { executables } } });
+    await plane.serviceAccount(NAMESPACE, 'tenant', {
+      rules: [{ apiGroups: ['*'], resources: ['workloadpolicies'], verbs: ['*'] }],
+    });
+
+    const tenant = await shell.plugin(
+      `policy allow managed app /tools/run --as system:serviceaccount:${NAMESPACE}:tenant`,
+    );
+    expect(tenant.stdout).toMatch(/^exceptions:\n.*namespace: shop\n.*container: app\n[^]*- \/tools\/run\n$/);
+    expect([tenant.code, tenant.stderr]).toEqual([1, expect.stringContaining('ask an administrator')]);
+    expect((await shell.plugin('policy allow managed app /tools/run --reason tools')).stdout).toContain(
+      'by an exception',
+    );
+    await shell.plugin("policy set managed '*' memoryFiles=Allow");
+    expect((await shell.plugin('policy set managed app extendsDefault=false')).stderr).toContain(
+      'can only add',
+    );
+    expect(await plane.admin.client.request({ path: `${path}/images` })).toMatchObject({
+      spec: {
+        exceptions: [
+          {
+            namespace: NAMESPACE,
+            container: 'app',
+            reason: 'tools',
+            executables: { allowed: ['/tools/run'] },
+          },
+          { namespace: NAMESPACE, executables: { memoryFiles: 'Allow' } },
+        ],
+      },
+    });
+    expect((await cluster.get(WORKLOAD_POLICIES, 'managed'))?.metadata['generation']).toBe(1);
+    await cluster.remove(WORKLOAD_POLICIES, 'managed');
   });
 
   it('accept invalid UTF-8 only in escaped form', async () => {

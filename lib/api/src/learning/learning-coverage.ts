@@ -1,7 +1,8 @@
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import { parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
-import { hookCommands, isProgramOf } from './hook-command.ts';
+import { isObject } from '../schema/validators.ts';
+import { containersOf, hookCommands, isProgramOf } from './hook-command.ts';
 import { FULL_CONDITION, observationsOfRules, type LearnedPath } from './learned-paths.ts';
 import { MAX_OBSERVED_NAMES } from '../resources/limits.ts';
 import { isCovered } from '../policy/matcher.ts';
@@ -24,6 +25,8 @@ export interface ContainerCoverage {
   readonly full: boolean;
   /** Programs of probes and hooks that are not allowed. Those without a path could not be resolved. */
   readonly missingCommands: readonly MissingCommand[];
+  /** Where it writes to a persistent volume. Its first start on an empty one may not have been learned. */
+  readonly persistentMounts: readonly string[];
 }
 
 export interface MissingCommand {
@@ -56,8 +59,25 @@ export function learningCoverage(
       startSeen: isStartSeen(observations),
       full,
       missingCommands: missingCommands(declared.get(containerName), reported, rules),
+      persistentMounts: persistentMounts(podSpec, containerName),
     };
   });
+}
+
+/** A mount whose volume the pod template lacks comes from the claim templates of a StatefulSet. */
+function persistentMounts(podSpec: unknown, containerName: string): string[] {
+  const objectsIn = (json: unknown) => (Array.isArray(json) ? json.filter(isObject) : []);
+  const volumes = new Map(
+    objectsIn(isObject(podSpec) && podSpec['volumes']).map((each) => [each['name'], each]),
+  );
+  return objectsIn(containersOf(podSpec).get(containerName)?.['volumeMounts'])
+    .filter(({ name, readOnly }) => {
+      const volume = volumes.get(name);
+      return (
+        readOnly !== true && (volume === undefined || 'persistentVolumeClaim' in volume || 'nfs' in volume)
+      );
+    })
+    .map(({ mountPath }) => String(mountPath));
 }
 
 function isStartSeen(observations: readonly Observation[]): boolean {

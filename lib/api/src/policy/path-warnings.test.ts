@@ -15,6 +15,7 @@ it.each([
   ['/app/server --port=80', 'appears to contain arguments'],
   ['/opt/python /app/main.py', 'appears to contain arguments'],
   ['/usr/bin/redis-cli ping', 'appears to contain arguments'],
+  ['/opt/cafe\u0301', 'has a decomposed character'],
   ['/usr/bin/ls ', 'ends with a space'],
 ])('warns about %j', (path, mistake) => {
   expect(warningsOf(path)).toEqual([expect.stringContaining(`container "app": ${path} ${mistake}`)]);

@@ -71,6 +71,8 @@ function mistakeIn(path: string): string | undefined {
   const variable = VARIABLE.exec(path)?.[0];
   if (variable !== undefined) return `contains the unexpanded variable ${variable}`;
   if (path.includes('*')) return 'contains "*", which is a wildcard only in allowedPatterns';
+  if (path !== path.normalize())
+    return 'has a decomposed character (NFD, as macOS writes it); paths are compared byte for byte';
   if (ARGUMENTS.test(path)) return 'appears to contain arguments; list only the executable';
   return path === path.trimEnd() ? undefined : 'ends with a space; remove it';
 }

@@ -52,6 +52,7 @@ describe('findRemedy', () => {
     [`/work/${UUID}/run`, { fileState: 'Volume' }, { allowedPatterns: ['/work/*/run'] }],
     ['/tmp/a.so (deleted)', { ...library, reason: 'Unlinked' }, { allowedLibraries: ['/tmp/a.so'] }],
     ['/memfd:vmem', { ...library, fileState: 'Volume', reason: 'Memfd' }, { memoryFiles: 'Allow' }],
+    [`/${'x'.repeat(240)}.so`, library, { libraries: 'Allow', memoryFiles: 'Deny' }],
     ['/bin/ip', { reason: 'ForeignMount', foreignRoot: true }, { foreignRoot: 'Allow' }],
     ['/app/run', { reason: 'Changed' }, { allowed: ['/app/run'], drift: 'Allow', libraries: 'Deny' }],
     ['/memfd:x', { reason: 'Memfd' }, 'no rule can allow it'],

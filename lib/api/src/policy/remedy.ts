@@ -74,6 +74,7 @@ function candidates(exec: RecordedExec, current: Settings | undefined): Settings
     ...listings,
     { memoryFiles: 'Allow' },
     { foreignRoot: 'Allow' },
+    { libraries: 'Allow', ...(current?.memoryFiles === undefined && { memoryFiles: 'Deny' }) },
     drift,
     ...listings.map((listing) => ({ ...listing, ...drift })),
     { otherMountNamespaces: 'unchecked' },

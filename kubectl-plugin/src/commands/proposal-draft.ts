@@ -1,0 +1,74 @@
+import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
+import type { ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isCovered } from '@runtime-enforcer/api/policy/matcher';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { PodSpec } from '../base/kube-types.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
+import type { CommandOptions } from '../cluster/command-context.ts';
+
+/**
+ * With `--compare-draft` or `--add-draft`, drafts the workload from its images and prints what only the draft has.
+ * Returns those paths by container if they are to be added.
+ */
+export async function compareWithDraft(
+  terminal: Terminal,
+  { metadata, spec }: WorkloadPolicyProposal,
+  podSpec: PodSpec | undefined,
+  options: CommandOptions,
+): Promise<ReadonlyMap<string, readonly ExecutablePath[]>> {
+  const additions = new Map<string, readonly ExecutablePath[]>();
+  const isAdding = options.flag('add-draft');
+  if (!isAdding && !options.flag('compare-draft')) return additions;
+  if (podSpec === undefined)
+    throw new PluginError(
+      `the workload of proposal ${quote(metadata.name)} is missing, or you may not read it`,
+    );
+  // Loaded only here, because the other uses of these commands read no image.
+  const [{ draftTemplate }, { parseImageOptions }, { withImageReader }] = await Promise.all([
+    import('../drafts/container-draft.ts'),
+    import('../image/image-options.ts'),
+    import('../image/image-reader.ts'),
+  ]);
+  const drafts = await withImageReader(
+    parseImageOptions(options, { sources: ['registry'] }),
+    terminal,
+    async (reader) => await draftTemplate({ spec: podSpec }, reader),
+  );
+  const note = (line: string): void => terminal.note(escapeUnprintable(line));
+  for (const [container, { paths, warnings }] of drafts) {
+    const rules = spec.rulesByContainer.get(container)?.executables;
+    const missing = [...paths].filter(([path]) => !isCovered(rules, path));
+    note(
+      `container ${container}: ${missing.length === 0 ? 'the proposal has all that its draft has' : 'only its draft has:'}`,
+    );
+    for (const [path, source] of missing) note(`  ${path} (${source})`);
+    for (const warning of warnings) note(`  warning: ${warning}`);
+    if (!isAdding) continue;
+    additions.set(
+      container,
+      missing.map(([path]) => path),
+    );
+    for (const risk of describeRisks({ allowed: additions.get(container) ?? [] })) note(`  warning: ${risk}`);
+  }
+  return additions;
+}
+
+/** Learning cannot have seen what a container runs only on an empty volume. Safe to print. */
+export function volumeGaps(
+  containers: readonly ContainerCoverage[],
+  options: CommandOptions,
+): readonly string[] {
+  if (options.flag('add-draft')) return [];
+  return containers
+    .filter(({ persistentMounts }) => persistentMounts.length > 0)
+    .map(({ containerName, persistentMounts }) =>
+      escapeUnprintable(
+        `container ${containerName} keeps data in ${persistentMounts.join(', ')}; if it was learned on a filled volume, ` +
+          'its first start on an empty one may need more programs. --compare-draft lists those of its image, and --add-draft adds them',
+      ),
+    );
+}
