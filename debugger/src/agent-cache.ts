@@ -74,6 +74,10 @@ function truncateTexts(pod: ReportedPod): ReportedPod {
       name: truncate(container.name),
       policyName: truncate(container.policyName),
       image: truncate(container.image),
+      allPodsPolicies: container.allPodsPolicies.map((each) => ({
+        ...each,
+        policyName: truncate(each.policyName),
+      })),
     })),
   };
 }

@@ -1,7 +1,7 @@
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { expect, it } from 'vitest';
-import { toClusterPod, withDefaultPolicies } from './cluster-pod.ts';
+import { toClusterPod, withImplicitPolicies } from './cluster-pod.ts';
 
 const metadata = {
   name: 'web-1',
@@ -87,7 +87,7 @@ it("expects a namespace's default for pods without a label, except for the produ
         status,
       }) ?? [],
   );
-  const expected = withDefaultPolicies(pods, [policy], 'shop').flatMap(({ containers }) =>
+  const expected = withImplicitPolicies(pods, [policy], 'shop').flatMap(({ containers }) =>
     containers.map(({ defaultPolicy }) => defaultPolicy),
   );
   expect(expected).toEqual(['shop/web', undefined, undefined, undefined]);

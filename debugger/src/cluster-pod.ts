@@ -1,5 +1,11 @@
-import { findNamespaceDefaults, isBoundByDefault } from '@runtime-enforcer/api/policy/binding';
-import { POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import {
+  isProductPod,
+  selectPolicies,
+  summarizePolicies,
+  type PolicyRole,
+} from '@runtime-enforcer/api/policy/applied-policies';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 
@@ -9,8 +15,10 @@ export interface ClusterContainer {
   readonly id: string;
   readonly name: string;
   readonly isRunning: boolean;
-  /** `namespace/name` of the namespace's default, if that applies to the container. */
-  readonly defaultPolicy?: string;
+  /** The namespace's default, if that applies to the container. */
+  readonly defaultPolicy?: PolicyKey;
+  /** The policies for all pods that apply to it. */
+  readonly allPodsPolicies?: readonly PolicyKey[];
 }
 
 /** A scheduled pod of the API server. */
@@ -53,28 +61,36 @@ export function toClusterPod({ metadata, spec, status }: KubeObject): ClusterPod
   };
 }
 
-/** Marks the containers that a namespace's default binds. The product's pods in `ownNamespace` are never bound. */
-export function withDefaultPolicies(
+/** Adds the policies that apply without being named. The product's pods in `ownNamespace` are never bound. */
+export function withImplicitPolicies(
   pods: readonly ClusterPod[],
   policies: readonly WorkloadPolicy[],
   ownNamespace: string,
 ): ClusterPod[] {
-  const defaults = findNamespaceDefaults(policies);
-  const specs = new Map(
-    policies.map(({ metadata, spec }) => [`${metadata.namespace}/${metadata.name}`, spec]),
+  const byNamespace = Map.groupBy(policies, ({ metadata }) => metadata.namespace);
+  const summaries = new Map(
+    Array.from(byNamespace, ([namespace, own]) => [namespace, summarizePolicies(own)]),
   );
+  const byKey = new Map(policies.map((policy) => [toPolicyKey(policy.metadata), policy]));
   return pods.map((pod) => {
     const { namespace, labels } = pod;
-    const fallback = defaults.get(namespace);
-    if (fallback === undefined || (namespace === ownNamespace && labels.get(PRODUCT_LABEL) === PRODUCT))
-      return pod;
-    const named = specs.get(`${namespace}/${labels.get(POLICY_LABEL) ?? ''}`);
-    const defaultPolicy = `${namespace}/${fallback.metadata.name}`;
-    const containers = pod.containers.map((each) =>
-      isBoundByDefault({ labels, container: each.name }, named, fallback.spec)
-        ? { ...each, defaultPolicy }
-        : each,
-    );
+    const named = byKey.get(toPolicyKey({ namespace, name: labels.get(POLICY_LABEL) ?? '' }));
+    const subject = { labels, isProductPod: isProductPod(pod, new Set([ownNamespace])) };
+    const containers = pod.containers.map((each) => {
+      const { applied } = selectPolicies(
+        { ...subject, container: each.name },
+        named,
+        summaries.get(namespace) ?? {},
+      );
+      const keysOf = (...roles: PolicyRole[]): PolicyKey[] =>
+        applied.filter(({ role }) => roles.includes(role)).map(({ policy }) => toPolicyKey(policy.metadata));
+      const [defaultPolicy] = keysOf('default');
+      return {
+        ...each,
+        ...(defaultPolicy && { defaultPolicy }),
+        allPodsPolicies: keysOf('namespace', 'cluster'),
+      };
+    });
     return { ...pod, containers };
   });
 }

@@ -24,6 +24,20 @@ describe('compareBindings', () => {
       expect(found({ state, slot: 0, generation: 0, policyId: 0 }, [])).toEqual([]);
   });
 
+  it('compares the slots of further policies', () => {
+    const further = { slot: 8, generation: 1, policyId: 6 };
+    const container = { allPodsPolicies: [{ ...further, policyName: 'shop/all' }] };
+    expect(found(container, [reportedBinding({ further: [{ ...further, mode: 'protect' }] })])).toEqual([]);
+    expect(found(container, [reportedBinding()])).toEqual([
+      `${CONTAINER}"further policies" mismatch: agent="policy id 6 in slot 8.1", kernel="none"`,
+    ]);
+    expect(found(container, [reportedBinding({ further: [{ ...further, mode: 'unknown' }] })])).toEqual([
+      `${CONTAINER}the kernel has no allow-list for it, so it may start nothing`,
+    ]);
+    const inFirstSlot = [{ policyName: 'shop/all', slot: 3, generation: 2, policyId: 5 }];
+    expect(found({ policyName: '', allPodsPolicies: inFirstSlot }, [reportedBinding()])).toEqual([]);
+  });
+
   it('finds a container without a binding', () => {
     const text = `${CONTAINER}no binding in the kernel; its execs are neither checked nor learned`;
     expect(found({}, [])).toEqual([text]);

@@ -26,7 +26,7 @@ export function compareBindings(
       const inKernel = byCgroup.get(container.cgroupId) ?? [];
       const found = [
         ...(runningIds.has(container.id) ? cgroupDifference(container) : []),
-        // A container that only its namespace's default binds may be learned too.
+        // A container whose pod names no policy may be learned too.
         ...bindingDifferences(
           container,
           inKernel.map((binding) =>
@@ -73,7 +73,8 @@ function bindingDifferences(
   for (const { slot } of inKernel.filter((binding) => binding !== indexed))
     differences.push({ kind: 'kernel-field', field: 'second place', agent: 'none', kernel: String(slot) });
   if (differences.length > 0) return differences;
-  if (indexed.policyId !== 0 && indexed.mode === 'unknown') differences.push({ kind: 'kernel-no-list' });
+  if ([indexed, ...indexed.further].some(({ policyId, mode }) => policyId !== 0 && mode === 'unknown'))
+    differences.push({ kind: 'kernel-no-list' });
   if (!indexed.namespaceIndexed) differences.push({ kind: 'kernel-no-namespace' });
   return differences;
 }
@@ -85,6 +86,11 @@ function fieldDifferences(container: ReportedContainer, binding: ReportedBinding
     ['cgroup id', container.cgroupId, binding.slotCgroupId],
     ['mount namespace', container.mountNamespace, binding.mountNamespace],
     ['policy id', container.policyId, binding.policyId],
+    [
+      'further policies',
+      slotsText(container.allPodsPolicies.filter(({ slot }) => slot !== container.slot)),
+      slotsText(binding.further),
+    ],
   ];
   // A waiting container keeps the binding of the previous agent.
   if (container.state === 'enforced' || container.state === 'learning')
@@ -97,4 +103,11 @@ function fieldDifferences(container: ReportedContainer, binding: ReportedBinding
       agent: String(inAgent),
       kernel: String(inKernel),
     }));
+}
+
+function slotsText(slots: readonly Pick<ReportedBinding, 'slot' | 'generation' | 'policyId'>[]): string {
+  const texts = slots.map(
+    ({ slot, generation, policyId }) => `policy id ${policyId} in slot ${slot}.${generation}`,
+  );
+  return texts.join(', ') || 'none';
 }

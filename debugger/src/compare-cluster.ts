@@ -9,7 +9,7 @@ import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { RESPONSE_TIMEOUT_MS, readAgentCache } from './agent-cache.ts';
-import { type ClusterPod, toClusterPod, withDefaultPolicies } from './cluster-pod.ts';
+import { type ClusterPod, toClusterPod, withImplicitPolicies } from './cluster-pod.ts';
 import {
   type AgentResponse,
   type ClusterReport,
@@ -61,7 +61,7 @@ async function compareOnce(parts: ComparisonOptions): Promise<ClusterReport> {
     { path: collectionPath(PODS), query: {}, signal },
     toClusterPod,
   );
-  const pods = withDefaultPolicies(
+  const pods = withImplicitPolicies(
     objects.filter((pod) => pod !== undefined),
     await listPolicies(parts),
     namespace,

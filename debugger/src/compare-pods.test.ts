@@ -1,4 +1,6 @@
+import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { describe, expect, it } from 'vitest';
+import { withImplicitPolicies } from './cluster-pod.ts';
 import { comparePods } from './compare-pods.ts';
 import { clusterPod, reportedContainer, reportedPod } from './testing/comparison-example.ts';
 import { differenceText } from './difference.ts';
@@ -13,6 +15,19 @@ describe('comparePods', () => {
   it('finds no difference if both sides agree', () => {
     expect(comparePods([clusterPod()], [reportedPod()])).toEqual({ differences: [], remarks: [] });
     expect(comparePods([], [])).toEqual({ differences: [], remarks: [] });
+  });
+
+  it('finds a policy for all pods that the agent does not enforce', () => {
+    const pods = withImplicitPolicies(
+      [clusterPod()],
+      [policyWith({}, { binding: { allPods: true } })],
+      'own',
+    );
+    expect(texts(pods, [reportedPod()])).toEqual([
+      'pod shop/web-1 (uid-1): container app (c1): "policies for all pods" mismatch: cluster="shop/web", agent=""',
+    ]);
+    const allPodsPolicies = [{ policyName: 'shop/web', slot: 3, generation: 2, policyId: 5 }];
+    expect(texts(pods, [reportedPod({ containers: [reportedContainer({ allPodsPolicies })] })])).toEqual([]);
   });
 
   it('finds pods that only one side knows', () => {

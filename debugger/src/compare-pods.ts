@@ -68,7 +68,7 @@ function containerDifferences(pod: ClusterPod, cached: ReportedPod): Difference[
   const found: Difference[] = [];
   const known = new Map(cached.containers.map((container) => [container.id, container]));
   const expected = new Map(pod.containers.map((container) => [container.id, container]));
-  for (const { id, name, isRunning, defaultPolicy } of pod.containers) {
+  for (const { id, name, isRunning, defaultPolicy, allPodsPolicies = [] } of pod.containers) {
     const container = known.get(id);
     const subject = { pod: podLabel(pod), container: containerLabel({ id, name }) };
     if (container !== undefined) {
@@ -76,6 +76,13 @@ function containerDifferences(pod: ClusterPod, cached: ReportedPod): Difference[
         ['container name', name, container.name],
         ['policy', defaultPolicy ?? policyOf(pod), container.policyName],
       ];
+      // The kernel has no policy of a refused container, or of one that runs on a separate kernel.
+      if (container.state !== 'refused' && (container.state !== 'notEnforceable' || container.slot !== 0))
+        fields.push([
+          'policies for all pods',
+          allPodsPolicies.join(', '),
+          container.allPodsPolicies.map(({ policyName }) => policyName).join(', '),
+        ]);
       found.push(...mismatches({ kind: 'container-field', ...subject }, fields));
     } else if (isRunning && cached.omitted === 0) found.push({ kind: 'container-missing', ...subject });
   }

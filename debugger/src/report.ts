@@ -48,7 +48,10 @@ function dumpLines({ pods, bindings }: AgentCache): string[] {
       `${toPrintable(podLabel({ namespace, name, id }))}: ${toPrintable(`${workloadKind}/${workloadName}`)}`,
       ...containers.map((container) => {
         const { state, policyName, cgroupId, slot } = container;
-        const policy = policyName === '' ? '' : ` by ${toPrintable(policyName)}`;
+        const names = [policyName, ...container.allPodsPolicies.map((each) => each.policyName)].filter(
+          Boolean,
+        );
+        const policy = names.length === 0 ? '' : ` by ${toPrintable(names.join(', '))}`;
         const place = slot === 0 ? '' : `, slot ${slot}`;
         return `  container ${toPrintable(containerLabel(container))}: ${state}${policy}, cgroup ${cgroupId}${place}`;
       }),
@@ -59,12 +62,13 @@ function dumpLines({ pods, bindings }: AgentCache): string[] {
   const bindingLines = bindings.map((binding) => {
     const { policyId, mode, learning, slotCgroupId, indexed, namespaceIndexed } = binding;
     const use = learning ? 'learning' : policyId === 0 ? 'no policy' : `policy id ${policyId}, ${mode}`;
+    const further = binding.further.map((each) => `then policy id ${each.policyId}, ${each.mode}`);
     const inconsistencies = [
       ...(indexed ? [] : ['not in the index of cgroups']),
       ...(namespaceIndexed ? [] : ['not in the index of mount namespaces']),
       ...(slotCgroupId === binding.cgroupId ? [] : [`records cgroup ${slotCgroupId}`]),
     ];
-    return `${bindingLabel(binding)}: ${[use, ...inconsistencies].join(', ')}`;
+    return `${bindingLabel(binding)}: ${[use, ...further, ...inconsistencies].join(', ')}`;
   });
   return [...lines, `==== Kernel dump (${bindings.length} slots)`, ...bounded(bindingLines, MAX_DUMP_LINES)];
 }

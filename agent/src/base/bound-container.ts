@@ -1,10 +1,11 @@
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { Workload } from '@runtime-enforcer/api/resources/workload';
 
 /**
- * - `enforced`: execs are checked against the allow-list.
+ * - `enforced`: execs are checked against each of its policies.
  * - `learning`: execs are reported.
  * - `unbound`: execs are neither checked nor reported.
- * - `waiting`: the policy is not loaded, so the container runs unchecked.
+ * - `waiting`: a policy is not loaded, so it does not check the container. Its other policies do.
  * - `refused`: the start was refused. If it runs anyway, all execs are denied until the policy is loaded.
  * - `notEnforceable`: it has a policy, but runs on a separate kernel or its files cannot be compared with its image.
  */
@@ -20,7 +21,7 @@ export type ContainerState = (typeof CONTAINER_STATES)[number];
 
 /** A container on this node. All strings are tenant input. */
 export interface BoundContainer {
-  /** Index in the `containers` map; 0 if the container is not in it. */
+  /** Its first index in the `containers` map; 0 if the container is not in it. */
   readonly slot: number;
   /** Counts the uses of the slot. Slot and generation together are unique on the node. */
   readonly generation: number;
@@ -46,8 +47,10 @@ export interface BoundContainer {
   readonly mountNamespace: number;
   /** First process, in the host's pid namespace; 0: not known. */
   readonly pid: number;
-  /** `namespace/name` of its policy. */
-  readonly policy?: string;
+  /** The policy that its pod names, or else the default. */
+  readonly policy?: PolicyKey;
+  /** The policies for all pods that are enforced in addition, in any state. Absent: none. */
+  readonly allPodsPolicies?: readonly BoundPolicy[];
   /** The policy is the namespace's default, and not the one that the pod's label names. */
   readonly byDefault?: true;
   /** Its execs are learned although it has a policy. */
@@ -59,6 +62,25 @@ export interface BoundContainer {
   readonly state: ContainerState;
   /** Why no policy can be enforced on it; set for `notEnforceable`. */
   readonly problem?: string;
+}
+
+/** A policy of a container, with the slot that counts its violations. */
+export type BoundPolicy = Required<
+  Pick<BoundContainer, 'policy' | 'slot' | 'generation' | 'policyId' | 'listed'>
+>;
+
+/** The container once for each of its slots, as if it had only the policy of that slot. */
+export function splitByPolicy(container: BoundContainer): readonly BoundContainer[] {
+  if (container.allPodsPolicies === undefined) return [container];
+  const { allPodsPolicies, alsoLearned, ...rest } = container;
+  const state = container.state === 'waiting' ? 'enforced' : container.state;
+  const hasOwnSlot = allPodsPolicies[0]?.slot !== container.slot;
+  return [...(hasOwnSlot ? [{}] : []), ...allPodsPolicies].map((policy, index) => ({
+    ...rest,
+    ...policy,
+    state,
+    ...(index === 0 && alsoLearned && { alsoLearned }),
+  }));
 }
 
 export function isLearned({ state, alsoLearned }: BoundContainer): boolean {

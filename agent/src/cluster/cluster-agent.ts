@@ -20,7 +20,7 @@ import type { ObserverSources } from '../server/observer-server.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { createViolationLog } from '../violations/violation-log.ts';
 import { createViolationTracker } from '../violations/violation-tracker.ts';
-import { createDefaultStore } from './default-store.ts';
+import { createImplicitPolicyStore } from './implicit-policy-store.ts';
 import type { HealthSubjects } from './node-health.ts';
 import { createPodNotices } from './pod-notices.ts';
 import { createPodReader } from './pod-reader.ts';
@@ -67,7 +67,7 @@ export function createClusterAgent(parts: {
     client,
     nodeName,
     log,
-    podUid: (containerId) => binder.container(containerId)?.podUid,
+    container: (containerId) => binder.container(containerId),
   });
   const eventRenewal = createPeriodicTask({
     intervalMs: EVENT_RENEWAL_MS,
@@ -108,10 +108,10 @@ export function createClusterAgent(parts: {
           timings: { watches: timings },
         });
 
-  const defaultStore = createDefaultStore({
+  const store = createImplicitPolicyStore({
     // The directory of the violation log survives a reboot.
     directory: join(cluster.journalDirectory ?? options.stateDirectory, 'namespace-defaults'),
-    defaults: binder.defaults,
+    implicit: binder.implicit,
     log,
     failures,
   });
@@ -127,7 +127,8 @@ export function createClusterAgent(parts: {
     policiesKnown: () => watch.loaded,
     policyExistence: (key) => watch.existence(key),
     awaitPolicy: (key) => watch.awaitPolicy(key),
-    onDefaultChanged: (namespace) => defaultStore.update(namespace),
+    awaitManaged: (policy) => watch.awaitManaged(policy),
+    onImplicitChanged: (namespace) => store.update(namespace),
     podSource: { readPod: createPodReader(client) },
   });
   const watch = createPolicyWatch({ client, table, applier: node.applier, log, failures, timings });
@@ -156,7 +157,7 @@ export function createClusterAgent(parts: {
     async start() {
       node.observe();
       Object.assign(health, { node, policies: watch });
-      await watch.restore(await defaultStore.read());
+      await watch.restore(await store.read());
       if (isStopped) return;
       watch.start();
       // `node.start` may wait for the runtime indefinitely.
@@ -174,7 +175,7 @@ export function createClusterAgent(parts: {
     async stop() {
       isStopped = true;
       await Promise.all([eventRenewal.stop(), comparison.stop(), watch.stop()]);
-      await Promise.all([node.stop(), defaultStore.stop()]);
+      await Promise.all([node.stop(), store.stop()]);
       await learner?.stop();
       await notices.stop();
     },

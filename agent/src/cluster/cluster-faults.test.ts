@@ -1,7 +1,11 @@
 import { mkdtemp, rm, readdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import {
+  CLUSTER_POLICY_LABEL,
+  MANAGED_POLICY_ANNOTATION,
+  POLICY_LABEL,
+} from '@runtime-enforcer/api/resources/api-names';
 import {
   fakeStatus,
   startFakeApiServer,
@@ -331,22 +335,51 @@ describe('a container runtime', () => {
   });
 });
 
-it("uses a namespace's stored default until the API server answers", async () => {
+const FOR_ALL = { ...policySpec('/app'), binding: { allPods: true } };
+const MANAGED = { labels: { [CLUSTER_POLICY_LABEL]: 'only-images' } };
+
+it('loads the cluster policy that a starting pod announces before the watch delivers it', async () => {
+  const starting = agent.start();
+  const plugin = await runtime.accept(WITHIN.timeout);
+  await plugin.configure();
+  await plugin.synchronize([], []);
+  await starting;
+  const announcing = (name: string) =>
+    pod({ labels: new Map(), annotations: new Map([[MANAGED_POLICY_ANNOTATION, name]]) });
+  fault = (request) => {
+    const name = /namespaces\/shop\/workloadpolicies\/(.+)/.exec(request.url.pathname)?.[1];
+    if (name === 'new')
+      request.reply(200, { metadata: { name, namespace: 'shop', ...MANAGED }, spec: FOR_ALL });
+    return name === 'new' || name === 'unanswered';
+  };
+  for (const name of ['deleted', 'unanswered', '../pods'])
+    await plugin.startContainer(announcing(name), container(name));
+  expect(kernel.applied).toEqual([]);
+  await plugin.startContainer(announcing('new'), container('c1'));
+  expect(kernel.binder.implicit.of('shop').clusterWide?.metadata.name).toBe('new');
+});
+
+it("uses a namespace's stored policies until the API server answers", async () => {
   const stored = join(directory, 'namespace-defaults');
   api.put('base', { ...policySpec('/app'), binding: { namespaceDefault: true } });
+  api.put('all', FOR_ALL);
+  api.put('cluster-policy', FOR_ALL, MANAGED);
   await Promise.all([runtime.serve(), agent.start()]);
-  await expect.poll(() => readdir(stored), WITHIN).toEqual(['shop.json']);
+  await expect
+    .poll(() => readdir(stored), WITHIN)
+    .toEqual(['shop.all-pods.json', 'shop.cluster.json', 'shop.json']);
   await agent.stop();
   metrics.unobserve();
   await writeFile(join(stored, 'damaged.json'), '{');
 
   api.broken = 503;
-  api.remove('base');
+  for (const name of ['base', 'all', 'cluster-policy']) api.remove(name);
   createAgent();
   await Promise.all([runtime.serve(), agent.start()]);
-  expect(kernel.binder.defaults.of('shop')?.spec.mode).toBe('protect');
+  expect(kernel.binder.implicit.of('shop').namespaceDefault?.spec.mode).toBe('protect');
+  expect(kernel.binder.implicit.keys('shop')).toEqual(['shop/base', 'shop/all', 'shop/cluster-policy']);
   expect(kernel.table.state('shop/base')?.state).toBe('ready');
   api.broken = undefined;
   await expect.poll(() => readdir(stored), WITHIN).toEqual(['damaged.json']);
-  expect(kernel.binder.defaults.of('shop')).toBeUndefined();
+  expect(kernel.binder.implicit.keys('shop')).toEqual([]);
 });

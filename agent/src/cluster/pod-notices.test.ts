@@ -26,7 +26,7 @@ beforeEach(async () => {
     client: server.client,
     nodeName: 'n1',
     log: fakeReporting().log,
-    podUid: (containerId) => (containerId === 'c1' ? UID : undefined),
+    container: (containerId) => (containerId === 'c1' ? { podUid: UID } : undefined),
   });
 });
 afterEach(async () => {

@@ -45,10 +45,10 @@ export interface PodNotices extends ContainerNotices {
 export function createPodNotices(parts: {
   client: ApiClient;
   nodeName: string;
-  podUid: (containerId: string) => string | undefined;
+  container: (containerId: string) => Pick<BoundContainer, 'podUid' | 'allPodsPolicies'> | undefined;
   log: Logger;
 }): PodNotices {
-  const { client, nodeName, podUid, log } = parts;
+  const { client, nodeName, log } = parts;
   const recorder = createEventRecorder({
     client,
     component: AGENT_COMPONENT,
@@ -134,11 +134,14 @@ export function createPodNotices(parts: {
       const { executablePath, action, policyName } = violation;
       const what = `${quote(executablePath)} in container ${shownName(containerName)}`;
       const by = `is not allowed by policy ${shownName(policyName)}`;
-      const pod = { namespace, name, uid: podUid(containerId) ?? '' };
+      const { podUid: uid = '', allPodsPolicies } = parts.container(containerId) ?? {};
+      const pod = { namespace, name, uid };
+      // Another policy of the container may have denied the same exec.
+      const outcome = allPodsPolicies === undefined ? 'it was not denied' : 'this policy did not deny it';
       const cause = describeRemedy(violation);
       const end = cause === undefined ? '.' : `. Cause: ${cause}.`;
       if (action === 'protect') note(pod, 'ExecutableDenied', `${what} ${by} and was denied${end}`);
-      else note(pod, 'ExecutableNotAllowed', `${what} ${by}; it was not denied${end}`);
+      else note(pod, 'ExecutableNotAllowed', `${what} ${by}; ${outcome}${end}`);
     },
     counters() {
       const { written, suppressed, lost } = recorder.counters();

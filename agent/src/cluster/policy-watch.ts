@@ -1,8 +1,10 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
-import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { toPolicyKey, type PolicyIdentity } from '@runtime-enforcer/api/resources/policy-key';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import {
   API_VERSION,
+  CLUSTER_POLICY_LABEL,
   PROMOTED_FROM_LABEL,
   WORKLOAD_POLICY_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
@@ -10,7 +12,9 @@ import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import { type WorkloadPolicy, parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { objectKey, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { isNotFound } from '@runtime-enforcer/kube/api-error';
+import { isKubeObject, objectKey, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import type { ReflectorCounters } from '@runtime-enforcer/kube/reflector-counters';
@@ -32,6 +36,8 @@ const MAX_REPORTED_ERRORS = 3;
 const CONCURRENCY = 64;
 /** A policy that takes longer to load does not delay others. */
 const SLOW_MS = 250;
+/** Leaves time to bind the container before the runtime's default deadline. */
+const GET_TIMEOUT_MS = 700;
 
 /** Omits the status, which changes often. */
 interface CachedPolicy {
@@ -39,6 +45,7 @@ interface CachedPolicy {
   readonly uid: string | undefined;
   readonly generation: number | undefined;
   readonly promotedFrom: string | undefined;
+  readonly manager: string | undefined;
   /** A stored policy can be invalid if an older CRD admitted it. */
   readonly reading: { ok: true; policy: WorkloadPolicy } | { ok: false; problem: string };
 }
@@ -58,6 +65,11 @@ export interface PolicyWatch {
   waitingFor(): string | undefined;
   /** Loads a pending policy ahead of the others. Resolves when its cached version is applied. */
   awaitPolicy(key: string): Promise<void>;
+  /**
+   * Loads the copy of a cluster policy, also if the watch has not delivered it yet. Never rejects: if the API server does
+   * not answer, the container starts and is bound later.
+   */
+  awaitManaged(policy: PolicyIdentity): Promise<void>;
   existence(key: string): PolicyExistence;
   /** The latest valid version of a policy. */
   policy(key: string): WorkloadPolicy | undefined;
@@ -141,6 +153,20 @@ export function createPolicyWatch(parts: {
     },
   });
 
+  const getPolicy = async (identity: PolicyIdentity): Promise<WorkloadPolicy | undefined> => {
+    try {
+      const path = objectPath({ resource: WORKLOAD_POLICIES, ...identity });
+      const object = await client.request({ path, timeoutMs: GET_TIMEOUT_MS });
+      const reading = isKubeObject(object) ? toCachedPolicy(object, undefined, share).reading : undefined;
+      return reading?.ok === true ? reading.policy : undefined;
+    } catch (err) {
+      if (isNotFound(err)) return undefined;
+      failures('policy_watch');
+      log.warn({ err, policy: toPolicyKey(identity) }, 'failed to get the policy of a starting container');
+      return undefined;
+    }
+  };
+
   const compare = (): number => {
     const states = table.states();
     const differing: string[] = [];
@@ -178,6 +204,17 @@ export function createPolicyWatch(parts: {
       return overdue === 0 ? undefined : `${overdue} policies are not loaded yet`;
     },
     awaitPolicy: (key) => queue.flush(key),
+    async awaitManaged(identity) {
+      const key = toPolicyKey(identity);
+      const isKnown = (): boolean => store.get(key) !== undefined || accepted.has(key);
+      const fetched = isKnown() || !isDnsSubdomain(identity.name) ? undefined : await getPolicy(identity);
+      if (fetched === undefined || isKnown()) {
+        await queue.flush(key);
+        return;
+      }
+      accepted.set(key, fetched);
+      await applier.apply(fetched, { generation: fetched.metadata.generation });
+    },
     existence(key) {
       const reading = store.get(key)?.reading;
       // The previous valid version stays in force.
@@ -204,16 +241,27 @@ function toCachedPolicy(
   const { name, namespace = '', uid, generation: rawGeneration, creationTimestamp } = object.metadata;
   const generation = typeof rawGeneration === 'number' ? rawGeneration : undefined;
   const promotedFrom = object.metadata.labels?.[PROMOTED_FROM_LABEL];
+  const manager = object.metadata.labels?.[CLUSTER_POLICY_LABEL];
   const isSameSpec = generation !== undefined && cached?.generation === generation && cached.uid === uid;
-  if (isSameSpec && cached.promotedFrom === promotedFrom) return cached;
-  const labels = promotedFrom === undefined ? undefined : { [PROMOTED_FROM_LABEL]: promotedFrom };
+  if (isSameSpec && cached.promotedFrom === promotedFrom && cached.manager === manager) return cached;
+  const labels = {
+    ...(promotedFrom !== undefined && { [PROMOTED_FROM_LABEL]: promotedFrom }),
+    ...(manager !== undefined && { [CLUSTER_POLICY_LABEL]: manager }),
+  };
   const parsed = parseWorkloadPolicy({
     apiVersion: API_VERSION,
     kind: WORKLOAD_POLICY_KIND,
-    metadata: { name, namespace, uid, generation, creationTimestamp, ...(labels && { labels }) },
+    metadata: {
+      name,
+      namespace,
+      uid,
+      generation,
+      creationTimestamp,
+      ...(Object.keys(labels).length > 0 && { labels }),
+    },
     spec: object['spec'],
   });
-  const identity = { namespace, uid, generation, promotedFrom };
+  const identity = { namespace, uid, generation, promotedFrom, manager };
   if (parsed.ok) return { ...identity, reading: { ok: true, policy: share(parsed.value) } };
   const errors = parsed.errors.slice(0, MAX_REPORTED_ERRORS).map(formatFieldError);
   if (parsed.errors.length > errors.length) errors.push(`and ${parsed.errors.length - errors.length} more`);

@@ -1,10 +1,11 @@
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { OwnKernelError } from './own-kernel.ts';
-import type { NamespaceDefaults } from './policy-choice.ts';
+import type { ImplicitPolicies } from './policy-choice.ts';
 import type { RunningProgram } from './running-programs.ts';
 
-/** The policy that a pod names is not loaded. */
+/** A policy that applies to a container is not loaded. */
 export class PolicyNotReadyError extends Error {
   override readonly name = 'PolicyNotReadyError';
   /** `namespace/name`; the name is the label's value, which may be invalid. */
@@ -24,14 +25,19 @@ export interface BindResult {
   readonly container: BoundContainer;
 }
 
-/** A container that a policy change has bound to another rule. */
-export interface ReboundContainer extends BoundContainer {
+/** A container that was already running when it was bound. */
+export interface LateContainer extends BoundContainer {
+  /** The policies that did not check it until now. Absent: all. */
+  readonly latePolicies?: readonly PolicyKey[];
+}
+
+/** A container that a policy change has bound to other rules. */
+export interface ReboundContainer extends LateContainer {
   readonly previousState: BoundContainer['state'];
 }
 
 export interface ReconcileReport {
-  /** Containers that were already running when they were bound. */
-  readonly boundLate: readonly BoundContainer[];
+  readonly boundLate: readonly LateContainer[];
   /** Containers whose existing binding was kept. */
   readonly kept: number;
   /** Containers that were bound again because their map entries had changed. */
@@ -65,11 +71,11 @@ export interface RunningReport {
 /** Writes containers to the BPF maps. Calls for one container take effect in order. */
 export interface ContainerBinder {
   /** Update it together with the policy table, then call {@link policyChanged}. */
-  readonly defaults: NamespaceDefaults;
+  readonly implicit: ImplicitPolicies;
   /**
    * Binds a container before its entrypoint runs. Rejects with a {@link PolicyNotReadyError} (the container is
    * then `waiting`), with a NotEnforceableError if `protect` mode cannot be enforced, or with any other
-   * failure.
+   * failure. If several policies fail, rejects with an AggregateError. The other policies are enforced all the same.
    */
   bind(pod: NriPodSandbox, container: NriContainer): Promise<BindResult>;
   /** Returns an error if the pod is already known to run on a separate kernel. */
@@ -98,6 +104,8 @@ export interface ContainerBinder {
   running(container: BoundContainer): Promise<RunningReport>;
   containers(): Iterable<BoundContainer>;
   container(containerId: string): BoundContainer | undefined;
-  /** Finds the container of a record, including recently ended ones. */
+  /** Calls `listener` synchronously with each container that leaves its slots for new ones. It must not throw. */
+  onReplaced(listener: (previous: BoundContainer) => void): void;
+  /** Finds the container of a record, with the policy of that slot. Includes recently ended containers. */
   lookup(slot: number, generation: number): BoundContainer | undefined;
 }

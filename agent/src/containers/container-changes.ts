@@ -1,13 +1,13 @@
 import type { EarlierBinding } from '../kernel/bound-cgroups.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';
 import { PolicyNotReadyError } from './container-binder.ts';
-import { createContainerEntries, type Entry } from './container-entries.ts';
+import { createContainerEntries, needsOverlay, NO_OVERLAY, type Entry } from './container-entries.ts';
 import { createContainerLocator, namedPolicy } from './container-locator.ts';
 import type { LocatedContainer, LocatorParts } from './container-locator.ts';
 import type { ContainerSlots } from './container-slots.ts';
 import { transition, UNBOUND, type Choice, type ContainerEvent } from './container-state.ts';
 import { createHandlerKinds, OwnKernelError, NotEnforceableError } from './own-kernel.ts';
-import { choosePolicies, createNamespaceDefaults } from './policy-choice.ts';
+import { choosePolicies, createImplicitPolicies, releaseChoices } from './policy-choice.ts';
 
 export interface ChangeParts extends LocatorParts {
   readonly slots: ContainerSlots;
@@ -27,12 +27,12 @@ export type ContainerChanges = ReturnType<typeof createContainerChanges>;
 export function createContainerChanges(parts: ChangeParts) {
   const { table, learning, boundBefore, log } = parts;
   const written = createContainerEntries(parts);
-  const defaults = createNamespaceDefaults();
+  const implicit = createImplicitPolicies();
   const handlers = createHandlerKinds();
   const loggedHandlers = new Set<string>();
   const turns = new Map<string, Promise<unknown>>();
   const mayHavePolicy = (container: LocatedContainer): boolean =>
-    namedPolicy(container) !== undefined || defaults.of(container.namespace) !== undefined;
+    namedPolicy(container) !== undefined || implicit.keys(container.namespace).length > 0;
   const locator = createContainerLocator(parts, handlers, mayHavePolicy);
 
   /** Runs `action` after the earlier operations on the container. */
@@ -56,7 +56,7 @@ export function createContainerChanges(parts: ChangeParts) {
   /** Binds a located container to the policies that apply to it now. */
   const choose = async (found: LocatedContainer, sandbox?: OwnKernelError): Promise<Change> => {
     const before = written.entries.get(found.containerId);
-    const choices = await choosePolicies(table, defaults, found);
+    const choices = await choosePolicies(table, implicit, found);
     try {
       const held = written.entries.get(found.containerId);
       // It was refused meanwhile for a reason that loaded policies do not remove.
@@ -68,7 +68,7 @@ export function createContainerChanges(parts: ChangeParts) {
         : apply(found, { kind: 'chosen', choices, isLearnable, wasRefused });
       return { ...entry, errors: choices.flatMap((choice) => errorOf(choice, entry, sandbox) ?? []) };
     } finally {
-      for (const choice of choices) if ('use' in choice) choice.use.release();
+      releaseChoices(choices);
     }
   };
 
@@ -101,7 +101,7 @@ export function createContainerChanges(parts: ChangeParts) {
   const { locateRefused } = locator;
   return {
     ...written,
-    defaults,
+    implicit,
     handlers,
     mayHavePolicy,
     serialized,
@@ -113,9 +113,9 @@ export function createContainerChanges(parts: ChangeParts) {
   };
 }
 
-function errorOf(choice: Choice, { container }: Entry, sandbox?: OwnKernelError): Error | undefined {
+function errorOf(choice: Choice, { slot }: Entry, sandbox?: OwnKernelError): Error | undefined {
   if ('problem' in choice) return new PolicyNotReadyError(choice.policy, choice.problem, choice.message);
   // The mode label of the pod does not count: nothing could protect it when the monitor window ends.
-  if (choice.mode !== 'protect' || container.state !== 'notEnforceable') return undefined;
-  return sandbox ?? new NotEnforceableError(container.problem);
+  if (choice.mode !== 'protect' || (sandbox === undefined && !needsOverlay(choice, slot))) return undefined;
+  return new NotEnforceableError(sandbox?.message ?? NO_OVERLAY, choice.policy);
 }

@@ -1,16 +1,16 @@
 import { isCanary } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { BoundContainer } from '../base/bound-container.ts';
+import { splitByPolicy, type BoundContainer } from '../base/bound-container.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';
 import { namedPolicy, type LocatedContainer, type LocatorParts } from './container-locator.ts';
 import type { ContainerSlots } from './container-slots.ts';
-import { REFUSED_POLICY_ID, type Slot, type SlotContent } from './slot-entry.ts';
-import type { Binding } from './container-state.ts';
+import { REFUSED_POLICY_ID, slotsOf, type Slot, type SlotContent, type SlotPolicy } from './slot-entry.ts';
+import { isOwn, type Binding, type Rule } from './container-state.ts';
 
 /** Ended containers that are remembered for records still in the ring buffers. */
 const ENDED_MAX = 1_024;
 
-const NO_OVERLAY =
+export const NO_OVERLAY =
   'its root file system is not an overlay snapshot, so its files cannot be compared with the image; ' +
   'use the overlayfs snapshotter, or remove drift, imageFiles and libraries from its rules';
 
@@ -33,21 +33,21 @@ export function createContainerEntries(
   const entries = new Map<string, Entry>();
   const bySlot = new Map<string, BoundContainer>();
   const ended: string[] = [];
+  const listeners: ((previous: BoundContainer) => void)[] = [];
 
   /** Undefined if the kernel need not know the container. */
-  const contentOf = (found: LocatedContainer, { state, rules: [rule] }: Binding): SlotContent | undefined => {
+  const contentOf = (found: LocatedContainer, { state, rules }: Binding): SlotContent | undefined => {
     const { cgroupId, mountNamespace, pid: initPid, labels } = found;
     const place = { cgroupId, mountNamespace, initPid };
     if (state === 'refused') return { ...place, policyId: REFUSED_POLICY_ID, learn: false };
-    if (rule === undefined) return state === 'learning' ? { ...place, policyId: 0, learn: true } : undefined;
-    return {
-      ...place,
-      policyId: rule.use.policyId,
-      // A pod without the label is still learned, so that a stricter policy can follow.
-      learn: learning && !labels.has(POLICY_LABEL),
-      canary: isCanary(labels),
-      byDefault: rule.role === 'default',
-    };
+    const [first, ...further] = rules.map(({ role, use: { policyId } }): SlotPolicy =>
+      isOwn(role)
+        ? { policyId, canary: isCanary(labels), byDefault: role === 'default' }
+        : { policyId, allPods: role },
+    );
+    if (first === undefined) return state === 'learning' ? { ...place, policyId: 0, learn: true } : undefined;
+    // A pod without the label is still learned, so that a stricter policy can follow.
+    return { ...place, ...first, further, learn: learning && !labels.has(POLICY_LABEL) };
   };
 
   /** Records a container in an existing slot, and takes over the references to its rules. */
@@ -55,7 +55,10 @@ export function createContainerEntries(
     const container = toBoundContainer(found, binding, slot);
     const entry: Entry = { ...binding, state: container.state, container, slot };
     entries.set(container.containerId, entry);
-    if (slot !== undefined) bySlot.set(slotKey(slot), container);
+    // The inherited slot of a policy for all pods that no longer exists has no policy to attribute its records to.
+    const isOrphan = slot?.allPods !== undefined && container.allPodsPolicies?.[0]?.slot !== slot.slot;
+    if (slot !== undefined)
+      for (const each of splitByPolicy(container).slice(isOrphan ? 1 : 0)) bySlot.set(slotKey(each), each);
     return entry;
   };
 
@@ -67,6 +70,8 @@ export function createContainerEntries(
     const slot = kept === true ? before.slot : content && slots.bind(content);
     const rules = binding.rules.map((rule) => ({ ...rule, use: table.again(rule.use) }));
     const entry = remember(found, { ...binding, rules }, slot);
+    if (before?.slot !== undefined && kept !== true)
+      for (const listener of listeners) listener(before.container);
     if (before !== undefined) void forget(kept === true ? { ...before, slot: undefined } : before);
     return entry;
   };
@@ -75,7 +80,7 @@ export function createContainerEntries(
   const forget = async ({ slot, rules }: Pick<Entry, 'slot' | 'rules'>): Promise<void> => {
     try {
       if (slot !== undefined) {
-        ended.push(slotKey(slot));
+        ended.push(...slotsOf(slot).map(slotKey));
         while (ended.length > ENDED_MAX) bySlot.delete(ended.shift() ?? '');
         await slots.release(slot);
       }
@@ -89,16 +94,29 @@ export function createContainerEntries(
   const lookup = (slot: number, generation: number): BoundContainer | undefined =>
     bySlot.get(slotKey({ slot, generation }));
 
-  return { entries, remember, write, forget, lookup };
+  const onReplaced = (listener: (typeof listeners)[number]): void => void listeners.push(listener);
+
+  return { entries, remember, write, forget, lookup, onReplaced };
 }
 
 /** Only the slot shows whether the root is an overlay, so the state of a container with rules is final only here. */
 function toBoundContainer(found: LocatedContainer, binding: Binding, slot: Slot | undefined): BoundContainer {
-  const { problem, alsoLearned: _alsoLearned, byDefault: _byDefault, policy: _policy, ...located } = found;
+  const {
+    problem,
+    alsoLearned: _learned,
+    byDefault: _default,
+    policy: _own,
+    allPodsPolicies: _all,
+    ...located
+  } = found;
   const { rules, unenforced } = binding;
-  const [own] = [...rules, ...unenforced];
+  const own = [...rules, ...unenforced].find(({ role }) => isOwn(role));
   const policy = own?.policy ?? namedPolicy(found);
-  const lacksOverlay = slot?.rootDevice === 0 && rules.some(({ use }) => use.checksImage);
+  const allPodsPolicies = rules.flatMap(({ role, policy, use: { policyId, listed } }) => {
+    const place = slot && slotsOf(slot).find(({ allPods }) => allPods === role);
+    return place ? [{ policy, policyId, listed, slot: place.slot, generation: place.generation }] : [];
+  });
+  const lacksOverlay = rules.some((rule) => needsOverlay(rule, slot));
   const isEnforced = rules.length > 0 && binding.state !== 'waiting';
   const state = isEnforced ? (lacksOverlay ? 'notEnforceable' : 'enforced') : binding.state;
   return {
@@ -107,7 +125,8 @@ function toBoundContainer(found: LocatedContainer, binding: Binding, slot: Slot 
     generation: slot?.generation ?? 0,
     policyId: slot?.policyId ?? 0,
     state,
-    listed: rules[0]?.use.listed ?? false,
+    listed: rules.some(({ role, use }) => isOwn(role) && use.listed),
+    ...(allPodsPolicies.length > 0 && { allPodsPolicies }),
     ...(policy !== undefined && { policy }),
     ...(own?.role === 'default' && { byDefault: true }),
     ...(state === 'notEnforceable' && { problem: lacksOverlay ? NO_OVERLAY : (problem ?? '') }),
@@ -115,15 +134,27 @@ function toBoundContainer(found: LocatedContainer, binding: Binding, slot: Slot 
   };
 }
 
+/** Whether the rule compares files with the image, and the container's root does not permit that. */
+export function needsOverlay({ use }: Rule, slot: Slot | undefined): boolean {
+  return use.checksImage && slot?.rootDevice === 0;
+}
+
 /** A container whose first process has ended keeps the mount namespace of its slot. */
 function isSameContent(slot: Slot, content: SlotContent): boolean {
+  const policiesOf = (first: SlotContent): string =>
+    [first, ...(first.further ?? [])]
+      .map(({ policyId, canary = false, byDefault = false, allPods }) => [
+        policyId,
+        canary,
+        byDefault,
+        allPods,
+      ])
+      .join(' ');
   return (
     slot.cgroupId === content.cgroupId &&
     (content.mountNamespace === 0 || slot.mountNamespace === content.mountNamespace) &&
     slot.learn === content.learn &&
-    slot.policyId === content.policyId &&
-    (slot.canary === true) === (content.canary === true) &&
-    (slot.byDefault === true) === (content.byDefault === true)
+    policiesOf(slot) === policiesOf(content)
   );
 }
 

@@ -10,7 +10,7 @@ import {
   encodeSlot,
   readSlot,
   REFUSED_POLICY_ID,
-  type PolicySlot,
+  slotsOf,
   type Slot,
   type SlotContent,
   type SlotIdentity,
@@ -268,10 +268,6 @@ export function createContainerSlots(parts: {
   function isOwnNamespace(namespace: number): boolean {
     return namespace !== 0 && namespace !== hostMountNamespace;
   }
-}
-
-function slotsOf(slot: Slot): readonly PolicySlot[] {
-  return [slot, ...(slot.further ?? [])];
 }
 
 function hasValue(map: KernelMaps['containers'], key: Uint8Array, value: Uint8Array): boolean {

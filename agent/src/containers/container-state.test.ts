@@ -1,13 +1,7 @@
+import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { expect, it } from 'vitest';
 import type { ContainerState } from '../base/bound-container.ts';
-import {
-  transition,
-  type Binding,
-  type Choice,
-  type ContainerEvent,
-  type PolicyRole,
-  type Rule,
-} from './container-state.ts';
+import { transition, type Binding, type Choice, type ContainerEvent, type Rule } from './container-state.ts';
 
 function loaded(role: PolicyRole, name: string, policyId: number, more = { stale: false }): Rule & Choice {
   const use = { policyId, listed: true, checksImage: false, release: () => undefined, ...more };
@@ -31,6 +25,9 @@ const NEW_WEB = loaded('named', 'web', 2);
 const STALE_WEB = loaded('named', 'web', 1, { stale: true });
 const BASE = loaded('default', 'base', 3);
 const NO_WEB = failed('named', 'web');
+const ALL = loaded('namespace', 'all', 4);
+const NO_ALL = failed('namespace', 'all');
+const CLUSTER = loaded('cluster', 'cluster-policy', 5);
 const REFUSED: ContainerEvent = { kind: 'refused' };
 
 /** The result is the state, the ids of the rules, and the policies without a rule. */
@@ -46,6 +43,34 @@ const TRANSITIONS: readonly [string, Binding, ContainerEvent, string][] = [
   ['the rule has a second id', held('enforced', WEB), chosen([NEW_WEB]), 'enforced 1'],
   ['another rule of the policy applies', held('enforced', STALE_WEB), chosen([NEW_WEB]), 'enforced 2'],
   ['the policy no longer applies', held('enforced', BASE), chosen([]), 'unbound'],
+  ['three policies', held('learning'), chosen([BASE, ALL, CLUSTER]), 'enforced 3 4 5'],
+  [
+    'its own policy is missing, the others hold',
+    held('unbound'),
+    chosen([NO_WEB, ALL]),
+    'waiting 4 shop/web',
+  ],
+  ['a further policy fails to load', held('enforced', WEB), chosen([WEB, NO_ALL]), 'waiting 1 shop/all'],
+  [
+    'its successor fails',
+    held('enforced', WEB, ALL),
+    chosen([WEB, failed('namespace', 'b')]),
+    'enforced 1 4',
+  ],
+  ['a policy for all pods is deleted', held('enforced', WEB, ALL), chosen([WEB]), 'enforced 1'],
+  ['a deleted one that the pod names', held('enforced', ALL), chosen([failed('named', 'all')]), 'enforced 4'],
+  [
+    'a predecessor is not enforced twice',
+    held('enforced', ALL),
+    chosen([loaded('named', 'all', 4), failed('namespace', 'b')]),
+    'waiting 4 shop/b',
+  ],
+  [
+    'refused until all policies are loaded',
+    held('refused'),
+    chosen([WEB, NO_ALL]),
+    'refused shop/web shop/all',
+  ],
   ['it must not be bound', held('learning'), { kind: 'ignored' }, 'unbound'],
   ['a refusal while it waits', held('waiting'), REFUSED, 'refused'],
   ['a refusal after it was bound', held('enforced', WEB), REFUSED, 'enforced 1'],

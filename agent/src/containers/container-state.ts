@@ -1,10 +1,8 @@
+import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { ContainerState } from '../base/bound-container.ts';
 import type { PolicyUse } from '../policies/policy-table.ts';
-
-/** Why a policy applies to a container. */
-export type PolicyRole = 'named' | 'default';
 
 export interface SelectedPolicy {
   readonly role: PolicyRole;
@@ -23,6 +21,7 @@ export type Choice =
 
 export interface Binding {
   readonly state: ContainerState;
+  /** In the order of the container's slots. A waiting container has those that are loaded. */
   readonly rules: readonly Rule[];
   /** Policies that apply, and that the kernel does not enforce. */
   readonly unenforced: readonly SelectedPolicy[];
@@ -57,8 +56,8 @@ export function transition(held: Binding, event: ContainerEvent): Binding {
   if (choices.length === 0)
     return event.kind === 'chosen' && event.isLearnable ? { ...UNBOUND, state: 'learning' } : UNBOUND;
   if (event.kind === 'sandboxed') return { state: 'notEnforceable', rules: [], unenforced: choices };
-  const rules = choices.flatMap((choice) => ruleFor(choice, held) ?? []);
-  const unenforced = choices.filter((choice) => ruleFor(choice, held) === undefined);
+  const rules = choices.flatMap((choice) => ruleFor(choice, choices, held) ?? []);
+  const unenforced = choices.filter((choice) => ruleFor(choice, choices, held) === undefined);
   if (unenforced.length === 0) return { state: 'enforced', rules, unenforced };
   const isRefused = held.state === 'refused' || (event.wasRefused && held.rules.length === 0);
   return isRefused
@@ -66,8 +65,21 @@ export function transition(held: Binding, event: ContainerEvent): Binding {
     : { state: 'waiting', rules, unenforced };
 }
 
-function ruleFor(choice: Choice, { rules: [held] }: Binding): Rule | undefined {
-  if (!('use' in choice)) return held;
+function ruleFor(choice: Choice, choices: readonly Choice[], { rules }: Binding): Rule | undefined {
+  const same = rules.find(({ policy }) => policy === choice.policy);
   // An inherited rule has its own id, and keeping that keeps the slot and its counters.
-  return held?.policy === choice.policy && !held.use.stale ? { ...choice, use: held.use } : choice;
+  if ('use' in choice) return same?.use.stale === false ? { ...choice, use: same.use } : choice;
+  if (same !== undefined) return { ...same, role: choice.role };
+  const predecessor = rules.find(({ role }) => isSameLevel(role, choice.role));
+  return choices.some(({ policy }) => policy === predecessor?.policy) ? undefined : predecessor;
+}
+
+/** Whether the policy is the container's own: the one that its pod names, or else the default. */
+export function isOwn(role: PolicyRole): role is 'named' | 'default' {
+  return role === 'named' || role === 'default';
+}
+
+/** A container has at most one policy of each level: its own, its namespace's and the cluster's. */
+export function isSameLevel(one: PolicyRole, other: PolicyRole): boolean {
+  return one === other || (isOwn(one) && isOwn(other));
 }

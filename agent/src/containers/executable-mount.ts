@@ -9,6 +9,7 @@ const MAX_MOUNTINFO_BYTES = 1024 * 1024;
 
 /** The mount through which a process's executable was opened. */
 export interface ExecutableMount {
+  readonly id: number;
   /** From the top of the mount tree, as the link to the executable names it; empty at the top. */
   readonly path: Buffer;
   readonly readOnly: boolean;
@@ -24,6 +25,7 @@ export async function readExecutableMount(pid: number): Promise<ExecutableMount 
   const [, , , , mountPoint, options] = line?.split(' ') ?? [];
   if (mountPoint === undefined || options === undefined) return undefined;
   return {
+    id: Number(id),
     path: Buffer.concat([withoutSlash(root), withoutSlash(unescapeOctal(mountPoint))]),
     readOnly: options.split(',').includes('ro'),
   };

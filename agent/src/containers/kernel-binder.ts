@@ -3,9 +3,9 @@ import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 import type { ContainerBinder, ReboundContainer } from './container-binder.ts';
 import { createContainerChanges, type ChangeParts } from './container-changes.ts';
 import type { Entry } from './container-entries.ts';
-import { describeContainer } from './container-locator.ts';
+import { describeContainer, namedPolicy } from './container-locator.ts';
 import { isFirstProcessOf } from './container-process.ts';
-import { UNBOUND } from './container-state.ts';
+import { isOwn, UNBOUND, type Rule } from './container-state.ts';
 import { isProcessPresent } from './own-kernel.ts';
 import { createRunningContainers, isPresent } from './running-containers.ts';
 import { processesBelow, readRunningPrograms } from './running-programs.ts';
@@ -17,7 +17,7 @@ export interface KernelBinderParts extends ChangeParts {
 export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
   const { tree, log, countFailure } = parts;
   const changes = createContainerChanges(parts);
-  const { entries, defaults, serialized } = changes;
+  const { entries, implicit, serialized } = changes;
   const { bindRunning, verify } = createRunningContainers(parts, changes);
 
   /** Follows a change of policies. Returns the container if it is now bound to another rule. Never rejects. */
@@ -29,9 +29,9 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
       const after = await (isLocated(before)
         ? changes.choose(container)
         : changes.bind(container, 'running'));
-      return after.rules.length > 0 && after.slot !== before.slot
-        ? { ...after.container, previousState }
-        : undefined;
+      if (after.rules.length === 0 || after.slot === before.slot) return undefined;
+      const latePolicies = after.rules.filter((rule) => isLate(rule, before)).map(({ policy }) => policy);
+      return { ...after.container, previousState, latePolicies };
     } catch (error) {
       countFailure('container_unbind');
       log.error({ err: error, containerId }, 'failed to rebind a container');
@@ -62,11 +62,12 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
     });
 
   return {
-    defaults,
+    implicit,
     bind: (pod, container) =>
       serialized(container.id, async () => {
         const known = { ...describeContainer(pod, container), boundAtStart: true } as const;
         const { state, container: bound, errors } = await changes.bind(known, 'starting');
+        if (errors.length > 1) throw new AggregateError(errors, errors[0]?.message);
         if (errors[0] !== undefined) throw errors[0];
         if (state === 'waiting' || state === 'refused')
           throw new Error(`unexpected container state after binding: ${state}`);
@@ -94,13 +95,15 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
     hasEnded,
     unbind,
     async policyChanged(key) {
-      const { namespace, name } = parsePolicyKey(key);
-      const isDefault = defaults.of(namespace)?.metadata.name === name;
-      const isConcerned = (entry: Entry): boolean => {
-        const { container } = entry;
-        if (container.namespace !== namespace) return false;
-        return isDefault || container.byDefault === true || (container.policy === key && isLocated(entry));
-      };
+      const { namespace } = parsePolicyKey(key);
+      const isImplicit = implicit.keys(namespace).some((each) => each === key);
+      const isConcerned = (entry: Entry): boolean =>
+        entry.container.namespace === namespace &&
+        (isImplicit ||
+          [...entry.rules, ...entry.unenforced].some(
+            ({ role, policy }) => role !== 'named' && policy === key,
+          ) ||
+          (namedPolicy(entry.container) === key && (isLocated(entry) || entry.container.byDefault === true)));
       const bound: ReboundContainer[] = [];
       for (const [containerId] of Array.from(entries).filter(([, entry]) => isConcerned(entry))) {
         const container = await serialized(containerId, () => rebind(containerId));
@@ -126,11 +129,12 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
     bindRunning,
     verify,
     async running(container) {
+      const { rootDevice = 0, writableMounts } = entries.get(container.containerId)?.slot ?? {};
       const { programs, incomplete } = await readRunningPrograms(
         `${tree.root}${container.cgroupPath}`,
         container.mountNamespace,
         () => countFailure('running_program_unreadable'),
-        (pid) => parts.probe?.executableState(pid, entries.get(container.containerId)?.slot?.rootDevice ?? 0),
+        { stateOf: (pid) => parts.probe?.executableState(pid, rootDevice), writableMounts },
       );
       return { container, programs, incomplete };
     },
@@ -139,7 +143,15 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
     },
     container: (containerId) => entries.get(containerId)?.container,
     lookup: changes.lookup,
+    onReplaced: changes.onReplaced,
   };
+}
+
+/** Whether the programs that already run must be checked against the rule. */
+function isLate({ role, policy }: Rule, { state, rules }: Entry): boolean {
+  if (state === 'refused' || rules.some((held) => held.policy === policy)) return false;
+  if (!isOwn(role) || state === 'waiting') return true;
+  return role === 'default' && !rules.some((held) => isOwn(held.role));
 }
 
 /** A container that needed no binding was never located. A refused one may be known by its mount namespace only. */

@@ -52,6 +52,7 @@ it('reports every container in the BPF maps', async () => {
       learning: false,
       mode: 'monitor',
       namespaceIndexed: true,
+      further: [],
     },
     {
       cgroupId: 70_002n,
@@ -64,6 +65,7 @@ it('reports every container in the BPF maps', async () => {
       learning: true,
       mode: 'unknown',
       namespaceIndexed: true,
+      further: [],
     },
   ]);
   await slots.release(bound);

@@ -45,6 +45,8 @@ export async function readKernelBindings(
   ]);
   const slots = decodeSlots(contents, maps);
   const modes = modesOf(words);
+  const modeOf = (policyId: number): ReportedBinding['mode'] =>
+    policyId === REFUSED_POLICY_ID ? 'protect' : (modes.get(policyId) ?? 'unknown');
   const byNamespace = new Map(
     Array.from(pairsOf(namespaces), ([key, value]) => [readU32(key), readU32(value)]),
   );
@@ -52,7 +54,6 @@ export async function readKernelBindings(
   const add = (cgroupId: bigint, number: number, indexed: boolean): void => {
     const { cgroupId: slotCgroupId, learn: learning, ...slot } = slots.get(number) ?? NO_SLOT;
     const { generation, mountNamespace, policyId } = slot;
-    const mode = policyId === REFUSED_POLICY_ID ? 'protect' : (modes.get(policyId) ?? 'unknown');
     const isUnnamed = mountNamespace === 0 || mountNamespace === hostMountNamespace;
     const namespaceIndexed = isUnnamed || byNamespace.get(mountNamespace) === number;
     bindings.push({
@@ -64,8 +65,14 @@ export async function readKernelBindings(
       mountNamespace,
       policyId,
       learning,
-      mode,
+      mode: modeOf(policyId),
       namespaceIndexed,
+      further: (slot.further ?? []).map((each) => ({
+        slot: each.slot,
+        generation: each.generation,
+        policyId: each.policyId,
+        mode: modeOf(each.policyId),
+      })),
     });
   };
 

@@ -1,3 +1,4 @@
+import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { NriPodSandbox } from '../nri/messages.ts';
@@ -11,6 +12,13 @@ const HANDLERS_MAX = 256;
 /** The container's policy cannot be enforced on this node. The message is a clause with the reason. */
 export class NotEnforceableError extends Error {
   override readonly name: string = 'NotEnforceableError';
+  /** Undefined: none of its policies can be enforced. */
+  readonly policy: PolicyKey | undefined;
+
+  constructor(message: string, policy?: PolicyKey) {
+    super(message);
+    this.policy = policy;
+  }
 }
 
 /** Programs of the container run on a kernel of their own, where nothing can be checked. */

@@ -1,13 +1,19 @@
 import { toError } from '@runtime-enforcer/api/base/errors';
-import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
+import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { PolicyNotReadyError, type ContainerBinder, type ReconcileReport } from './container-binder.ts';
+import {
+  PolicyNotReadyError,
+  type ContainerBinder,
+  type LateContainer,
+  type ReconcileReport,
+} from './container-binder.ts';
 import type { Change, ChangeParts, ContainerChanges } from './container-changes.ts';
 import type { Entry } from './container-entries.ts';
 import { describeContainer, namedPolicy, type LocatedContainer } from './container-locator.ts';
-import { REFUSED_POLICY_ID, type Slot } from './slot-entry.ts';
-import { UNBOUND, type Rule } from './container-state.ts';
+import { REFUSED_POLICY_ID, slotsOf, type Slot, type SlotPolicy } from './slot-entry.ts';
+import { isSameLevel, UNBOUND, type Rule } from './container-state.ts';
 import { createInheritedSlots } from './inherited-slots.ts';
 
 type Outcome = 'kept' | 'late' | 'bound';
@@ -18,7 +24,7 @@ export function createRunningContainers(
   changes: ContainerChanges,
 ): Pick<ContainerBinder, 'bindRunning' | 'verify'> {
   const { slots, table, boundBefore, log, countFailure } = parts;
-  const { entries, defaults, remember, serialized } = changes;
+  const { entries, implicit, remember, serialized } = changes;
   const inherited = createInheritedSlots({
     ...parts,
     isOwn: ({ slot, generation }) => changes.lookup(slot, generation) !== undefined,
@@ -26,12 +32,19 @@ export function createRunningContainers(
   });
 
   /** The maps hold no names: the pod's label or the slot's flags identify the policy. */
-  const inheritRule = (found: LocatedContainer, { byDefault, policyId }: Slot): Rule | undefined => {
-    const fallback = defaults.of(found.namespace);
-    const policy = byDefault === true ? fallback && toPolicyKey(fallback.metadata) : namedPolicy(found);
-    if (policy === undefined || policyId === 0) return undefined;
-    const use = table.inherit(policy, found.containerName, policyId);
-    return use && { role: byDefault === true ? 'default' : 'named', policy, use };
+  const inheritRule = (found: LocatedContainer, slot: SlotPolicy): Rule | undefined => {
+    const { namespaceDefault, namespaceWide, clusterWide } = implicit.of(found.namespace);
+    const role = roleOf(slot);
+    const selected = {
+      named: undefined,
+      default: namespaceDefault,
+      namespace: namespaceWide,
+      cluster: clusterWide,
+    }[role];
+    const policy = role === 'named' ? namedPolicy(found) : selected && toPolicyKey(selected.metadata);
+    if (policy === undefined || slot.policyId === 0) return undefined;
+    const use = table.inherit(policy, found.containerName, slot.policyId);
+    return use && { role, policy, use };
   };
 
   /** Records an inherited slot as it is. It stays in force until the container needs another. */
@@ -40,8 +53,8 @@ export function createRunningContainers(
       const { initPid: pid, mountNamespace } = slot;
       return remember({ ...found, pid, mountNamespace }, { ...UNBOUND, state: 'refused' }, slot);
     }
-    const rule = inheritRule(found, slot);
-    if (rule !== undefined) return remember(found, { ...UNBOUND, state: 'enforced', rules: [rule] }, slot);
+    const rules = slotsOf(slot).flatMap((each) => inheritRule(found, each) ?? []);
+    if (rules.length > 0) return remember(found, { ...UNBOUND, state: 'enforced', rules }, slot);
     return remember(found, { ...UNBOUND, state: slot.policyId === 0 ? 'learning' : 'waiting' }, slot);
   };
 
@@ -49,7 +62,7 @@ export function createRunningContainers(
     const known = describeContainer(pod, container);
     const before = entries.get(container.id);
     const isHeld = before?.slot !== undefined || before?.state === 'notEnforceable';
-    if (isHeld && (before.container.byDefault === true || before.container.policy === known.policy)) {
+    if (isHeld && before.state !== 'waiting' && namedPolicy(before.container) === known.policy) {
       // Containers discovered without the runtime may lack an image.
       if (known.image !== before.container.image && known.image !== '')
         remember({ ...before.container, image: known.image }, before, before.slot);
@@ -63,13 +76,15 @@ export function createRunningContainers(
     const slot = inherited.claim(found.cgroupId);
     const held = slot === undefined ? entries.get(container.id) : takeOver(found, slot);
     const after = await changes.choose(held?.state === 'refused' ? held.container : found);
-    if (slot !== undefined && (after.slot === slot || held?.rules.length === 1)) return ['kept', after];
+    const isKept = slot !== undefined && (after.slot === slot || (held?.rules.length ?? 0) > 0);
     const isRunning = container.state === 'running' || container.state === 'paused';
-    const wasFree =
-      boundBefore?.has(found.cgroupId) !== true ||
-      (slot?.policyId === 0 && after.container.byDefault === true);
-    const isLate = before?.slot === undefined && isRunning && wasFree && after.state !== 'unbound';
-    return [isLate ? 'late' : 'bound', after];
+    if (before?.slot !== undefined || !isRunning || after.slot === undefined)
+      return [isKept ? 'kept' : 'bound', after];
+    if (!isKept && boundBefore?.has(found.cgroupId) !== true) return ['late', after];
+    const latePolicies = slot === undefined ? [] : addedSince(slot, after.rules);
+    if (latePolicies.length === 0) return [isKept ? 'kept' : 'bound', after];
+    const late: LateContainer = { ...after.container, latePolicies };
+    return ['late', { ...after, container: late }];
   };
 
   /** Binds a container again if its map entries have changed. */
@@ -130,6 +145,21 @@ export function createRunningContainers(
       return { repaired, strays, removed };
     },
   };
+}
+
+function roleOf({ allPods, byDefault }: SlotPolicy): PolicyRole {
+  return allPods ?? (byDefault === true ? 'default' : 'named');
+}
+
+/** The policies of the namespace that began to apply while no agent was running. */
+function addedSince(slot: Slot, rules: readonly Rule[]): readonly PolicyKey[] {
+  if (slot.policyId === REFUSED_POLICY_ID) return [];
+  const enforced = slotsOf(slot)
+    .filter(({ policyId }) => policyId !== 0)
+    .map(roleOf);
+  return rules
+    .filter(({ role }) => role !== 'named' && !enforced.some((each) => isSameLevel(each, role)))
+    .map(({ policy }) => policy);
 }
 
 /** A created container without a process is bound at StartContainer. */

@@ -28,6 +28,14 @@ export interface RunningProgram {
   readonly foreignRoot?: true;
   /** Absent if it is not known, as for a script. */
   readonly fileState?: FileState;
+  /** It is on a volume that the container cannot write. */
+  readonly readOnlyVolume?: true;
+}
+
+interface FileFactSource {
+  readonly stateOf?: (pid: number) => FileState | undefined;
+  /** As in the container's slot. */
+  readonly writableMounts?: readonly number[] | undefined;
 }
 
 /** Reads what runs in a cgroup and those below it. Processes that end meanwhile are left out. */
@@ -35,13 +43,15 @@ export async function readRunningPrograms(
   cgroupDirectory: string,
   mountNamespace: number,
   onUnreadable: () => void,
-  stateOf?: (pid: number) => FileState | undefined,
+  { stateOf, writableMounts }: FileFactSource = {},
 ): Promise<{ readonly programs: readonly RunningProgram[]; readonly incomplete: boolean }> {
   const { pids, incomplete } = await processesBelow(cgroupDirectory);
   const programs: RunningProgram[] = [];
   for (const pid of pids) {
     try {
-      programs.push(await readProgram(pid, mountNamespace, stateOf?.(pid)));
+      const program = await readProgram(pid, mountNamespace, stateOf?.(pid));
+      const isReadOnly = writableMounts !== undefined && (await isOnReadOnlyVolume(program, writableMounts));
+      programs.push(isReadOnly ? { ...program, readOnlyVolume: true } : program);
     } catch (error) {
       if (!isGone(error)) onUnreadable();
     }
@@ -86,6 +96,16 @@ async function readProgram(
   if (mount.path.equals(path)) return { ...program, kind: 'file' };
   const short = withoutDottedDirectory(path, mount);
   return short === undefined ? program : { ...program, path: short, shortened: true };
+}
+
+/** As `is_read_only_volume` in bpf/image.h. */
+async function isOnReadOnlyVolume(
+  { pid, fileState, otherMountNamespace }: RunningProgram,
+  writableMounts: readonly number[],
+): Promise<boolean> {
+  if (fileState !== 'Volume' || otherMountNamespace) return false;
+  const mount = await readExecutableMount(pid);
+  return mount?.readOnly === true && !writableMounts.includes(mount.id);
 }
 
 /** Removes a directory starting with ".." directly below the root of a read-only mount, as bpf/path.h does. */

@@ -69,6 +69,11 @@ type SlotMaps = Pick<KernelMaps, 'containers' | 'containerExtensions'>;
 const { offsets: OFFSETS, size: SIZE } = CONTAINER_LAYOUT;
 const EXTENSION = CONTAINER_EXTENSION_LAYOUT.offsets;
 
+/** The slot of each policy of a container. */
+export function slotsOf(slot: Slot): readonly PolicySlot[] {
+  return [slot, ...(slot.further ?? [])];
+}
+
 /** The map entries of each policy of a container. */
 export function encodeSlot(slot: Slot): readonly [EncodedSlot, ...EncodedSlot[]] {
   const { further = [], mountNamespace, initPid, namespaceSerial, rootDevice } = slot;

@@ -1,3 +1,4 @@
+import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { EnforcerAttachment } from '../kernel/enforcer.ts';
@@ -35,7 +36,9 @@ export type ContainerStatus = Pick<
   BoundContainer,
   'namespace' | 'podName' | 'containerName' | 'containerId' | 'state' | 'policy' | 'problem'
 > & {
-  /** Counted in the kernel, so it includes dropped records. */
+  /** The policies for all pods that are enforced in addition to `policy`. */
+  readonly allPodsPolicies?: readonly string[];
+  /** Counted in the kernel, so it includes dropped records. An exec counts once for each policy that objects. */
   readonly violations: number;
 };
 
@@ -77,7 +80,7 @@ export function formatStatus(status: AgentStatus): string {
     section('Containers', containers, ({ namespace, podName, containerName, state, policy, ...more }) => [
       [namespace, podName, containerName].map(shownName).join('/'),
       STATE_WORDS[state] ?? state,
-      policy?.split('/').map(shownName).join('/') ?? '',
+      [policy ?? [], more.allPodsPolicies ?? []].flat().map(shownPolicy).join(', '),
       more.problem ?? (more.violations === 0 ? '' : `${more.violations} violations`),
     ]),
     section('Outcomes', shownOutcomes, ([name, count]) => [name, String(count)]),
@@ -97,6 +100,11 @@ function section<T>(title: string, items: readonly T[], row: (item: T) => readon
   const rest = items.length > MAX_ROWS ? `  and ${items.length - MAX_ROWS} more; --json lists all\n` : '';
   const none = items.length === 0 ? '  none\n' : '';
   return `${title} (${items.length})\n${table(items.slice(0, MAX_ROWS).map(row))}${none}${rest}`;
+}
+
+function shownPolicy(key: string): string {
+  const { namespace, name } = parsePolicyKey(key);
+  return `${shownName(namespace)}/${shownName(name)}`;
 }
 
 function table(rows: readonly (readonly string[])[]): string {

@@ -131,7 +131,7 @@ describe('without a connection to the runtime', () => {
     async (bytes) => {
       const parts = {
         stateDirectory: root,
-        hasDefault: () => false,
+        hasImplicitPolicy: () => false,
         log: reporting.log,
         failures: () => undefined,
       };
@@ -156,7 +156,14 @@ describe('without a connection to the runtime', () => {
       await writeFile(join(root, 'known-pods.json'), text);
       await createCgroup('app');
       await createLink('app');
-      start(createKnownPods({ hasDefault: () => false, stateDirectory: root, log: reporting.log, failures }));
+      start(
+        createKnownPods({
+          hasImplicitPolicy: () => false,
+          stateDirectory: root,
+          log: reporting.log,
+          failures,
+        }),
+      );
       await awaitComparisons(2);
       expect(failures.mock.calls).toEqual([['known_pods']]);
     },

@@ -1,11 +1,13 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
-import { containerMode, isBoundByDefault, isRestricted } from '@runtime-enforcer/api/policy/binding';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { isStaticPod, selectPolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import type { PolicyIdentity } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { RunOptions } from '../options/run-options.ts';
 import { createRuntimeLabels } from '../runtime-check/runtime-labels.ts';
-import { CONTAINER_STATES, type BoundContainer } from '../base/bound-container.ts';
+import { CONTAINER_STATES, splitByPolicy } from '../base/bound-container.ts';
+import type { LateContainer } from '../containers/container-binder.ts';
+import { namedPolicy } from '../containers/container-locator.ts';
 import { CONTAINER_LOG_DIRECTORY } from '../containers/node-containers.ts';
 import { isOwnPod, readAgentPod } from '../containers/own-pods.ts';
 import type { Learner } from '../learning/learner.ts';
@@ -54,16 +56,18 @@ export interface NodeAgentParts {
   /** Resolves when the policies are loaded. New maps replace the previous agent's only then. */
   readonly policiesKnown?: () => Promise<void>;
   readonly podSource: PodSource;
-  readonly onDefaultChanged?: (namespace: string) => void;
+  readonly onImplicitChanged?: (namespace: string) => void;
   /** Waits for a pending change of the policy to be loaded. */
   readonly awaitPolicy?: (namespacedName: string) => Promise<void>;
+  /** Waits for the copy of a cluster policy that admission has announced on a pod. */
+  readonly awaitManaged?: (policy: PolicyIdentity) => Promise<void>;
   readonly log: Logger;
   readonly metrics: AgentMetrics;
 }
 
 export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
   const { options, kernel, tracker, learner, policy, notices = {}, log, metrics } = parts;
-  const { policiesKnown, policyExistence, awaitPolicy, podSource } = parts;
+  const { policiesKnown, policyExistence, awaitPolicy, awaitManaged, podSource } = parts;
   const own = readAgentPod(process.env);
   const { enforcer, table, binder, tree } = kernel;
   const { counters, failures } = metrics;
@@ -80,7 +84,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     failures,
     pathBytesMax: enforcer.attachment.pathBytesMax,
   });
-  const onBoundLate = (container: BoundContainer): void => {
+  const onBoundLate = (container: LateContainer): void => {
     notices.boundLate?.(container);
     processCheck.add(container);
   };
@@ -102,6 +106,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     onFailure: () => counters.add('flush_failures'),
     log,
   });
+  binder.onReplaced((previous) => reading.leave(previous));
   const watch = createEnforcementWatch({ enforcer, log, failures });
 
   let isActive = false;
@@ -140,15 +145,18 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     counters,
     notices,
     policyExistence,
-    policyOf({ namespace, labels }, { name: container }) {
-      const named = policy(`${namespace}/${labels.get(POLICY_LABEL) ?? ''}`);
-      const fallback = binder.defaults.of(namespace);
-      const byDefault = isBoundByDefault({ labels, container }, named?.spec, fallback?.spec);
-      const chosen = byDefault ? fallback : named;
-      if (chosen === undefined || !isRestricted(chosen.spec, container)) return undefined;
-      return { name: chosen.metadata.name, mode: containerMode(chosen.spec, container), byDefault };
+    select(pod, { name: container, hostNetwork }) {
+      const { uid, namespace, labels, annotations } = pod;
+      const subject = {
+        container,
+        labels,
+        isProductPod: isOwnPod({ podUid: uid, namespace, labels }, own),
+        isStatic: isStaticPod(annotations),
+        hostNetwork: pod.hostNetwork === true || hostNetwork === true,
+      };
+      return selectPolicies(subject, policy(namedPolicy(pod) ?? ''), binder.implicit.of(namespace));
     },
-    isOwnPod: ({ uid, namespace, labels }) => isOwnPod({ podUid: uid, namespace, labels }, own),
+    ...(awaitManaged && { awaitManaged }),
     ...(awaitPolicy && { awaitPolicy }),
     failOpen: options.failOpen,
     policyFailOpen: options.policyFailOpen,
@@ -205,7 +213,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
       log,
       counters,
       onBoundLate,
-      onDefaultChanged: parts.onDefaultChanged,
+      onImplicitChanged: parts.onImplicitChanged,
       onChanged: (container, previous) => processCheck.addChanged(container, previous),
     }),
     observe() {
@@ -263,8 +271,11 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
         recursionMisses: Number(enforcer.recursionMisses()),
         policies: [...table.states()].map(([name, state]) => ({ name, ...state })),
         containers: [...binder.containers()].map((container) => {
-          const { namespace, podName, containerName, containerId, state, policy, slot, problem } = container;
-          const violations = slot > 0 ? Number(enforcer.containerTotals(slot).violations) : 0;
+          const { namespace, podName, containerName, containerId, state, policy, problem } = container;
+          const allPodsPolicies = container.allPodsPolicies?.map((each) => each.policy);
+          let violations = 0;
+          for (const { slot } of splitByPolicy(container))
+            if (slot > 0) violations += Number(enforcer.containerTotals(slot).violations);
           return {
             namespace,
             podName,
@@ -273,6 +284,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
             state,
             violations,
             ...(policy !== undefined && { policy }),
+            ...(allPodsPolicies && { allPodsPolicies }),
             ...(problem !== undefined && { problem }),
           };
         }),

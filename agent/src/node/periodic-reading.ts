@@ -1,5 +1,5 @@
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { BoundContainer } from '../base/bound-container.ts';
+import { splitByPolicy, type BoundContainer } from '../base/bound-container.ts';
 import { nextTurn } from '../base/event-loop.ts';
 import type { SeenEntry } from '../kernel/enforcer.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
@@ -24,7 +24,7 @@ export function createPeriodicReading(parts: {
   total: (slot: number) => bigint;
   /** The counts that changed since the last call. */
   seen: () => Promise<readonly SeenEntry[]>;
-  /** The counts of one container; `seen` are those that changed. */
+  /** The counts of one container under one policy; `seen` are those that changed. */
   onContainer: (container: BoundContainer, total: bigint, seen: readonly SeenEntry[]) => void;
   /** Called after `onContainer` has been called for all containers. */
   onRead: (presentIds: ReadonlySet<string>) => void;
@@ -46,14 +46,14 @@ export function createPeriodicReading(parts: {
   const totalOf = ({ slot, state }: BoundContainer): bigint =>
     slot > 0 && (state === 'enforced' || state === 'notEnforceable') ? total(slot) : 0n;
 
+  const totalsOf = (bound: BoundContainer) =>
+    splitByPolicy(bound).map((container) => ({ container, total: totalOf(container) }));
+
   const readOnce = async (): Promise<void> => {
     const leaving = [...left];
     try {
       // Totals are read first, so that the per-path counts include every exec in a total.
-      const counted = [
-        ...leaving,
-        ...Array.from(containers(), (container) => ({ container, total: totalOf(container) })),
-      ];
+      const counted = [...leaving, ...Array.from(containers()).flatMap(totalsOf)];
       const changed = Map.groupBy(await seen(), slotKey);
       let sliceStart = performance.now();
       for (const { container, total } of counted) {
@@ -85,7 +85,7 @@ export function createPeriodicReading(parts: {
     read,
     leave(container) {
       try {
-        left.push({ container, total: totalOf(container) });
+        left.push(...totalsOf(container));
       } catch (error) {
         fail(error);
       }

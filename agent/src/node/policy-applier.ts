@@ -2,8 +2,8 @@ import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/pol
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { BoundContainer } from '../base/bound-container.ts';
-import type { ContainerBinder } from '../containers/container-binder.ts';
+import { splitByPolicy, type BoundContainer } from '../base/bound-container.ts';
+import type { ContainerBinder, LateContainer } from '../containers/container-binder.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import type { LoadedPolicies } from '../policies/policy-table.ts';
 
@@ -19,10 +19,10 @@ export interface PolicyApplier {
 
 export function createPolicyApplier(parts: {
   table: LoadedPolicies;
-  binder: Pick<ContainerBinder, 'defaults' | 'policyChanged' | 'containers'>;
-  /** Called when the default of a namespace may have changed. */
-  onDefaultChanged?: ((namespace: string) => void) | undefined;
-  onBoundLate: (container: BoundContainer) => void;
+  binder: Pick<ContainerBinder, 'implicit' | 'policyChanged' | 'containers'>;
+  /** Called when the policies that apply to a namespace without being named may have changed. */
+  onImplicitChanged?: ((namespace: string) => void) | undefined;
+  onBoundLate: (container: LateContainer) => void;
   /** Called for each container of a policy that has changed. */
   onChanged?: (container: BoundContainer, previous: WorkloadPolicySpec) => void;
   log: Logger;
@@ -36,23 +36,30 @@ export function createPolicyApplier(parts: {
     const previous = applied.get(key);
     applied.set(key, spec);
     if (previous === undefined) return;
-    for (const container of binder.containers())
-      if (container.policy === key) onChanged?.(container, previous);
+    const { namespace } = parsePolicyKey(key);
+    for (const container of binder.containers()) {
+      if (container.namespace !== namespace) continue;
+      for (const each of splitByPolicy(container)) if (each.policy === key) onChanged?.(each, previous);
+    }
   };
 
-  /** Returns the namespace's default if the change may have selected it. */
-  const updateDefault = (key: string, policy: WorkloadPolicy | undefined): string | undefined => {
-    if (!binder.defaults.update(key, policy)) return undefined;
+  /** Returns the keys whose containers the change concerns. One of the namespace's policies stands for all. */
+  const updateImplicit = (key: string, policy: WorkloadPolicy | undefined): readonly string[] => {
+    if (!binder.implicit.update(key, policy)) return [key];
     const { namespace } = parsePolicyKey(key);
-    parts.onDefaultChanged?.(namespace);
-    const selected = binder.defaults.of(namespace);
-    return selected && toPolicyKey(selected.metadata);
+    parts.onImplicitChanged?.(namespace);
+    return [
+      key,
+      ...binder.implicit
+        .keys(namespace)
+        .filter((each) => each !== key)
+        .slice(0, 1),
+    ];
   };
 
   const bindAgain = async (key: string): Promise<void> => {
-    for (const { previousState, ...container } of await binder.policyChanged(key)) {
-      const wasUnchecked = previousState === 'learning' || previousState === 'unbound';
-      if (previousState !== 'waiting' && !(wasUnchecked && container.byDefault === true)) continue;
+    for (const { previousState: _previous, ...container } of await binder.policyChanged(key)) {
+      if (container.latePolicies?.length === 0) continue;
       const { namespace, podName, containerName, state } = container;
       log.info({ policy: key, namespace, podName, containerName, state }, 'waiting container bound');
       onBoundLate(container);
@@ -72,14 +79,14 @@ export function createPolicyApplier(parts: {
     apply(policy, origin) {
       const key = toPolicyKey(policy.metadata);
       return catchErrors(key, async () => {
-        const selected = updateDefault(key, policy);
+        const concerned = updateImplicit(key, policy);
         const { state, mode, message, paths, digest } = await table.apply(policy);
         const fields = { policy: key, mode, paths, digest, ...origin };
         if (state === 'failed') {
           counters.add('policies_failed');
           log.error({ ...fields, problem: message }, 'policy failed');
         }
-        for (const each of new Set([key, selected ?? key])) await bindAgain(each);
+        for (const each of concerned) await bindAgain(each);
         if (state !== 'failed') {
           log.info(fields, 'policy loaded');
           reportChange(key, policy.spec);
@@ -98,9 +105,9 @@ export function createPolicyApplier(parts: {
       }),
     remove: (key) =>
       catchErrors(key, async () => {
-        const selected = updateDefault(key, undefined);
+        const concerned = updateImplicit(key, undefined);
         await table.remove(key);
-        for (const each of new Set([key, selected ?? key])) await bindAgain(each);
+        for (const each of concerned) await bindAgain(each);
         const retained = table.state(key) !== undefined;
         // A policy that is created again is compared with the allow-lists that its containers retained.
         deleted.add(key);

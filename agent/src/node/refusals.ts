@@ -1,5 +1,5 @@
+import type { AppliedPolicy, PolicyRole, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
-import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
@@ -18,26 +18,15 @@ export interface Refusal {
   readonly reason: string;
 }
 
-/** The cached policy that restricts a container. */
-export interface AppliedPolicy {
-  readonly name: string;
-  readonly mode: PolicyMode;
-  readonly byDefault: boolean;
-}
+/** A policy that applies to a container. */
+export type Applied = AppliedPolicy<Pick<Selectable, 'metadata'>>;
 
-/** Whether a failure to bind stops the container. A default never stops the pods that a node needs to come up. */
-export function isRefusable(
-  pod: NriPodSandbox,
-  container: NriContainer,
-  applied: AppliedPolicy | undefined,
-): boolean {
-  if (applied?.byDefault !== true) return (pod.labels.get(POLICY_LABEL) ?? '') !== '';
-  // The kubelet overwrites this annotation, so a tenant cannot set it.
-  const isStatic = (pod.annotations.get('kubernetes.io/config.source') ?? 'api') !== 'api';
-  return (
-    applied.mode === 'protect' && !isStatic && pod.hostNetwork !== true && container.hostNetwork !== true
-  );
-}
+const ROLE_WORDS = {
+  named: 'policy',
+  default: 'default policy',
+  namespace: 'namespace-wide policy',
+  cluster: 'cluster-wide policy',
+} as const satisfies Record<PolicyRole, string>;
 
 /** Checks the policy that the pod's label names. Returns undefined if there is no reason to refuse. */
 export function policyRefusal(
@@ -61,10 +50,10 @@ export function policyReason(
   { name, namespace, labels }: NriPodSandbox,
   problem: 'unknown' | 'invalid' | 'failed' | 'not known' | 'not enforceable',
   message = '',
-  applied?: AppliedPolicy,
+  applied?: Applied,
 ): string {
-  const policy = shownName(applied?.name ?? labels.get(POLICY_LABEL) ?? '');
-  const kind = applied?.byDefault === true ? 'default policy' : 'policy';
+  const policy = shownName(applied?.policy.metadata.name ?? labels.get(POLICY_LABEL) ?? '');
+  const kind = ROLE_WORDS[applied?.role ?? 'named'];
   const bound = `pod ${shownName(namespace)}/${shownName(name)} has ${kind} ${policy} associated`;
   switch (problem) {
     case 'unknown':

@@ -6,8 +6,8 @@ import { decide } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { type BoundContainer, isLearned } from '../base/bound-container.ts';
-import type { ContainerBinder } from '../containers/container-binder.ts';
+import { type BoundContainer, isLearned, splitByPolicy } from '../base/bound-container.ts';
+import type { ContainerBinder, LateContainer } from '../containers/container-binder.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentCounters } from '../base/metrics.ts';
@@ -22,7 +22,7 @@ const CONFIRM_MS = 500;
 
 /** Reports or learns the processes that were already running when their container was bound or its policy got stricter. */
 export interface RunningProcessCheck {
-  add(container: BoundContainer): void;
+  add(container: LateContainer): void;
   /** Reports only what `previous` allowed, or did not deny. */
   addChanged(container: BoundContainer, previous: WorkloadPolicySpec): void;
   /** Resolves when all added containers are checked. */
@@ -124,40 +124,41 @@ export function createRunningProcessCheck(parts: {
 
   const queue = createWorkQueue({
     concurrency: PARALLEL,
-    async process(containerId): Promise<undefined> {
-      const check = pending.get(containerId);
+    async process(key): Promise<undefined> {
+      const check = pending.get(key);
       if (check === undefined) return;
       const { container, previous } = check;
       await (previous ? examineChange(container, previous) : examine(container)).catch((error: unknown) =>
-        fail(containerId, error),
+        fail(key, error),
       );
-      if (pending.get(containerId) === check) pending.delete(containerId);
+      if (pending.get(key) === check) pending.delete(key);
     },
     onIdle: () => idle.resolve(undefined),
     onFailure: fail,
   });
   queue.start();
 
-  function fail(containerId: string, err: unknown): void {
-    const container = pending.get(containerId)?.container;
+  function fail(key: string, err: unknown): void {
+    const container = pending.get(key)?.container;
     failures('running_programs');
     log.warn({ ...(container && describe(container)), err }, "failed to read the container's processes");
   }
 
   function add(container: BoundContainer, previous?: WorkloadPolicySpec): void {
     const { containerId, state } = container;
+    const key = `${containerId} ${container.policy ?? ''}`;
     if (state !== 'enforced' && state !== 'learning') return;
     if (queue.isIdle()) idle = Promise.withResolvers();
     // Of several changes in a row, the state before the first one counts.
-    pending.set(
-      containerId,
-      previous ? { ...(pending.get(containerId) ?? { previous }), container } : { container },
-    );
-    queue.add(containerId);
+    pending.set(key, previous ? { ...(pending.get(key) ?? { previous }), container } : { container });
+    queue.add(key);
   }
 
   return {
-    add: (container) => add(container),
+    add(container) {
+      for (const each of splitByPolicy(container))
+        if (container.latePolicies?.some((late) => late === each.policy) !== false) add(each);
+    },
     addChanged: add,
     settled: () => (queue.isIdle() ? Promise.resolve() : idle.promise),
   };

@@ -1,7 +1,14 @@
+import {
+  isStaticPod,
+  selectPolicies,
+  type NamespacePolicies,
+  type Selectable,
+} from '@runtime-enforcer/api/policy/applied-policies';
+import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { PolicyNotReadyError } from '../containers/container-binder.ts';
-import { OwnKernelError } from '../containers/own-kernel.ts';
+import { NotEnforceableError, OwnKernelError } from '../containers/own-kernel.ts';
 import { DeadlineExceededError } from '../nri/deadline.ts';
 import { ContainerRefusedError } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
@@ -11,6 +18,17 @@ import type { PolicyExistence } from './refusals.ts';
 import { createRuntimeHandlers } from './runtime-handlers.ts';
 
 const RUNTIME = { name: 'containerd', version: '2.1.9', requestTimeoutMs: 2_000 };
+
+function policyNamed(name: string, mode = 'protect'): Selectable {
+  return { metadata: { name }, spec: policyWith({}, { mode, defaultRules: {} }).spec };
+}
+
+/** By namespace. */
+const IMPLICIT: Readonly<Record<string, NamespacePolicies<Selectable>>> = {
+  monitor: { namespaceDefault: policyNamed('base', 'monitor') },
+  protect: { namespaceDefault: policyNamed('base') },
+  all: { namespaceWide: policyNamed('trial', 'monitor'), clusterWide: policyNamed('cluster-policy') },
+};
 
 function pod(policy?: string, more: Partial<NriPodSandbox> = {}): NriPodSandbox {
   return {
@@ -54,14 +72,17 @@ function createFixture(failOpen = false, existence: PolicyExistence = 'exists', 
     policyFailOpen,
     ...reporting,
     policyExistence: () => existence,
-    policyOf({ labels, namespace }) {
-      if (namespace === 'monitor' || namespace === 'protect')
-        return { name: 'base', mode: namespace, byDefault: true };
-      return labels.get(POLICY_LABEL) === 'protected'
-        ? { name: 'protected', mode: 'protect', byDefault: false }
-        : undefined;
+    select({ uid, labels, namespace, annotations, hostNetwork }, { name, hostNetwork: ofContainer }) {
+      const subject = {
+        container: name,
+        labels,
+        isProductPod: uid === 'own',
+        isStatic: isStaticPod(annotations),
+        hostNetwork: hostNetwork ?? ofContainer ?? false,
+      };
+      const named = labels.get(POLICY_LABEL) === 'protected' ? policyNamed('protected') : undefined;
+      return selectPolicies(subject, named, IMPLICIT[namespace] ?? {});
     },
-    isOwnPod: ({ uid }) => uid === 'own',
     endedPausesMs: [0, 20, 100],
     notices: {
       refused: (_pod, { name }, reason) => void notices.push([name, reason]),
@@ -342,5 +363,41 @@ describe("a container whose namespace's default cannot be applied", () => {
     const sandboxed = pod(undefined, { namespace: 'protect', runtimeHandler: 'gvisor', ...ofPod });
     handlers.createContainer(sandboxed, container(ofContainer));
     await expect(start(sandboxed, container(ofContainer))).resolves.toBeUndefined();
+  });
+});
+
+describe('a container under policies for all pods', () => {
+  const MISSING = new PolicyNotReadyError('all/web', 'unknown', 'the policy does not exist');
+  const TRIAL = new PolicyNotReadyError('all/trial', 'failed', 'the table is full');
+  const CLUSTER = new NotEnforceableError('its root is no overlay', 'all/cluster-policy');
+
+  it('is not excused from them by POLICY_FAILOPEN and a label that names no policy', async () => {
+    const { kernel, handlers, start } = createFixture(false, 'missing', true);
+    const labelled = pod('web', { namespace: 'all' });
+    expect(() => handlers.createContainer({ ...labelled, runtimeHandler: 'gvisor' }, container())).toThrow(
+      /has cluster-wide policy cluster-policy associated in mode protect.*NRI_FAILOPEN=true/,
+    );
+    kernel.bindErrors.set('main', MISSING);
+    await start(labelled);
+    for (const error of [new AggregateError([MISSING, TRIAL, CLUSTER]), new Error('no slot')]) {
+      kernel.bindErrors.set('main', error);
+      await expect(start(labelled)).rejects.toThrow(/(no overlay|no slot); NRI_FAILOPEN=true/);
+    }
+  });
+
+  it.each<[string, Error, Partial<NriPodSandbox>, string?]>([
+    ['only one in monitor mode fails', TRIAL, {}, 'protected'],
+    [
+      'it is static',
+      CLUSTER,
+      { annotations: new Map([['kubernetes.io/config.source', 'file']]) },
+      'protected',
+    ],
+    ["it is the product's own", CLUSTER, { uid: 'own' }],
+  ])('starts if %s', async (_, error, ofPod, label) => {
+    const { kernel, start, counters } = createFixture();
+    kernel.bindErrors.set('main', error);
+    await start(pod(label, { namespace: 'all', ...ofPod }));
+    expect(counters.value('containers_unbindable')).toBe(1);
   });
 });

@@ -1,5 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { MANAGED_POLICY_ANNOTATION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { PolicySelection, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
+import { toPolicyKey, type PolicyIdentity } from '@runtime-enforcer/api/resources/policy-key';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
@@ -7,6 +9,7 @@ import {
   PolicyNotReadyError,
   type BindResult,
   type ContainerBinder,
+  type LateContainer,
   type ReconcileReport,
 } from '../containers/container-binder.ts';
 import { NotEnforceableError } from '../containers/own-kernel.ts';
@@ -20,8 +23,7 @@ import {
   policyRefusal,
   type PolicyExistence,
   type Refusal,
-  isRefusable,
-  type AppliedPolicy,
+  type Applied,
 } from './refusals.ts';
 import { shownName } from '../base/shown-name.ts';
 
@@ -29,7 +31,7 @@ import { shownName } from '../base/shown-name.ts';
 export interface RuntimeEvents {
   /** The BPF maps match the runtime's containers, so the program can be activated. */
   onReconciled(): Promise<void>;
-  onBoundLate(container: BoundContainer): void;
+  onBoundLate(container: LateContainer): void;
   /** Called before the container is unbound. */
   onRemove(container: BoundContainer): void;
 }
@@ -44,6 +46,15 @@ export interface ContainerNotices {
   notEnforceable?(container: BoundContainer): void;
   /** The container runs unchecked until its policy is loaded. */
   waiting?(container: BoundContainer, problem: string): void;
+}
+
+/** A failure to enforce a policy, and what follows from it. */
+interface Obstacle {
+  readonly refusal: Refusal;
+  readonly applied: Applied | undefined;
+  readonly isRefusable: boolean;
+  readonly setting: { readonly isOpen: boolean; readonly variable: string; readonly chartValue: string };
+  readonly cause?: unknown;
 }
 
 /** Some runtimes send StopContainer before the last process has exited. RemoveContainer is the fallback. */
@@ -62,11 +73,11 @@ export function createRuntimeHandlers(parts: {
   events: RuntimeEvents;
   notices?: ContainerNotices;
   policyExistence: (namespacedName: string) => PolicyExistence;
-  policyOf: (pod: NriPodSandbox, container: NriContainer) => AppliedPolicy | undefined;
-  /** Runtime Enforcer's own pods are never bound. */
-  isOwnPod: (pod: NriPodSandbox) => boolean;
+  select: (pod: NriPodSandbox, container: NriContainer) => PolicySelection<Selectable>;
   /** Waits for a pending change of the policy to be loaded. */
   awaitPolicy?: (namespacedName: string) => Promise<void>;
+  /** Waits for the copy of a cluster policy that admission has announced on a pod. */
+  awaitManaged?: (policy: PolicyIdentity) => Promise<void>;
   failOpen: boolean;
   /** Overrides `failOpen` for a pod whose policy does not exist. */
   policyFailOpen?: boolean | undefined;
@@ -75,12 +86,13 @@ export function createRuntimeHandlers(parts: {
   counters: AgentCounters;
 }): RuntimeHandlers {
   const { binder, events, notices = {}, awaitPolicy, failOpen, policyFailOpen, log, counters } = parts;
-  const { policyExistence, policyOf, isOwnPod, endedPausesMs = ENDED_PAUSES_MS } = parts;
+  const { policyExistence, select, awaitManaged, endedPausesMs = ENDED_PAUSES_MS } = parts;
   const refusals = createRefusalMemory();
 
-  /** The setting that decides whether the pod's containers may start unbound. */
-  const failOpenSetting = (pod: NriPodSandbox) => {
-    const kind = policyFailOpen === undefined ? undefined : policyRefusal(pod, policyExistence)?.kind;
+  /** The setting that decides whether a container may start without a policy. A label excuses only the policy it names. */
+  const failOpenSetting = (pod: NriPodSandbox, applied?: Applied) => {
+    const isByLabel = policyFailOpen !== undefined && (applied?.role ?? 'named') === 'named';
+    const kind = isByLabel ? policyRefusal(pod, policyExistence)?.kind : undefined;
     return kind === 'unknown' || kind === 'invalid'
       ? { isOpen: policyFailOpen === true, variable: 'POLICY_FAILOPEN', chartValue: 'policyFailopen' }
       : { isOpen: failOpen, variable: 'NRI_FAILOPEN', chartValue: 'nriFailopen' };
@@ -134,8 +146,7 @@ export function createRuntimeHandlers(parts: {
   const refuse = (
     pod: NriPodSandbox,
     container: NriContainer,
-    refusal: Refusal,
-    cause?: unknown,
+    { refusal, setting, cause }: Pick<Obstacle, 'refusal' | 'setting' | 'cause'>,
   ): ContainerRefusedError => {
     const { reason } = refusal;
     if (refusals.isNew(pod, container, refusal)) {
@@ -145,21 +156,40 @@ export function createRuntimeHandlers(parts: {
     }
     return new ContainerRefusedError(
       `container ${shownName(pod.name)}/${shownName(container.name)} was prevented from starting by runtime-enforcer: ` +
-        `${reason}; ${failOpenSetting(pod).variable}=true in the agent's environment lets such containers start unenforced`,
+        `${reason}; ${setting.variable}=true in the agent's environment lets such containers start unenforced`,
       { cause },
     );
   };
 
-  const ownKernelRefusal = (pod: NriPodSandbox, container: NriContainer): Refusal | undefined => {
-    const applied = policyOf(pod, container);
-    if (applied?.mode !== 'protect' || !isRefusable(pod, container, applied)) return undefined;
-    const error = binder.ownKernel(pod);
-    return error && refusalOf(pod, error, applied);
+  /** The strictest of the failures. One that names no policy concerns all of them. */
+  const judge = (pod: NriPodSandbox, selection: PolicySelection<Selectable>, error: unknown): Obstacle => {
+    const judgeOne = (cause: unknown): Obstacle => {
+      const key =
+        cause instanceof PolicyNotReadyError || cause instanceof NotEnforceableError
+          ? cause.policy
+          : undefined;
+      const applied =
+        key === undefined
+          ? selection.applied.findLast(({ isRefusable }) => isRefusable)
+          : selection.applied.find(
+              ({ policy }) => key === toPolicyKey({ ...pod, name: policy.metadata.name }),
+            );
+      const { isRefusable } = applied ?? selection;
+      const refusal = refusalOf(pod, cause, applied);
+      return { refusal, applied, isRefusable, setting: failOpenSetting(pod, applied), cause };
+    };
+    const obstacles = error instanceof AggregateError ? error.errors.map(judgeOne) : [];
+    const refusable = obstacles.filter(({ isRefusable }) => isRefusable);
+    return (
+      refusable.find(({ setting }) => !setting.isOpen) ?? refusable[0] ?? obstacles[0] ?? judgeOne(error)
+    );
   };
 
   const bind = async (pod: NriPodSandbox, container: NriContainer): Promise<BindResult> => {
     const policy = pod.labels.get(POLICY_LABEL);
     if (policy !== undefined) await awaitPolicy?.(`${pod.namespace}/${policy}`);
+    const managed = pod.annotations.get(MANAGED_POLICY_ANNOTATION);
+    if (managed !== undefined) await awaitManaged?.({ namespace: pod.namespace, name: managed });
     return await binder.bind(pod, container);
   };
 
@@ -213,9 +243,18 @@ export function createRuntimeHandlers(parts: {
       await events.onReconciled();
     },
     createContainer(pod, container) {
-      if (failOpenSetting(pod).isOpen || isOwnPod(pod)) return;
-      const refusal = policyRefusal(pod, policyExistence) ?? ownKernelRefusal(pod, container);
-      if (refusal !== undefined) throw refuse(pod, container, refusal);
+      const { isExempt, applied } = select(pod, container);
+      if (isExempt) return;
+      const setting = failOpenSetting(pod);
+      const refusal = setting.isOpen ? undefined : policyRefusal(pod, policyExistence);
+      if (refusal !== undefined) throw refuse(pod, container, { refusal, setting });
+      const protecting = applied.find(({ mode, isRefusable }) => mode === 'protect' && isRefusable);
+      const error = protecting && !failOpen ? binder.ownKernel(pod) : undefined;
+      if (error !== undefined)
+        throw refuse(pod, container, {
+          refusal: refusalOf(pod, error, protecting),
+          setting: failOpenSetting(pod, protecting),
+        });
     },
     async startContainer(pod, container, deadline) {
       try {
@@ -226,24 +265,25 @@ export function createRuntimeHandlers(parts: {
           notices.boundAfterRefusal?.(pod, container);
         log.debug({ ...namesOf(pod, container), state }, 'container bound');
       } catch (error) {
-        const applied = policyOf(pod, container);
-        if (isOwnPod(pod) || !isRefusable(pod, container, applied)) {
+        const selection = select(pod, container);
+        const obstacle = judge(pod, selection, error);
+        const { reason } = obstacle.refusal;
+        const known = binder.container(container.id);
+        if (!obstacle.isRefusable) {
           counters.add('containers_unbindable');
-          const known = binder.container(container.id);
           if (known?.state === 'notEnforceable') reportNotEnforceable(known);
-          if (known?.state === 'waiting') notices.waiting?.(known, refusalOf(pod, error, applied).reason);
-          const purpose =
-            applied?.byDefault === true ? "to its namespace's default; it starts anyway" : 'for learning';
+          if (known?.state === 'waiting') notices.waiting?.(known, reason);
+          const role = (obstacle.applied ?? selection.applied[0])?.role;
+          const to = role === 'default' ? "its namespace's default" : 'a policy for all pods';
+          const purpose = role === undefined ? 'for learning' : `to ${to}; it starts anyway`;
           log.warn({ ...namesOf(pod, container), err: error }, `failed to bind the container ${purpose}`);
           return;
         }
-        const { isOpen, variable, chartValue } = failOpenSetting(pod);
+        const { isOpen, variable, chartValue } = obstacle.setting;
         if (isOpen && deadline.aborted) throw error;
         if (isOpen) {
           counters.add('containers_failed_open');
-          const { reason } = refusalOf(pod, error, applied);
           notices.unenforced?.(pod, container, reason, chartValue);
-          const known = binder.container(container.id);
           if (known?.state === 'notEnforceable') reportNotEnforceable(known);
           log.warn(
             { ...namesOf(pod, container), reason },
@@ -251,9 +291,8 @@ export function createRuntimeHandlers(parts: {
           );
           return;
         }
-        const refusal = refusalOf(pod, error, applied);
-        await deny(pod, container, refusal.reason);
-        throw refuse(pod, container, refusal, error);
+        await deny(pod, container, reason);
+        throw refuse(pod, container, obstacle);
       }
     },
     stopContainer({ id }) {
@@ -267,7 +306,7 @@ export function createRuntimeHandlers(parts: {
   };
 }
 
-function refusalOf(pod: NriPodSandbox, error: unknown, applied: AppliedPolicy | undefined): Refusal {
+function refusalOf(pod: NriPodSandbox, error: unknown, applied: Applied | undefined): Refusal {
   if (error instanceof NotEnforceableError) {
     return { kind: 'not enforceable', reason: policyReason(pod, 'not enforceable', error.message, applied) };
   }

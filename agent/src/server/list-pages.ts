@@ -169,6 +169,12 @@ function toReportedContainer(container: BoundContainer, presentCgroupId: bigint)
     mountNamespace,
     policyId,
     presentCgroupId,
+    allPodsPolicies: (container.allPodsPolicies ?? []).map((each) => ({
+      policyName: each.policy,
+      slot: each.slot,
+      generation: each.generation,
+      policyId: each.policyId,
+    })),
   };
 }
 

@@ -241,6 +241,7 @@ describe('lists', () => {
       learning: index % 3 === 0,
       mode: index % 5 === 0 ? ('protect' as const) : ('unknown' as const),
       namespaceIndexed: index % 7 !== 0,
+      further: [],
     }));
     sources.inKernel.push(...bindings);
     expect(await all(client(debuggers).listBindings())).toEqual(bindings);

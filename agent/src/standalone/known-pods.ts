@@ -19,7 +19,7 @@ type Labels = PodFacts['labels'];
  */
 export function createKnownPods(parts: {
   readonly stateDirectory: string;
-  readonly hasDefault: (namespace: string) => boolean;
+  readonly hasImplicitPolicy: (namespace: string) => boolean;
   readonly log: Logger;
   readonly failures: (place: string) => void;
 }): Required<PodSource> {
@@ -47,7 +47,7 @@ export function createKnownPods(parts: {
     },
     async storePods(pods) {
       const bound = pods.filter(
-        ({ labels, namespace }) => labels.has(POLICY_LABEL) || parts.hasDefault(namespace),
+        ({ labels, namespace }) => labels.has(POLICY_LABEL) || parts.hasImplicitPolicy(namespace),
       );
       const entries = bound.map(({ uid, labels }) => [uid, toStoredLabels(labels)] as const);
       const text = JSON.stringify({ version: 1, pods: Object.fromEntries(entries) });

@@ -80,7 +80,7 @@ export function createStandaloneAgent(parts: {
     metrics,
     podSource: createKnownPods({
       stateDirectory: options.stateDirectory,
-      hasDefault: (namespace) => kernel.binder.defaults.of(namespace) !== undefined,
+      hasImplicitPolicy: (namespace) => kernel.binder.implicit.keys(namespace).length > 0,
       log,
       failures: metrics.failures,
     }),

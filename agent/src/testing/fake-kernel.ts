@@ -8,7 +8,7 @@ import {
   type ReboundContainer,
 } from '../containers/container-binder.ts';
 import { OwnKernelError } from '../containers/own-kernel.ts';
-import { createNamespaceDefaults } from '../containers/policy-choice.ts';
+import { createImplicitPolicies } from '../containers/policy-choice.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent, KernelEnforcer, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { deliverExecEvents } from '../kernel/exec-record.ts';
@@ -66,7 +66,7 @@ export function createFakeKernel(): FakeKernel {
   };
   const put = (pod: NriPodSandbox, container: NriContainer): BoundContainer => {
     const label = pod.labels.get(POLICY_LABEL);
-    const policy = label === undefined || label === '' ? undefined : `${pod.namespace}/${label}`;
+    const policy = label === undefined || label === '' ? undefined : (`${pod.namespace}/${label}` as const);
     const known = containers.get(container.id);
     if (known !== undefined) return known;
     const bound = fakeContainer({
@@ -142,7 +142,8 @@ export function createFakeKernel(): FakeKernel {
       states: () => states,
     },
     binder: {
-      defaults: createNamespaceDefaults(),
+      implicit: createImplicitPolicies(),
+      onReplaced: () => undefined,
       async bind(pod, container) {
         await Promise.resolve();
         const error = fake.bindErrors.get(container.name);
@@ -172,7 +173,11 @@ export function createFakeKernel(): FakeKernel {
           if (container.policy !== key || isHeld) continue;
           const bound = { ...container, state: stateOf(key) };
           containers.set(container.containerId, bound);
-          changed.push({ ...bound, previousState: container.state });
+          changed.push({
+            ...bound,
+            previousState: container.state,
+            ...(container.state === 'refused' && { latePolicies: [] }),
+          });
         }
         return Promise.resolve(changed);
       },
@@ -261,6 +266,7 @@ function fakeBinding({ cgroupId, slot, generation, mountNamespace, policyId, sta
     learning: state === 'learning',
     mode: 'protect' as const,
     namespaceIndexed: true,
+    further: [],
   };
 }
 

@@ -17,16 +17,17 @@ export interface NodeViolation extends Violation {
   readonly recordCount?: number;
 }
 
-/** Equal for occurrences of one violation in one container. */
+/** Equal for occurrences of one violation of one policy in one container. */
 export function nodeViolationKey({
   containerId,
+  policyName,
   action,
   executablePath,
   recordKey,
   overflow,
-}: Pick<NodeViolation, 'containerId' | 'action' | 'executablePath' | 'recordKey' | 'overflow'>): string {
-  if (overflow === true) return JSON.stringify([containerId]);
-  return JSON.stringify([containerId, action, executablePath, recordKey === undefined ? 0 : 1]);
+}: NodeViolation): string {
+  if (overflow === true) return JSON.stringify([containerId, policyName]);
+  return JSON.stringify([containerId, policyName, action, executablePath, recordKey === undefined ? 0 : 1]);
 }
 
 /** Validates a value that was read from disk. Returns undefined if it is not a violation. */

@@ -20,19 +20,20 @@ export function createViolationLog(options: {
   onChange?: (violation: NodeViolation, occurrences: number) => void;
 }): ViolationLog {
   const { log, onChange } = options;
-  const keysByContainer = new Map<string, Set<string>>();
+  /** By container, the log's key of each violation. Earlier versions stored keys without the policy. */
+  const keysByContainer = new Map<string, Map<string, string>>();
 
-  const remember = (containerId: string, key: string): void => {
-    const keys = keysByContainer.get(containerId) ?? new Set();
-    keysByContainer.set(containerId, keys);
-    keys.add(key);
+  const remember = (violation: NodeViolation, key: string): void => {
+    const keys = keysByContainer.get(violation.containerId) ?? new Map<string, string>();
+    keysByContainer.set(violation.containerId, keys.set(nodeViolationKey(violation), key));
   };
-  for (const [key, { containerId }] of log.values()) remember(containerId, key);
+  for (const [key, violation] of log.values()) remember(violation, key);
 
   return {
     log,
     write(violation) {
-      const key = nodeViolationKey(violation);
+      const identity = nodeViolationKey(violation);
+      const key = keysByContainer.get(violation.containerId)?.get(identity) ?? identity;
       const previous = log.get(key);
       // The number of further violations falls when one of them gets its own entry. What was reported stays counted.
       const added = violation.occurrences - (previous?.occurrences ?? 0);
@@ -41,12 +42,12 @@ export function createViolationLog(options: {
         previous === undefined
           ? violation
           : { ...violation, firstObservedTimestamp: earliest(previous, violation) };
-      remember(violation.containerId, key);
+      remember(violation, key);
       log.put(key, value);
       if (added > 0) onChange?.(value, added);
     },
     ended(containerId) {
-      for (const key of keysByContainer.get(containerId) ?? []) log.remove(key);
+      for (const key of keysByContainer.get(containerId)?.values() ?? []) log.remove(key);
       keysByContainer.delete(containerId);
     },
     recovered: () => Array.from(log.values(), ([, violation]) => violation),

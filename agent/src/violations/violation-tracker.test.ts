@@ -279,3 +279,16 @@ describe('programs found running', () => {
     expect(latest().get('overflow')).toBe(1);
   });
 });
+
+it('counts the violations of each policy of a container apart, also after a restart', () => {
+  const further = fakeContainer({ policy: 'shop/all', slot: 2 });
+  const first = createTrackerWithLines();
+  first.tracker.events([event('own', '/usr/bin/id'), fakeEvent(further, { key: fakeKey('all') })]);
+  const next = createTrackerWithLines(first.written);
+  next.tracker.counts(CONTAINER, 2n, [fakeSeen(CONTAINER, 'own', 2n)]);
+  next.tracker.counts(further, 5n, [fakeSeen(further, 'all', 5n)]);
+  expect(next.written.map(({ policyName, occurrences }) => [policyName, occurrences])).toEqual([
+    ['web', 2],
+    ['all', 5],
+  ]);
+});

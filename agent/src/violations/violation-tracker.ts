@@ -13,17 +13,17 @@ import type { NodeViolation } from './node-violation.ts';
 /** Records of an ended container can arrive this long after its end. */
 const ENDED_GRACE_MS = 15_000;
 
+/** The violations of one policy in one container. */
 interface Tracked {
   readonly violations: ContainerViolations;
   slot: number;
   generation: number;
-  endedAtMs: number | undefined;
   /** The kernel's totals of the container's previous slots, and of its current one. */
   previousTotal: bigint;
   slotTotal: bigint;
 }
 
-/** Counts the violations of all containers: new ones at once, repeated ones when the kernel's counters are read. */
+/** Counts the violations of each container and policy: new ones at once, repeated ones when the kernel's counters are read. */
 export interface ViolationTracker {
   events(events: readonly ExecEvent[]): void;
   /** Adds programs that were running when their container was bound, and that its policy does not allow. */
@@ -55,20 +55,29 @@ export function createViolationTracker(options: {
 }): ViolationTracker {
   const { nodeName, write, log, counters, now = Date.now, onEnded } = options;
   const { monotonicMs = () => performance.now() } = options;
-  const tracked = new Map<string, Tracked>();
+  const tracked = new Map<
+    string,
+    { readonly byPolicy: Map<string, Tracked>; endedAtMs: number | undefined }
+  >();
   const recovered = new Map<string, NodeViolation[]>();
 
   const track = (container: BoundContainer): Tracked => {
-    const { containerId, slot, generation } = container;
-    let known = tracked.get(containerId);
+    const { containerId, slot, generation, policy = '' } = container;
+    const fields = toContainerFields(container, nodeName);
+    const policies = tracked.get(containerId) ?? {
+      byPolicy: new Map<string, Tracked>(),
+      endedAtMs: undefined,
+    };
+    tracked.set(containerId, policies);
+    let known = policies.byPolicy.get(policy);
     if (known === undefined) {
-      const violations = createContainerViolations(toContainerFields(container, nodeName));
-      for (const violation of recovered.get(containerId) ?? []) violations.recover(violation);
-      recovered.delete(containerId);
-      known = { violations, slot, generation, endedAtMs: undefined, previousTotal: 0n, slotTotal: 0n };
-      tracked.set(containerId, known);
+      const violations = createContainerViolations(fields);
+      for (const violation of recovered.get(containerId) ?? [])
+        if (violation.policyName === fields.policyName) violations.recover(violation);
+      known = { violations, slot, generation, previousTotal: 0n, slotTotal: 0n };
+      policies.byPolicy.set(policy, known);
     }
-    known.violations.container = toContainerFields(container, nodeName);
+    known.violations.container = fields;
     return known;
   };
 
@@ -102,8 +111,8 @@ export function createViolationTracker(options: {
       flush(known);
     },
     counts(container, total, seen) {
-      const { containerId, slot, generation } = container;
-      if (total === 0n && !tracked.has(containerId)) return;
+      const { containerId, slot, generation, policy = '' } = container;
+      if (total === 0n && tracked.get(containerId)?.byPolicy.has(policy) !== true) return;
       const known = track(container);
       if (known.slot !== slot || known.generation !== generation) {
         known.previousTotal += known.slotTotal;
@@ -125,15 +134,18 @@ export function createViolationTracker(options: {
           continue;
         }
         known.endedAtMs ??= monotonicMs();
-        known.violations.counts([], 0n);
-        flush(known);
+        for (const each of known.byPolicy.values()) {
+          each.violations.counts([], 0n);
+          flush(each);
+        }
         if (monotonicMs() - known.endedAtMs < ENDED_GRACE_MS) continue;
         tracked.delete(containerId);
+        recovered.delete(containerId);
         onEnded?.(containerId);
       }
       // A recovered container that is missing from the first reading ended while no agent was running.
       for (const containerId of recovered.keys()) {
-        if (presentIds.has(containerId)) continue;
+        if (presentIds.has(containerId) || tracked.has(containerId)) continue;
         recovered.delete(containerId);
         onEnded?.(containerId);
       }

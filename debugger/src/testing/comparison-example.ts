@@ -51,6 +51,7 @@ export function reportedContainer(changed: Partial<ReportedContainer> = {}): Rep
     generation: 2,
     mountNamespace: 4_026_532_000,
     policyId: 5,
+    allPodsPolicies: [],
     ...changed,
   };
 }
@@ -68,6 +69,7 @@ export function reportedBinding(changed: Partial<ReportedBinding> = {}): Reporte
     learning: false,
     mode: 'protect',
     namespaceIndexed: true,
+    further: [],
     ...changed,
   };
 }

@@ -16,6 +16,7 @@ const CONTAINER: ReportedContainer = {
   mountNamespace: 4,
   policyId: 5,
   presentCgroupId: 7n,
+  allPodsPolicies: [{ policyName: 'shop/all', slot: 6, generation: 1, policyId: 8 }],
 };
 const POD = {
   uid: 'u1',

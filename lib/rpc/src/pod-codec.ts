@@ -52,6 +52,10 @@ function containerToWire(container: ReportedContainer): WireContainerMeta {
     state: STATES.indexOf(container.state),
     policyName: wireText(container.policyName),
     image: wireText(container.image),
+    allPodsPolicies: container.allPodsPolicies.map((each) => ({
+      ...each,
+      policyName: wireText(each.policyName),
+    })),
   };
 }
 
@@ -65,7 +69,8 @@ function containerFromWire(container: WireContainerMeta): ReportedContainer {
 }
 
 export function bindingToWire(binding: ReportedBinding): WireKernelBinding {
-  return { ...binding, mode: modeToWire(binding.mode) };
+  const further = binding.further.map((each) => ({ ...each, mode: modeToWire(each.mode) }));
+  return { ...binding, mode: modeToWire(binding.mode), further };
 }
 
 export function bindingFromWire(wire: WireKernelBinding): ReportedBinding {
@@ -75,5 +80,6 @@ export function bindingFromWire(wire: WireKernelBinding): ReportedBinding {
     cgroupId: BigInt(cgroupId),
     slotCgroupId: BigInt(slotCgroupId),
     mode: modeFromWire(mode),
+    further: binding.further.map((each) => ({ ...each, mode: modeFromWire(each.mode) })),
   };
 }

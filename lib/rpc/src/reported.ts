@@ -118,6 +118,11 @@ export interface ReportedContainer {
   readonly policyId: number;
   /** The id of the cgroup directory at the time of the request; 0 if it is missing. */
   readonly presentCgroupId: bigint;
+  /** The policies for all pods that are enforced in addition to `policyName`. One may have the first slot. */
+  readonly allPodsPolicies: readonly Pick<
+    ReportedContainer,
+    'policyName' | 'slot' | 'generation' | 'policyId'
+  >[];
 }
 
 /** A container slot in a node's BPF maps, found through the cgroup map or by its own cgroup id. */
@@ -138,6 +143,8 @@ export interface ReportedBinding {
   readonly mode: PolicyMode | 'unknown';
   /** Whether the mount namespace map points to this slot. Also true for the host's namespace, or none. */
   readonly namespaceIndexed: boolean;
+  /** The slots of the container's further policies. */
+  readonly further: readonly Pick<ReportedBinding, 'slot' | 'generation' | 'policyId' | 'mode'>[];
 }
 
 /** A pod as its node's agent knows it. All texts come from tenants. */

@@ -170,7 +170,7 @@ async function countRefusalEvents(): Promise<number> {
   const notices = createPodNotices({
     client: account.client,
     nodeName: 'node-1',
-    podUid: () => undefined,
+    container: () => undefined,
     log: fakeReporting().log,
   });
   const container = syntheticContainer({ namespace: NAMESPACE, podName, podUid: '' });

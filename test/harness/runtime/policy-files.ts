@@ -6,6 +6,7 @@ import { stringify } from 'yaml';
 export interface PolicySpec {
   readonly name: string;
   readonly namespace?: string;
+  readonly labels?: Readonly<Record<string, string>>;
   readonly mode: 'monitor' | 'protect';
   readonly unlistedContainers?: 'allow' | 'deny';
   /** Allowed paths by container name. */
@@ -26,7 +27,7 @@ export function policyYaml(policy: PolicySpec): string {
   return stringify({
     apiVersion: API_VERSION,
     kind: WORKLOAD_POLICY_KIND,
-    metadata: { name, namespace },
+    metadata: { name, namespace, ...(policy.labels && { labels: policy.labels }) },
     spec: { mode, ...(unlistedContainers && { unlistedContainers }), rulesByContainer, ...policy.more },
   });
 }

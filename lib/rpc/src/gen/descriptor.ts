@@ -728,6 +728,34 @@ export const descriptor = {
                       "type": "uint64",
                       "id": 13,
                       "protoName": "present_cgroup_id"
+                    },
+                    "allPodsPolicies": {
+                      "rule": "repeated",
+                      "type": "BoundPolicy",
+                      "id": 14,
+                      "protoName": "all_pods_policies"
+                    }
+                  }
+                },
+                "BoundPolicy": {
+                  "fields": {
+                    "policyName": {
+                      "type": "string",
+                      "id": 1,
+                      "protoName": "policy_name"
+                    },
+                    "slot": {
+                      "type": "uint32",
+                      "id": 2
+                    },
+                    "generation": {
+                      "type": "uint32",
+                      "id": 3
+                    },
+                    "policyId": {
+                      "type": "uint32",
+                      "id": 4,
+                      "protoName": "policy_id"
                     }
                   }
                 },
@@ -811,6 +839,32 @@ export const descriptor = {
                       "type": "bool",
                       "id": 10,
                       "protoName": "namespace_indexed"
+                    },
+                    "further": {
+                      "rule": "repeated",
+                      "type": "FurtherSlot",
+                      "id": 11
+                    }
+                  }
+                },
+                "FurtherSlot": {
+                  "fields": {
+                    "slot": {
+                      "type": "uint32",
+                      "id": 1
+                    },
+                    "generation": {
+                      "type": "uint32",
+                      "id": 2
+                    },
+                    "policyId": {
+                      "type": "uint32",
+                      "id": 3,
+                      "protoName": "policy_id"
+                    },
+                    "mode": {
+                      "type": "PolicyMode",
+                      "id": 4
                     }
                   }
                 }

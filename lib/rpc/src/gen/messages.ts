@@ -182,6 +182,14 @@ export interface WireContainerMeta {
   readonly mountNamespace: number;
   readonly policyId: number;
   readonly presentCgroupId: number | bigint;
+  readonly allPodsPolicies: readonly WireBoundPolicy[];
+}
+
+export interface WireBoundPolicy {
+  readonly policyName: string;
+  readonly slot: number;
+  readonly generation: number;
+  readonly policyId: number;
 }
 
 export interface WireListBindingsRequest {
@@ -204,6 +212,14 @@ export interface WireKernelBinding {
   readonly learning: boolean;
   readonly mode: number;
   readonly namespaceIndexed: boolean;
+  readonly further: readonly WireFurtherSlot[];
+}
+
+export interface WireFurtherSlot {
+  readonly slot: number;
+  readonly generation: number;
+  readonly policyId: number;
+  readonly mode: number;
 }
 
 export interface WireHealthCheckRequest {

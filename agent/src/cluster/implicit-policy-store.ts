@@ -5,31 +5,37 @@ import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-obje
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { NamespaceDefaults } from '../containers/policy-choice.ts';
+import type { ImplicitPolicies } from '../containers/policy-choice.ts';
 import { writeFileAtomically } from '../base/atomic-file.ts';
 import { readBoundedFile } from '../base/bounded-file.ts';
 
 const SUFFIX = '.json';
+/** What follows the namespace in the name of each file. A namespace has no dot. */
+const INFIXES = [
+  ['namespaceDefault', ''],
+  ['namespaceWide', '.all-pods'],
+  ['clusterWide', '.cluster'],
+] as const;
 /** The API server's limit for a request. */
 const MAX_FILE_BYTES = 3 * 1024 * 1024;
 
-/** Keeps each namespace's default policy in a file, for an agent that starts while the API server is unavailable. */
-export interface DefaultStore {
+/** Keeps the policies that apply without being named in files, for an agent that starts while the API server is unavailable. */
+export interface ImplicitPolicyStore {
   /** Skips and counts files that cannot be read. Never rejects. */
   read(): Promise<readonly WorkloadPolicy[]>;
-  /** Writes or removes the namespace's file in the background. */
+  /** Writes or removes the namespace's files in the background. */
   update(namespace: string): void;
   /** Finishes pending writes. */
   stop(): Promise<void>;
 }
 
-export function createDefaultStore(parts: {
+export function createImplicitPolicyStore(parts: {
   readonly directory: string;
-  readonly defaults: Pick<NamespaceDefaults, 'of'>;
+  readonly implicit: Pick<ImplicitPolicies, 'of'>;
   readonly log: Logger;
   readonly failures: (place: string) => void;
-}): DefaultStore {
-  const { directory, defaults, log, failures } = parts;
+}): ImplicitPolicyStore {
+  const { directory, implicit, log, failures } = parts;
   const pending = new Set<string>();
   const fail = (fields: object, message: string): void => {
     failures('default_store');
@@ -39,14 +45,20 @@ export function createDefaultStore(parts: {
   const queue = createWorkQueue({
     async process(namespace): Promise<undefined> {
       pending.delete(namespace);
-      const file = join(directory, `${namespace}${SUFFIX}`);
-      const policy = defaults.of(namespace);
+      const summary = implicit.of(namespace);
+      const files = INFIXES.map(([role, infix]) => ({
+        file: join(directory, `${namespace}${infix}${SUFFIX}`),
+        policy: summary[role],
+      }));
       await mkdir(directory, { recursive: true, mode: 0o700 });
-      if (policy === undefined) await rm(file, { force: true });
-      else await writeFileAtomically(file, JSON.stringify(workloadPolicyObject(policy)));
+      // Writes first: a policy that changes its role must be in one of the files at any time.
+      for (const { file, policy } of files)
+        if (policy !== undefined)
+          await writeFileAtomically(file, JSON.stringify(workloadPolicyObject(policy)));
+      for (const { file, policy } of files) if (policy === undefined) await rm(file, { force: true });
     },
     onFailure: (namespace, err) =>
-      fail({ namespace, err }, "failed to store the namespace's default policy; will retry"),
+      fail({ namespace, err }, "failed to store the namespace's policies; will retry"),
   });
   queue.start();
 
@@ -54,7 +66,7 @@ export function createDefaultStore(parts: {
     async read() {
       const names = await readdir(directory).catch((err: unknown) => {
         if ((err as NodeJS.ErrnoException).code !== 'ENOENT')
-          fail({ err }, 'failed to list the stored default policies');
+          fail({ err }, 'failed to list the stored policies');
         return [];
       });
       const policies: WorkloadPolicy[] = [];
@@ -62,10 +74,7 @@ export function createDefaultStore(parts: {
         try {
           policies.push(await readPolicy(join(directory, file)));
         } catch (err) {
-          fail(
-            { file, err },
-            'invalid stored default policy; the namespace has none until the API server answers',
-          );
+          fail({ file, err }, 'invalid stored policy; the namespace lacks it until the API server answers');
         }
       }
       return policies;

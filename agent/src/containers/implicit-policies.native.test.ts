@@ -1,4 +1,4 @@
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL, MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -11,9 +11,11 @@ import { startExampleContainer, type ExampleContainer } from '../testing/contain
 import { fakeReporting } from '../testing/fake-kernel.ts';
 import { containerOf } from '../testing/kernel-answer-example.ts';
 import { EXAMPLE_FACTS, openExampleMaps } from '../testing/kernel-maps-example.ts';
+import { isListed, wordOf } from '../testing/policy-example.ts';
 import { openCgroupTree } from './cgroup-tree.ts';
+import { PolicyNotReadyError } from './container-binder.ts';
 import { createContainerSlots } from './container-slots.ts';
-import { REFUSED_POLICY_ID } from './slot-entry.ts';
+import { readSlot, REFUSED_POLICY_ID, slotsOf } from './slot-entry.ts';
 import { createKernelBinder } from './kernel-binder.ts';
 
 const native = loadNative();
@@ -32,6 +34,15 @@ function defaultPolicy(name: string, year: number, spec: object = {}): WorkloadP
   );
   return { ...policy, metadata: { ...policy.metadata, name, creationTimestamp: `${year}-01-01T00:00:00Z` } };
 }
+
+const PATHS = ['/web', '/base', '/all', '/cluster'];
+const OWN = defaultPolicy('web', 2026, { binding: {} });
+const ALL = defaultPolicy('all', 2026, { binding: { allPods: true } });
+const UNMANAGED = defaultPolicy('cluster', 2026, { binding: { allPods: true } });
+const CLUSTER = {
+  ...UNMANAGED,
+  metadata: { ...UNMANAGED.metadata, labels: new Map([[CLUSTER_POLICY_LABEL, 'only-images']]) },
+};
 
 function openMaps() {
   const opened = openExampleMaps(native);
@@ -56,12 +67,16 @@ async function createAgent({ learning = true, maps = openMaps() } = {}) {
     settings: createNodeSettings(maps.settings),
   });
   const late: string[] = [];
+  const checked: string[] = [];
   const applier = createPolicyApplier({
     table,
     binder,
     log,
     counters,
-    onBoundLate: ({ containerName }) => void late.push(containerName),
+    onBoundLate({ containerName, latePolicies = [] }) {
+      late.push(containerName);
+      checked.push(...latePolicies);
+    },
   });
   onTestFinished(async () => {
     for (const { containerId } of binder.containers()) await binder.unbind(containerId);
@@ -70,13 +85,29 @@ async function createAgent({ learning = true, maps = openMaps() } = {}) {
   });
   return {
     maps,
+    table,
     binder,
     late,
+    checked,
     applier,
     apply: (policy: WorkloadPolicy) => applier.apply(policy, {}),
     bind: ({ pod, container }: ExampleContainer) => binder.bind(pod, container),
     bound: ({ container }: ExampleContainer) => binder.container(container.id),
     inKernel: ({ directory }: ExampleContainer) => containerOf(maps, native.cgroupId(directory)),
+    /** The path that each policy of the container allows, in the order in which the kernel follows the slots. */
+    enforced(example: ExampleContainer): string[] {
+      const first = readSlot(maps, containerOf(maps, native.cgroupId(example.directory))?.slot ?? 0);
+      return (first ? slotsOf(first) : []).flatMap(({ policyId, canary }) => {
+        const list = wordOf(maps, policyId)?.list ?? 0;
+        const listed = PATHS.filter((path) => isListed(maps, list, Buffer.from(path)));
+        return listed.map((path) => (canary === true ? `${path} canary` : path));
+      });
+    },
+    reconcile: (...examples: ExampleContainer[]) =>
+      binder.reconcile(
+        examples.map(({ pod }) => pod),
+        examples.map(({ container }) => container),
+      ),
   };
 }
 
@@ -149,6 +180,85 @@ describe("a namespace's default", () => {
     );
     expect(report).toMatchObject({ kept: 3, boundLate: [], waiting: [] });
     expect(examples.map(next.inKernel)).toEqual(before);
+  });
+});
+
+describe('policies for all pods', () => {
+  it('are added to running containers and taken away again, each in its own slot', async () => {
+    const agent = await createAgent();
+    const [plain, own] = [await start('plain'), await start('own', { ...WEB, [MODE_LABEL]: 'monitor' })];
+    await agent.apply(OWN);
+    for (const each of [plain, own]) await agent.bind(each);
+    const replaced: string[] = [];
+    agent.binder.onReplaced(({ containerName }) => void replaced.push(containerName));
+    await agent.apply(CLUSTER);
+    expect(replaced).toEqual(['plain', 'own']);
+    await agent.apply(ALL);
+    expect(agent.enforced(plain)).toEqual(['/all', '/cluster']);
+    expect(agent.enforced(own)).toEqual(['/web canary', '/all', '/cluster']);
+    expect(agent.checked).toEqual(['shop/cluster', 'shop/cluster', 'shop/all', 'shop/all']);
+    expect([agent.bound(plain)?.alsoLearned, agent.bound(own)?.alsoLearned]).toEqual([true, undefined]);
+    const { slot, generation, allPodsPolicies = [] } = agent.bound(own) ?? expect.fail();
+    expect(
+      [{ slot, generation }, ...allPodsPolicies].map(
+        (each) => agent.binder.lookup(each.slot, each.generation)?.policy,
+      ),
+    ).toEqual(['shop/web', 'shop/all', 'shop/cluster']);
+    await agent.applier.remove('shop/all');
+    expect(agent.enforced(own)).toEqual(['/web canary', '/cluster']);
+    await agent.applier.remove('shop/cluster');
+    expect(agent.enforced(own)).toEqual(['/web canary']);
+    expect(agent.bound(plain)?.state).toBe('learning');
+    await expect.poll(() => [...agent.table.states().keys()]).toEqual(['shop/web']);
+  });
+
+  it.each(['missing', 'Not A Name'])('hold for a pod whose label is %j', async (label) => {
+    const agent = await createAgent();
+    const example = await start('app', { [POLICY_LABEL]: label });
+    await agent.apply(ALL);
+    await expect(agent.bind(example)).rejects.toThrow(PolicyNotReadyError);
+    expect(agent.bound(example)?.state).toBe('waiting');
+    expect(agent.enforced(example)).toEqual(['/all']);
+    const next = await createAgent({ maps: agent.maps });
+    await next.apply(ALL);
+    expect((await next.reconcile(example)).waiting).toHaveLength(1);
+    expect(next.inKernel(example)).toEqual(agent.inKernel(example));
+    expect(next.enforced(example)).toEqual(['/all']);
+  });
+
+  it('apply once, beside the default and without the mode label, to a pod that names one', async () => {
+    const agent = await createAgent();
+    const example = await start('app', { [POLICY_LABEL]: 'all', [MODE_LABEL]: 'monitor' });
+    for (const policy of [defaultPolicy('base', 2026), ALL]) await agent.apply(policy);
+    await agent.bind(example);
+    expect(agent.enforced(example)).toEqual(['/base canary', '/all']);
+  });
+
+  it('keep their slots under the next agent, which adds and removes what has changed meanwhile', async () => {
+    const first = await createAgent();
+    const examples = [await start('plain'), await start('own', WEB)];
+    for (const policy of [OWN, ALL]) await first.apply(policy);
+    for (const each of examples) await first.bind(each);
+    const before = examples.map(first.inKernel);
+    const second = await createAgent({ maps: first.maps });
+    await second.apply(ALL);
+    expect(await second.reconcile(...examples)).toMatchObject({ kept: 2, boundLate: [], repaired: [] });
+    expect(examples.map(second.inKernel)).toEqual(before);
+    expect(examples.map((each) => second.enforced(each))).toEqual([['/all'], ['/web', '/all']]);
+    const third = await createAgent({ maps: first.maps });
+    await third.apply(CLUSTER);
+    const boundLate = [{ containerName: 'plain' }, { containerName: 'own', latePolicies: ['shop/cluster'] }];
+    expect(await third.reconcile(...examples)).toMatchObject({ boundLate, failed: [] });
+    expect(examples.map((each) => third.enforced(each))).toEqual([['/cluster'], ['/web', '/cluster']]);
+  });
+
+  it('name each policy that cannot be enforced at the start', async () => {
+    const agent = await createAgent();
+    const defaultRules = { executables: { drift: 'Deny' } };
+    await agent.apply(defaultPolicy('all', 2026, { binding: { allPods: true }, defaultRules }));
+    await expect(agent.bind(await start('app', WEB))).rejects.toMatchObject({
+      errors: [{ policy: 'shop/web' }, { policy: 'shop/all', name: 'NotEnforceableError' }],
+    });
   });
 });
 
