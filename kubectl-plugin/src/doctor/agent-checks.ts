@@ -177,8 +177,8 @@ function enforcementWarnings(agent: Pod, samples: readonly Sample[]): readonly C
   if (valueOf(samples, 'export_misconfigured') === 1) {
     const { namespace = '', name } = agent.metadata;
     warn(
-      'a setting of the OTLP export is invalid, so violations reach no collector; correct the one that the log names',
-      `kubectl logs -n ${namespace} ${name} | grep 'export is disabled'`,
+      'a setting or certificate of the OTLP export is invalid, so violations may not reach the collector; correct the one that the log names',
+      `kubectl logs -n ${namespace} ${name} | grep invalid`,
     );
   }
   const override = samples.find(({ name }) => name === 'override_info')?.labels.get('override') ?? '';

@@ -279,6 +279,8 @@ describe('diagnose', () => {
           workloadName: 'web',
           policy: undefined,
           mode: undefined,
+          state: 'notEnforceable' as const,
+          policies: [],
           enforcement,
         },
       ]),
@@ -296,8 +298,10 @@ describe('diagnose', () => {
       enforcement,
       workloadKind: 'Deployment',
       workloadName: 'web',
-      policy: { spec: {} } as WorkloadPolicy,
+      policy: { metadata: { name: 'web' }, spec: {} } as WorkloadPolicy,
       mode: undefined,
+      state: 'unknown' as const,
+      policies: [],
     };
     const found = await findings({
       pods: known([
@@ -307,8 +311,8 @@ describe('diagnose', () => {
       ]),
     });
     expect(found.map(({ subject, message }) => `${subject}: ${message}`)).toEqual([
-      '2 pods of Deployment shop/web: policy "web" is not enforced: no agent is ready on the node',
-      'Pod shop/other-1: policy "web" is not enforced: no agent is ready on the node',
+      '2 pods of Deployment shop/web: policy "web" is not known to be enforced: no agent is ready on the node',
+      'Pod shop/other-1: policy "web" is not known to be enforced: no agent is ready on the node',
     ]);
     expect(found[0]?.repair).toBe(
       'kubectl get pods -A -l app.kubernetes.io/part-of=runtime-enforcer,app.kubernetes.io/component=agent -o wide',
@@ -327,6 +331,8 @@ describe('diagnose', () => {
           policyName: 'web',
           policy: undefined,
           mode: undefined,
+          state: 'notEnforceable' as const,
+          policies: [],
           workloadKind: 'Pod',
           workloadName: 'web-0',
           enforcement,
@@ -422,6 +428,8 @@ describe('diagnose', () => {
           workloadName: 'web',
           policy: undefined,
           mode: undefined,
+          state: 'notEnforceable' as const,
+          policies: [],
           enforcement,
         },
       ]),

@@ -7,11 +7,12 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import type { PodProtection } from '../cluster/pod-protection.ts';
+import type { JudgedPod, PodProtection } from '../cluster/pod-protection.ts';
 
 export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;
 /** A validating configuration has the same fields, except `reinvocationPolicy`. */
 export type WebhookConfiguration = Stored<V1MutatingWebhookConfiguration>;
+export type BoundPod = PodProtection & Pick<JudgedPod, 'state' | 'policies'>;
 export type Secret = Stored<V1Secret>;
 
 /** The snapshot of the cluster that the checks examine. */
@@ -40,7 +41,7 @@ export interface ClusterFacts {
   readonly unreadablePolicies: ReadonlyMap<string, string>;
   readonly clusterPolicies: Known<readonly KubeObject[]>;
   readonly proposals: Known<readonly KubeObject[]>;
-  readonly pods: Known<readonly PodProtection[]>;
+  readonly pods: Known<readonly BoundPod[]>;
   /** The pods with a policy label. */
   readonly podObjects: Known<readonly Pod[]>;
   readonly workloads: Known<readonly KnownWorkload[]>;

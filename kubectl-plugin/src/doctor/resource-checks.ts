@@ -15,13 +15,13 @@ import { templateOf, templatePolicy } from '../cluster/workloads.ts';
 import { activeCondition, isFinished, labelsOf, ownerOf, type Pod, textsOf } from '../base/kube-types.ts';
 import type { PodProtection } from '../cluster/pod-protection.ts';
 import { describeCoverage, describeGaps } from '../cluster/proposal-findings.ts';
-import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload, type Problem } from './facts.ts';
+import { type BoundPod, type ClusterFacts, type Finding, itemsOf, type KnownWorkload, type Problem } from './facts.ts';
 
 const SHOWN_NODES = 3;
 /** More workloads with one cause are one finding. A cluster policy applies to all pods of a failed node. */
 const MAX_LISTED_WORKLOADS = 5;
 
-/** Finds pods with a policy label that are not enforced. */
+/** Finds pods whose policies are not enforced, or not known to be. */
 export function checkPods(facts: ClusterFacts): readonly Finding[] {
   const { pods, unreadablePolicies } = facts;
   // `checkReadable` reports policies that cannot be parsed.
@@ -41,7 +41,9 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
       const subject = isSummary
         ? `${group.length} pods of ${alike.size} workloads, such as ${podsSubject(pod, 1)}`
         : podsSubject(pod, group.length);
-      const message = `policy "${pod.policyName}" is not enforced: ${pod.why}`;
+      const which = pod.policies.length > 1 ? 'a policy' : `policy "${pod.policyName}"`;
+      // Without an agent, the kernel still enforces what it has loaded.
+      const message = `${which} is ${pod.state === 'unknown' ? 'not known to be' : 'not'} enforced: ${pod.why}`;
       return [{ check: 'unbound-pods', severity: 'error', subject, message, repair: repairOf(pod, facts) }];
     });
   });
@@ -58,16 +60,17 @@ function podsSubject(
     : `${count} pods of ${workloadKind} ${namespace}/${workloadName}`;
 }
 
-function repairOf(pod: PodProtection, facts: ClusterFacts): string {
-  const { namespace, policyName, policy, nodeName } = pod;
+function repairOf(pod: BoundPod, facts: ClusterFacts): string {
+  const { namespace, policy, nodeName } = pod;
   if (policy === undefined) return repairWithoutPolicy(pod, facts);
   const { agents } = facts;
   if (agents.ok && !agents.value.some((agent) => nodeOf(agent) === nodeName && isReady(agent)))
     return `kubectl get pods -A -l ${componentSelector('agent')} -o wide`;
-  // If the policy is ready, the cause is specific to the pod.
-  return policy.status?.phase === 'Ready'
+  // If its policies are ready, the cause is specific to the pod.
+  const unready = [policy, ...pod.policies.map((each) => each.policy)].find(({ status }) => status?.phase !== 'Ready');
+  return unready === undefined
     ? `kubectl describe pod ${pod.podName} -n ${namespace}`
-    : `kubectl runtime-enforcer policy show ${policyName} -n ${namespace}`;
+    : `kubectl runtime-enforcer policy show ${unready.metadata.name} -n ${namespace}`;
 }
 
 /** Suggests promoting the proposal of the same name, or else removing the binding. */
