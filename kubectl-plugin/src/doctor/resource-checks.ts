@@ -15,7 +15,14 @@ import { templateOf, templatePolicy } from '../cluster/workloads.ts';
 import { activeCondition, isFinished, labelsOf, ownerOf, type Pod, textsOf } from '../base/kube-types.ts';
 import type { PodProtection } from '../cluster/pod-protection.ts';
 import { describeCoverage, describeGaps } from '../cluster/proposal-findings.ts';
-import { type BoundPod, type ClusterFacts, type Finding, itemsOf, type KnownWorkload, type Problem } from './facts.ts';
+import {
+  type BoundPod,
+  type ClusterFacts,
+  type Finding,
+  itemsOf,
+  type KnownWorkload,
+  type Problem,
+} from './facts.ts';
 
 const SHOWN_NODES = 3;
 /** More workloads with one cause are one finding. A cluster policy applies to all pods of a failed node. */
@@ -67,7 +74,9 @@ function repairOf(pod: BoundPod, facts: ClusterFacts): string {
   if (agents.ok && !agents.value.some((agent) => nodeOf(agent) === nodeName && isReady(agent)))
     return `kubectl get pods -A -l ${componentSelector('agent')} -o wide`;
   // If its policies are ready, the cause is specific to the pod.
-  const unready = [policy, ...pod.policies.map((each) => each.policy)].find(({ status }) => status?.phase !== 'Ready');
+  const unready = [policy, ...pod.policies.map((each) => each.policy)].find(
+    ({ status }) => status?.phase !== 'Ready',
+  );
   return unready === undefined
     ? `kubectl describe pod ${pod.podName} -n ${namespace}`
     : `kubectl runtime-enforcer policy show ${unready.metadata.name} -n ${namespace}`;

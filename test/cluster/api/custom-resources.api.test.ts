@@ -165,7 +165,7 @@ describe('the CRDs', () => {
     ).toContain('must be of type');
   });
 
-  it('known gap: rules that are null are dropped unsaid by the API server, so the container is not named; api/ refuses them', async () => {
+  it('known gap: rules that are null are silently dropped by the API server, so the container is not named; api/ refuses them', async () => {
     const body = {
       apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
       kind: 'WorkloadPolicy',

@@ -13,30 +13,30 @@ import { createBoundPod } from '../../harness/controller/simulated-agents.ts';
 
 const NAME = 'ds-tool';
 const POLL = { timeout: 60_000 };
-let scene: OneAgent;
+let fixture: OneAgent;
 
 beforeAll(async () => {
-  scene = await startOneAgent();
-  const { client } = scene.plane.admin;
+  fixture = await startOneAgent();
+  const { client } = fixture.plane.admin;
   await propose(client, NAMESPACE, NAME);
-  await scene.createPolicy('web');
+  await fixture.createPolicy('web');
   await createBoundPod(client, {
     namespace: NAMESPACE,
     name: 'tool-1',
-    nodeName: scene.agent.nodeName,
+    nodeName: fixture.agent.nodeName,
     policy: 'web',
   });
-  await scene.startController();
+  await fixture.startController();
 });
-afterAll(async () => await scene.stop());
+afterAll(async () => await fixture.stop());
 
 const proposal = async () =>
-  await objectOf(scene.plane.admin.client, WORKLOAD_POLICY_PROPOSALS, NAMESPACE, NAME);
+  await objectOf(fixture.plane.admin.client, WORKLOAD_POLICY_PROPOSALS, NAMESPACE, NAME);
 
 /** Reports an observation, and waits until it is stored. */
 async function observe(path: string, more: Partial<NodeObservation> = {}): Promise<void> {
   const time = new Date().toISOString();
-  scene.agent.observations.put(path, {
+  fixture.agent.observations.put(path, {
     namespace: NAMESPACE,
     proposal: NAME,
     containerName: 'app',
@@ -60,8 +60,8 @@ it('stores commands, and takes the image from the pod if the runtime reports non
     observations: [{ images: ['app'], firstProcess: true }, { images: ['app:2'] }],
     hookCommands: [{ containerName: 'app', commands }],
   });
-  scene.violate({ policy: 'web', pod: 'tool-1', executablePath: '/bin/x', occurrences: 1 });
-  await expect.poll(async () => (await scene.statusNow('web'))?.violations[0]?.image, POLL).toBe('app');
+  fixture.violate({ policy: 'web', pod: 'tool-1', executablePath: '/bin/x', occurrences: 1 });
+  await expect.poll(async () => (await fixture.statusNow('web'))?.violations[0]?.image, POLL).toBe('app');
 });
 
 it('sets foreignRoot only when every agent knows the field', async () => {
@@ -69,13 +69,13 @@ it('sets foreignRoot only when every agent knows the field', async () => {
   await observe('/proc/1/root/usr/bin/systemctl', { foreignRoot: true });
   await observe('/bin/later');
   expect(await proposal()).not.toHaveProperty(field);
-  scene.agent.node = { ...scene.agent.node, features: [FOREIGN_ROOT_FEATURE] };
-  scene.agent.changed();
+  fixture.agent.node = { ...fixture.agent.node, features: [FOREIGN_ROOT_FEATURE] };
+  fixture.agent.changed();
   await expect.poll(proposal, POLL).toHaveProperty(field, 'Allow');
 });
 
 it('lets no agent choose the name of the policy', async () => {
-  const { plane } = scene;
+  const { plane } = fixture;
   const rbac = await chartObjects('agent/rbac.yaml');
   await createAll(plane.admin.client, [
     ...rbac,

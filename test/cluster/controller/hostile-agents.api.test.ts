@@ -11,8 +11,8 @@ import { encodedReport, type HostileWatch } from './hostile-agent.ts';
 import {
   greeting,
   type HostileNames,
-  type HostileScene,
-  createHostileScene,
+  type HostileFixture,
+  createHostileFixture,
   hostileViolation as violation,
   nodeState,
   violationPage as page,
@@ -21,12 +21,12 @@ import {
 const NAMESPACE = 'shop';
 const HUGE = 2n ** 64n - 1n;
 
-let scene: HostileScene;
+let fixture: HostileFixture;
 beforeAll(async () => {
-  scene = await createHostileScene();
+  fixture = await createHostileFixture();
 });
-afterEach(async () => await scene.end());
-afterAll(async () => await scene.stop());
+afterEach(async () => await fixture.end());
+afterAll(async () => await fixture.stop());
 
 async function endless(watch: HostileWatch, message: (count: number) => Buffer): Promise<void> {
   for (let count = 1; watch.isOpen; count++) await watch.send(message(count));
@@ -34,25 +34,25 @@ async function endless(watch: HostileWatch, message: (count: number) => Buffer):
 
 describe('an agent that lies', () => {
   it('about its node is missing, and its reports are ignored', async () => {
-    const names = await scene.against(async (watch, { policy, honestPod }) => {
-      const about = { policy, pod: honestPod, nodeName: scene.honestNode };
-      const node = nodeState(scene.honestNode);
+    const names = await fixture.against(async (watch, { policy, honestPod }) => {
+      const about = { policy, pod: honestPod, nodeName: fixture.honestNode };
+      const node = nodeState(fixture.honestNode);
       await watch.send(encodedReport({ node, violations: page([violation(about, { occurrences: 999 })]) }));
     });
-    await scene.waitForStatus('the report is read', names.policy, ({ nodesWithIssues }) =>
+    await fixture.waitForStatus('the report is read', names.policy, ({ nodesWithIssues }) =>
       (nodesWithIssues.get(names.nodeName)?.message ?? '').includes('reports another node name'),
     );
-    const status = await scene.unharmed(names);
+    const status = await fixture.unharmed(names);
     expect(status.violationCount).toBe(1);
     expect(status.nodesWithIssues.get(names.nodeName)).toMatchObject({ code: 'Missing' });
   });
 
   it("about other tenants' pods, and other nodes', is not accepted", async () => {
-    const names = await scene.against(async (watch, mine) => {
+    const names = await fixture.against(async (watch, mine) => {
       await watch.send(greeting(mine));
       const lies = [
         violation(mine, { podName: mine.honestPod }),
-        violation(mine, { nodeName: scene.honestNode }),
+        violation(mine, { nodeName: fixture.honestNode }),
         violation(mine, { policyName: 'bank/vault' }),
         violation(mine, { policyName: 'no-slash' }),
         ...Array.from({ length: 500 }, (_, at) =>
@@ -63,17 +63,17 @@ describe('an agent that lies', () => {
         encodedReport({ violations: page([...lies, violation(mine, { executablePath: '/bin/last' })]) }),
       );
     });
-    await scene.waitForStatus('the entry after the lies is stored', names.policy, ({ violations }) =>
+    await fixture.waitForStatus('the entry after the lies is stored', names.policy, ({ violations }) =>
       violations.some(({ executablePath }) => executablePath === '/bin/last'),
     );
-    expect((await scene.unharmed(names)).violationCount).toBe(2);
+    expect((await fixture.unharmed(names)).violationCount).toBe(2);
   });
 
   it.each([
     ['of another authority', async () => ({ authority: await foreignAuthority() })],
     ['of another pod', () => Promise.resolve({ certifiedPod: 'agent-0' })],
   ])('with a certificate %s is not read', async (_, more) => {
-    const names = await scene.against(
+    const names = await fixture.against(
       async (watch, mine) => {
         await watch.send(greeting(mine));
         await watch.send(encodedReport({ violations: page([violation(mine)]) }));
@@ -81,12 +81,12 @@ describe('an agent that lies', () => {
       await more(),
     );
     const status = await eventually('it is missing', async () => {
-      const current = await scene.unharmed(names);
+      const current = await fixture.unharmed(names);
       return current.nodesWithIssues.has(names.nodeName) ? current : undefined;
     });
     expect(status.nodesWithIssues.get(names.nodeName)).toMatchObject({ code: 'Missing' });
-    expect(status.violations.every(({ nodeName }) => nodeName === scene.honestNode)).toBe(true);
-    expect(scene.watches()).toBe(0);
+    expect(status.violations.every(({ nodeName }) => nodeName === fixture.honestNode)).toBe(true);
+    expect(fixture.watches()).toBe(0);
   });
 });
 
@@ -179,16 +179,16 @@ const NONSENSE: readonly (readonly [string, (watch: HostileWatch, names: Hostile
 
 describe('an agent that sends', () => {
   it.each(NONSENSE)('%s does not block other agents', async (_, nonsense) => {
-    const names = await scene.against(async (watch, mine) => {
+    const names = await fixture.against(async (watch, mine) => {
       await watch.send(greeting(mine));
       await nonsense(watch, mine);
     });
     // The effect can take some time to appear.
-    for (let round = 0; round < 4; round++) await scene.unharmed(names);
+    for (let round = 0; round < 4; round++) await fixture.unharmed(names);
   });
 
   it('a new incarnation with each page does not stop counting', async () => {
-    const names = await scene.against(async (watch, mine) => {
+    const names = await fixture.against(async (watch, mine) => {
       await watch.send(greeting(mine));
       await endless(watch, (count) => {
         const filled = Array.from({ length: 500 }, (_, at) =>
@@ -198,17 +198,17 @@ describe('an agent that sends', () => {
       });
     });
     for (let round = 0; round < 4; round++) {
-      const { violations } = await scene.countsOn(names);
+      const { violations } = await fixture.countsOn(names);
       expect(violations.length).toBeLessThanOrEqual(MAX_VIOLATION_RECORDS);
     }
   });
 
   it('a gigabyte compressed to a megabyte does not block other agents', async () => {
     const bomb = gzipSync(Buffer.alloc(2 ** 30));
-    const names = await scene.against(async (watch) => await watch.send(bomb, true), {
+    const names = await fixture.against(async (watch) => await watch.send(bomb, true), {
       headers: { 'grpc-encoding': 'gzip' },
     });
-    for (let round = 0; round < 3; round++) await scene.unharmed(names);
+    for (let round = 0; round < 3; round++) await fixture.unharmed(names);
   });
 
   it('a flood of violations stays within the limits and does not block other agents', async () => {
@@ -217,7 +217,7 @@ describe('an agent that sends', () => {
     // A slow machine sends fewer.
     const SEND_FOR_MS = 60_000;
     let sent = 0;
-    const names = await scene.against(async (watch, mine) => {
+    const names = await fixture.against(async (watch, mine) => {
       await watch.send(greeting(mine));
       // The flood lasts until the test ends, so that every check runs during it.
       await endless(watch, (count) => {
@@ -231,19 +231,19 @@ describe('an agent that sends', () => {
     });
     const start = performance.now();
     do {
-      const { violations, violationCount } = await scene.countsOn(names);
+      const { violations, violationCount } = await fixture.countsOn(names);
       expect(violations.length).toBeLessThanOrEqual(MAX_VIOLATION_RECORDS);
       expect(violationCount).toBeLessThanOrEqual(sent);
     } while (sent < FLOOD && performance.now() - start < SEND_FOR_MS);
     console.log(
-      `${sent} violations in ${((performance.now() - start) / 1_000).toFixed(0)} s, ${(await scene.rssMib()).toFixed(0)} MiB`,
+      `${sent} violations in ${((performance.now() - start) / 1_000).toFixed(0)} s, ${(await fixture.rssMib()).toFixed(0)} MiB`,
     );
   });
 
   it('control characters has them stored unchanged, and escaped in Events', async () => {
-    const { client } = scene.plane.admin;
+    const { client } = fixture.plane.admin;
     const WORDS = '\u001b[2J\u202egnp.exe\u0000\n\u2028';
-    const names = await scene.against(async (watch, mine) => {
+    const names = await fixture.against(async (watch, mine) => {
       await watch.send(greeting(mine));
       const words = {
         executablePath: `/bin/${WORDS}`,
@@ -254,8 +254,8 @@ describe('an agent that sends', () => {
       };
       await watch.send(encodedReport({ violations: page([violation(mine, words)]) }));
     });
-    await scene.unharmed(names);
-    const { violations } = await scene.waitForStatus('it is stored', names.policy, (status) =>
+    await fixture.unharmed(names);
+    const { violations } = await fixture.waitForStatus('it is stored', names.policy, (status) =>
       status.violations.some(({ nodeName }) => nodeName === names.nodeName),
     );
     const record = violations.find(({ nodeName }) => nodeName === names.nodeName);
@@ -277,7 +277,7 @@ describe('an agent that sends', () => {
       body: { metadata: { annotations: { [`${ACKNOWLEDGE_ANNOTATION_PREFIX}${record?.id}`]: WORDS } } },
     });
     const [acknowledged] = await eventually('it is acknowledged', async () => {
-      const { acknowledgedViolations } = await scene.statusNow(names.policy);
+      const { acknowledgedViolations } = await fixture.statusNow(names.policy);
       return acknowledgedViolations.length > 0 ? acknowledgedViolations : undefined;
     });
     expect(acknowledged?.reason).toMatch(/^[\x20-\x7e]+$/);

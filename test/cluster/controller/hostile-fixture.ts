@@ -21,7 +21,7 @@ export interface HostileNames {
 }
 
 /** A controller with one permanent honest agent and one hostile agent at a time. */
-export interface HostileScene {
+export interface HostileFixture {
   readonly plane: ControlPlane;
   readonly honestNode: string;
   /** Runs a hostile agent until `end`. */
@@ -48,13 +48,13 @@ export interface HostileScene {
   stop(): Promise<void>;
 }
 
-export async function createHostileScene(): Promise<HostileScene> {
+export async function createHostileFixture(): Promise<HostileFixture> {
   const one = await startOneAgent();
   const { plane, port, agent: honest } = one;
   const { client } = plane.admin;
   const controller = await one.startController();
   let hostile: HostileAgent | undefined;
-  let scenes = 0;
+  let fixtures = 0;
   let reported = 0;
 
   async function statusNow(policy: string): Promise<WorkloadPolicyStatus> {
@@ -89,7 +89,7 @@ export async function createHostileScene(): Promise<HostileScene> {
     plane,
     honestNode: honest.nodeName,
     async against(play, more = {}) {
-      const index = ++scenes;
+      const index = ++fixtures;
       const policy = `web-${index}`;
       await one.createPolicy(policy);
       const [pod, honestPod] = [`${policy}-hostile`, `${policy}-honest`];

@@ -16,11 +16,7 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, objectPath, PODS, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
-import {
-  joinNode,
-  type PretendedKubelets,
-  pretendKubelets,
-} from '../../harness/control-plane/fake-kubelets.ts';
+import { joinNode, type FakeKubelets, startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { type DoctorRunner, createDoctorRunner, findingLine } from '../../harness/plugin/doctor-findings.ts';
@@ -34,7 +30,7 @@ const NODES: Resource = { group: '', version: 'v1', plural: 'nodes' };
 const DAY_MS = 86_400_000;
 let plane: ControlPlane;
 let shell: PluginRunner;
-let kubelets: PretendedKubelets;
+let kubelets: FakeKubelets;
 let metrics: FakeMetrics;
 let webhook: FakeWebhook;
 let doctor: DoctorRunner;
@@ -45,7 +41,7 @@ beforeAll(async () => {
   await plane.startControllers();
   shell = await createPluginRunner(plane, 'default');
   doctor = createDoctorRunner(shell);
-  kubelets = await pretendKubelets(client, ['node-1']);
+  kubelets = await startFakeKubelets(client, ['node-1']);
   metrics = await startFakeMetrics();
   webhook = await startFakeWebhook(metrics.address);
   kubelets.podAddress = metrics.address;

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import type { CertifiedKey } from '@runtime-enforcer/certs/authority';
 import { ALLOWED, parseReview, reviewAnswer } from '@runtime-enforcer/controller/admission/admission-review';
 
-/** The webhook port of pretended controller pods. It allows every request. */
+/** The webhook port of fake controller pods. It allows every request. */
 export interface FakeWebhook {
   readonly port: number;
   /** Requests get no response, as behind a firewall that drops packets. */

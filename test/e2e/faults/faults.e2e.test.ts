@@ -18,7 +18,7 @@ import {
   createOwnCertificates,
   ownCertificateValues,
 } from '../../harness/whole-cluster/own-certificates.ts';
-import { type Person, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
+import { type KubectlUser, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
 import {
   agentCertificate,
@@ -50,8 +50,8 @@ const REQUIRED = { admission: { requireNriPlugin: true } };
 
 const started = useCluster(TENANTS, { hasValidator: true });
 let cluster: WholeCluster;
-let tenant: Person;
-let operator: Person;
+let tenant: KubectlUser;
+let operator: KubectlUser;
 let loop: ForbiddenLoop;
 let before: number;
 let began: number;

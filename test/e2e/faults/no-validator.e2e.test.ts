@@ -12,7 +12,7 @@ import {
 import { install } from '../../harness/whole-cluster/installation.ts';
 import { NODE_FAULTS } from '../../harness/whole-cluster/node-faults.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
-import { type Person, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
+import { type KubectlUser, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
 import { agentMetrics, waitForAgent } from '../../harness/whole-cluster/product-pods.ts';
 import type { WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
@@ -26,8 +26,8 @@ const LOOKED_AT_MS = 8_000;
 
 const started = useCluster(TENANTS);
 let cluster: WholeCluster;
-let tenant: Person;
-let operator: Person;
+let tenant: KubectlUser;
+let operator: KubectlUser;
 
 /** Debian's containerd has no NRI validator, so it starts containers while no agent is connected. */
 beforeAll(async () => {

@@ -10,7 +10,7 @@ import { FORBIDDEN_LOOP_PATHS, startForbiddenLoop } from '../../harness/whole-cl
 import { AGENTS, install } from '../../harness/whole-cluster/installation.ts';
 import { NODE_NAME, STATIC_PODS } from '../../harness/whole-cluster/node-files.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
-import { type Person, STARTS, STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
+import { type KubectlUser, STARTS, STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
 import { agentMetrics, waitForAgent, podsOf } from '../../harness/whole-cluster/product-pods.ts';
 import type { WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
@@ -38,8 +38,8 @@ const LOOKED_AT_MS = 8_000;
 
 const started = useCluster(TENANTS);
 let cluster: WholeCluster;
-let tenant: Person;
-let operator: Person;
+let tenant: KubectlUser;
+let operator: KubectlUser;
 
 beforeAll(async () => {
   ({ cluster, operator, tenant } = started());

@@ -10,7 +10,12 @@ import { NODE_ADDRESS } from '../../harness/whole-cluster/cluster-network.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { AGENTS, helm, RELEASE, writeTestValues } from '../../harness/whole-cluster/installation.ts';
 import { NODE_NAME } from '../../harness/whole-cluster/node-files.ts';
-import { createPerson, type Person, STARTS, STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
+import {
+  createKubectlUser,
+  type KubectlUser,
+  STARTS,
+  STARTS_MS,
+} from '../../harness/whole-cluster/kubectl-user.ts';
 import { agentMetrics, collectorCount, waitForAgent } from '../../harness/whole-cluster/product-pods.ts';
 import type { WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
 import { CAT, SHELL, SLEEP } from '../../harness/whole-cluster/workload.ts';
@@ -22,8 +27,8 @@ const SLOWLY = { timeout: STARTS_MS, interval: 2_000 };
 
 const started = useCluster(TENANTS);
 let cluster: WholeCluster;
-let operator: Person;
-let tenant: Person;
+let operator: KubectlUser;
+let tenant: KubectlUser;
 let doctor: DoctorRunner;
 let certManager: ServerProcess | undefined;
 
@@ -68,7 +73,7 @@ describe('the default certificate mode on a tainted node', () => {
   });
 
   it('names the toleration in an Event on a new agent that waits', async () => {
-    const driver = createPerson(cluster, 'cert-manager');
+    const driver = createKubectlUser(cluster, 'cert-manager');
     await operator.kubectl(`taint node ${NODE_NAME} ${TAINT}`);
     await driver.kubectl(
       'patch daemonset cert-manager-csi-driver -p {"spec":{"template":{"spec":{"tolerations":null}}}}',

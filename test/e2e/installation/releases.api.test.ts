@@ -4,13 +4,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
 import { createHelmRunner, type HelmRunner } from '../../harness/chart/helm-runner.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
-import {
-  joinNode,
-  type PretendedKubelets,
-  pretendKubelets,
-} from '../../harness/control-plane/fake-kubelets.ts';
+import { joinNode, type FakeKubelets, startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts';
 import { AGENTS, CONTROLLERS, NAMESPACE, RELEASE } from '../../harness/whole-cluster/installation.ts';
-import { createPerson, type Person, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
+import { createKubectlUser, type KubectlUser, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
 import { createDoctorRunner } from '../../harness/plugin/doctor-findings.ts';
 import { createPluginRunner, type PluginRunner } from '../../harness/plugin/plugin-runner.ts';
@@ -25,17 +21,17 @@ describe.each([3, 4] as const)('Helm %d', (major) => {
   let plane: ControlPlane;
   let helm: HelmRunner;
   let user: PluginRunner;
-  let operator: Person;
-  let kubelets: PretendedKubelets;
+  let operator: KubectlUser;
+  let kubelets: FakeKubelets;
 
   beforeAll(async () => {
-    // Calls to the webhooks fail at once, because the pretended pods have no addresses.
+    // Calls to the webhooks fail at once, because the fake pods have no addresses.
     plane = await startControlPlane({ apiServerArguments: ['--enable-aggregator-routing=true'] });
     await plane.startControllers();
-    kubelets = await pretendKubelets(plane.admin.client, ['node-1']);
+    kubelets = await startFakeKubelets(plane.admin.client, ['node-1']);
     helm = await createHelmRunner(plane, NAMESPACE, major);
     user = await createPluginRunner(plane, NAMESPACE);
-    operator = createPerson({ user }, NAMESPACE);
+    operator = createKubectlUser({ user }, NAMESPACE);
     await operator.kubectl(`create namespace ${NAMESPACE}`);
   });
   afterAll(async () => {
@@ -97,7 +93,7 @@ describe.each([3, 4] as const)('Helm %d', (major) => {
   });
 
   it('installs the binding of Jobs that kubectl creates from a CronJob', async () => {
-    const tenant = createPerson({ user }, 'default');
+    const tenant = createKubectlUser({ user }, 'default');
     await tenant.kubectl(
       'apply -f -',
       JSON.stringify(createPolicyObject('cronjob-backup', {}, { binding: { autoBind: true } })),

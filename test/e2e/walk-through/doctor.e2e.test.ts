@@ -9,7 +9,7 @@ import type { CommandResult } from '../../harness/plugin/plugin-runner.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { AGENTS, IMAGE_REPOSITORY, install } from '../../harness/whole-cluster/installation.ts';
-import { type Person, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
+import { type KubectlUser, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
 import type { WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
 import { agentPids, waitForAgent } from '../../harness/whole-cluster/product-pods.ts';
@@ -40,8 +40,8 @@ const DEBUGGER_VALUES = {
 
 const started = useCluster(TENANTS);
 let cluster: WholeCluster;
-let tenant: Person;
-let operator: Person;
+let tenant: KubectlUser;
+let operator: KubectlUser;
 let doctor: DoctorRunner;
 
 beforeAll(async () => {

@@ -16,7 +16,7 @@ import { APPLICATIONS } from '../../harness/images/application-clients.ts';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { pageSections, playSection } from '../../harness/whole-cluster/page-player.ts';
-import { STARTS, STARTS_MS, createPerson } from '../../harness/whole-cluster/kubectl-user.ts';
+import { STARTS, STARTS_MS, createKubectlUser } from '../../harness/whole-cluster/kubectl-user.ts';
 import { SHELL, SLEEP } from '../../harness/whole-cluster/workload.ts';
 
 const POLICY = 'namespace-default';
@@ -29,7 +29,7 @@ const WITHIN = { timeout: 120_000, interval: 1_000 };
 /** The last section uninstalls the product. */
 const QUICK_START = (await pageSections('start/quick-start.md')).slice(0, -1);
 const started = useCluster('other');
-const shop = () => createPerson(started().cluster, 'shop');
+const shop = () => createKubectlUser(started().cluster, 'shop');
 
 function pod(name: string, container: object, volumes: readonly object[] = []): string {
   const spec = { terminationGracePeriodSeconds: 0, containers: [{ name, ...container }], volumes };
@@ -50,7 +50,7 @@ it.each(QUICK_START)('quick start: $title', async (section) => {
 });
 
 describe('under the cluster policy of the quick start', () => {
-  const team = () => createPerson(started().cluster, 'team');
+  const team = () => createKubectlUser(started().cluster, 'team');
   /** The tenant has every right in the namespace. kubectl takes flags only before `--`. */
   const asTenant = (args: string) => args.replace(' ', ' --as tenant ');
   const logOf = async (target: string) =>

@@ -10,12 +10,12 @@ import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { install } from '../../harness/whole-cluster/installation.ts';
 import { pageSections, playSection } from '../../harness/whole-cluster/page-player.ts';
-import { type Person, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
+import { type KubectlUser, STARTS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { WEB_REPOSITORY } from '../../harness/whole-cluster/web-images.ts';
 import { CAT, LS, SHELL, SLEEP } from '../../harness/whole-cluster/workload.ts';
 
 const started = useCluster('shop');
-let tenant: Person;
+let tenant: KubectlUser;
 
 beforeAll(async () => {
   ({ tenant } = started());

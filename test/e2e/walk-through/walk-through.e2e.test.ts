@@ -15,7 +15,7 @@ import {
   startForbiddenLoop,
 } from '../../harness/whole-cluster/forbidden-loop.ts';
 import { AGENTS, CONTROLLERS, helm, install, RELEASE } from '../../harness/whole-cluster/installation.ts';
-import { type Person, STARTS, createPerson } from '../../harness/whole-cluster/kubectl-user.ts';
+import { type KubectlUser, STARTS, createKubectlUser } from '../../harness/whole-cluster/kubectl-user.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
 import {
   agentMetrics,
@@ -67,8 +67,8 @@ interface Rules {
 
 const started = useCluster(TENANTS);
 let cluster: WholeCluster;
-let tenant: Person;
-let operator: Person;
+let tenant: KubectlUser;
+let operator: KubectlUser;
 let loop: ForbiddenLoop;
 
 beforeAll(() => {
@@ -296,7 +296,7 @@ if (IS_WHOLE_SUITE) {
   it('accepts a policy copied to another namespace', async () => {
     const found = (await tenant.get('workloadpolicy', LATER)) ?? expect.fail('there is no policy');
     const { apiVersion, kind, spec } = found;
-    const others = createPerson(cluster, 'market');
+    const others = createKubectlUser(cluster, 'market');
     await tenant.kubectl('create namespace market');
     await others.kubectl('apply -f -', JSON.stringify({ apiVersion, kind, metadata: { name: LATER }, spec }));
     await others.kubectl('apply -f -', JSON.stringify(createBarePod('exported', { policy: LATER })));
@@ -334,7 +334,7 @@ if (IS_WHOLE_SUITE) {
     const names = { key: 'kubernetes.io/metadata.name', operator: 'In', values: [TENANTS] };
     await install(cluster, { learning: { namespaceSelector: { matchExpressions: [names] } } });
     await operator.kubectl(`rollout status daemonset/${AGENTS} ${STARTS}`);
-    const quiet = createPerson(cluster, 'quiet');
+    const quiet = createKubectlUser(cluster, 'quiet');
     await quiet.kubectl('apply -f -', deployment('unlearned', CONTAINER));
     await quiet.kubectl(`rollout status deployment/unlearned ${STARTS}`);
     await tenant.kubectl('apply -f -', deployment('learned', CONTAINER));

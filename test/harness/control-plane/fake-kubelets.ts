@@ -11,17 +11,14 @@ const LOOK_MS = 200;
 const HEARTBEAT_MS = 10_000;
 
 /** Nodes on which every pod runs as soon as it is scheduled there, and ends when it is deleted. */
-export interface PretendedKubelets {
+export interface FakeKubelets {
   /** The IP address of pods that start from now on; undefined for none. */
   podAddress: string | undefined;
   stop(): Promise<void>;
 }
 
 /** Reports node and pod statuses as kubelets would. No container runs. */
-export async function pretendKubelets(
-  client: ApiClient,
-  nodes: readonly string[],
-): Promise<PretendedKubelets> {
+export async function startFakeKubelets(client: ApiClient, nodes: readonly string[]): Promise<FakeKubelets> {
   for (const node of nodes) await joinNode(client, node);
   const ended = new AbortController();
   const { signal } = ended;
@@ -121,7 +118,7 @@ function runningStatus(
     })),
     containerStatuses: containers.map((container) => ({
       name: container.name,
-      image: 'pretended',
+      image: 'fake',
       imageID: '',
       restartCount: 0,
       ready: true,

@@ -1,13 +1,13 @@
 import { type ControlPlane, startControlPlane } from '../control-plane/control-plane.ts';
 import { installCustomResources } from '../control-plane/custom-resources.ts';
-import { type PretendedKubelets, pretendKubelets } from '../control-plane/fake-kubelets.ts';
+import { type FakeKubelets, startFakeKubelets } from '../control-plane/fake-kubelets.ts';
 import { type ClusterContents, createClusterContents } from './cluster-contents.ts';
 import { type PluginRunner, createPluginRunner } from './plugin-runner.ts';
 
 /** A cluster with the CRDs, workload controllers and simulated kubelets. */
 export interface WorkloadCluster {
   readonly plane: ControlPlane;
-  readonly kubelets: PretendedKubelets;
+  readonly kubelets: FakeKubelets;
   readonly cluster: ClusterContents;
   readonly shell: PluginRunner;
   stop(): Promise<void>;
@@ -25,7 +25,7 @@ export async function startWorkloadCluster(
     const cluster = await createClusterContents(client, namespace);
     await plane.startControllers();
     const shell = await createPluginRunner(plane, namespace);
-    const kubelets = await pretendKubelets(client, nodes);
+    const kubelets = await startFakeKubelets(client, nodes);
     return {
       plane,
       kubelets,

@@ -1,14 +1,14 @@
 import { afterAll, afterEach, beforeAll } from 'vitest';
 import { noteState } from './diagnosis.ts';
 import { NAMESPACE } from './installation.ts';
-import { type Person, createPerson } from './kubectl-user.ts';
+import { type KubectlUser, createKubectlUser } from './kubectl-user.ts';
 import { startWholeCluster, type WholeCluster, type WholeClusterOptions } from './whole-cluster.ts';
 
 /** The cluster of a test file, with clients for the operator and a tenant. */
 export interface FileCluster {
   readonly cluster: WholeCluster;
-  readonly operator: Person;
-  readonly tenant: Person;
+  readonly operator: KubectlUser;
+  readonly tenant: KubectlUser;
 }
 
 /**
@@ -20,7 +20,11 @@ export function useCluster(tenants: string, options: WholeClusterOptions = {}): 
   let started: FileCluster;
   beforeAll(async () => {
     const cluster = await startWholeCluster(tenants, options);
-    started = { cluster, operator: createPerson(cluster, NAMESPACE), tenant: createPerson(cluster, tenants) };
+    started = {
+      cluster,
+      operator: createKubectlUser(cluster, NAMESPACE),
+      tenant: createKubectlUser(cluster, tenants),
+    };
     await started.tenant.kubectl(`create namespace ${tenants}`);
   });
   afterEach(async ({ task }) => {

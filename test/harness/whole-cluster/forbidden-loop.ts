@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Person, STARTS } from './kubectl-user.ts';
+import { type KubectlUser, STARTS } from './kubectl-user.ts';
 import { TEST_PROGRAMS } from '../images/toolbox.ts';
 import { createBoundPod, CAT, COUNTS, LOOP_PATHS, SHELL } from './workload.ts';
 
@@ -44,7 +44,7 @@ export function createForbiddenLoopPod(name: string, policy: string): string {
 }
 
 /** The counts of a {@link createForbiddenLoopPod} since its container started. */
-export async function loopCounts(tenant: Person, name: string): Promise<LoopCounts> {
+export async function loopCounts(tenant: KubectlUser, name: string): Promise<LoopCounts> {
   for (let tried = 1; ; tried++) {
     const { code, text } = await tenant.exec(`pod/${name}`, SHELL, '-c', READ);
     const [, attempts, passed] = /^(\d+) (\d+)$/m.exec(text) ?? [];
@@ -63,7 +63,7 @@ export interface ForbiddenLoop {
 
 /** Starts such a pod, and waits until it runs. */
 export async function startForbiddenLoop(
-  tenant: Person,
+  tenant: KubectlUser,
   name: string,
   policy: string,
 ): Promise<ForbiddenLoop> {

@@ -20,7 +20,7 @@ export interface ExecResult {
 }
 
 /** A kubectl user. Methods fail the test if a command has an unexpected result. */
-export interface Person {
+export interface KubectlUser {
   /** Runs `kubectl ARGS`, split at single spaces, and returns its output. The command must succeed. */
   kubectl(args: string, input?: string): Promise<string>;
   /** Runs a command that must fail, and returns its error output. */
@@ -40,7 +40,7 @@ export interface Person {
   exec(target: string, ...argv: readonly string[]): Promise<ExecResult>;
 }
 
-export function createPerson({ user }: Pick<WholeCluster, 'user'>, namespace: string): Person {
+export function createKubectlUser({ user }: Pick<WholeCluster, 'user'>, namespace: string): KubectlUser {
   // kubectl accepts no flags before a plugin name or after the arguments of exec.
   const run = async ([command = '', ...args]: readonly string[], input?: string): Promise<CommandResult> =>
     await user.kubectl([command, '-n', namespace, ...args], {

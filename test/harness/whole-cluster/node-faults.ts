@@ -1,7 +1,7 @@
 import { expect } from 'vitest';
 import { eventually } from '../runner/eventually.ts';
 import { AGENTS } from './installation.ts';
-import type { Person } from './kubectl-user.ts';
+import type { KubectlUser } from './kubectl-user.ts';
 import { agentPids } from './product-pods.ts';
 import type { WholeCluster } from './whole-cluster.ts';
 import { LS } from './workload.ts';
@@ -12,8 +12,8 @@ const RECOVERY_MS = 420_000;
 /** Where a fault happens. */
 export interface FaultPlace {
   readonly cluster: WholeCluster;
-  readonly operator: Person;
-  readonly tenant: Person;
+  readonly operator: KubectlUser;
+  readonly tenant: KubectlUser;
   /** An existing pod whose policy allows `ls`. */
   readonly pod: string;
 }

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import { connect } from 'node:tls';
 import { eventually } from '../runner/eventually.ts';
 import { AGENTS } from './installation.ts';
-import { type Person, STARTS, STARTS_MS } from './kubectl-user.ts';
+import { type KubectlUser, STARTS, STARTS_MS } from './kubectl-user.ts';
 import type { WholeCluster } from './whole-cluster.ts';
 
 const AGENT_PROGRAM = '/opt/runtime-enforcer/agent.mjs';
@@ -29,7 +29,7 @@ export async function agentPids({ node }: WholeCluster): Promise<readonly string
 }
 
 /** A component's pods, excluding terminating ones. */
-export async function podsOf(operator: Person, component: string): Promise<readonly ProductPod[]> {
+export async function podsOf(operator: KubectlUser, component: string): Promise<readonly ProductPod[]> {
   const listed = await operator.kubectl(`get pods -l app.kubernetes.io/component=${component} -o json`);
   const { items } = JSON.parse(listed) as { readonly items: readonly ProductPod[] };
   return items.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
@@ -37,7 +37,7 @@ export async function podsOf(operator: Person, component: string): Promise<reado
 
 /** The restart counts of a component's pods, by pod name. */
 export async function restartsOf(
-  operator: Person,
+  operator: KubectlUser,
   component: string,
 ): Promise<Readonly<Record<string, number>>> {
   const pods = await podsOf(operator, component);
@@ -50,7 +50,7 @@ export async function restartsOf(
 }
 
 /** Waits until exactly one agent exists and is ready. */
-export async function waitForAgent(operator: Person): Promise<void> {
+export async function waitForAgent(operator: KubectlUser): Promise<void> {
   await operator.kubectl(`rollout status daemonset/${AGENTS} ${STARTS}`);
   await eventually(
     'the agent is ready',
@@ -66,7 +66,7 @@ export async function waitForAgent(operator: Person): Promise<void> {
 }
 
 /** Scrapes the agent's metrics over TLS, without verifying the certificate. */
-export async function agentMetrics(operator: Person): Promise<string> {
+export async function agentMetrics(operator: KubectlUser): Promise<string> {
   const host = await agentAddress(operator);
   const options = { host, port: AGENT_METRICS_PORT, path: '/metrics', rejectUnauthorized: false };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
@@ -76,7 +76,7 @@ export async function agentMetrics(operator: Person): Promise<string> {
 }
 
 /** The bundled collector's metrics endpoint, as `ADDRESS:PORT`. */
-export async function collectorAddress(operator: Person): Promise<string> {
+export async function collectorAddress(operator: KubectlUser): Promise<string> {
   const [pod] = await podsOf(operator, 'otel-collector');
   if (pod?.status.podIP === undefined) throw new Error('no pod of the collector has an address');
   return `${pod.status.podIP}:${COLLECTOR_METRICS_PORT}`;
@@ -84,7 +84,7 @@ export async function collectorAddress(operator: Person): Promise<string> {
 
 /** The sum of a collector metric over all series with these labels. */
 export async function collectorCount(
-  operator: Person,
+  operator: KubectlUser,
   metric: string,
   labels: Readonly<Record<string, string>>,
 ): Promise<number> {
@@ -97,7 +97,7 @@ export async function collectorCount(
 }
 
 /** The serial number of the agent's serving certificate. */
-export async function agentCertificate(operator: Person): Promise<string> {
+export async function agentCertificate(operator: KubectlUser): Promise<string> {
   const host = await agentAddress(operator);
   return await new Promise((resolve, reject) => {
     const socket = connect({ host, port: AGENT_GRPC_PORT, rejectUnauthorized: false }, () => {
@@ -108,7 +108,7 @@ export async function agentCertificate(operator: Person): Promise<string> {
   });
 }
 
-async function agentAddress(operator: Person): Promise<string> {
+async function agentAddress(operator: KubectlUser): Promise<string> {
   const [pod] = await podsOf(operator, 'agent');
   if (pod?.status.podIP === undefined) throw new Error('no pod of the agent has an address');
   return pod.status.podIP;

@@ -72,7 +72,7 @@ describe('enforcement outlives its agent', { skip: isOwner ? 'the owner runs no 
     strictEqual(counted['denied'], 1);
   });
 
-  it('passes nothing while the owner is killed under a storm', async () => {
+  it('denies every exec while the owner is killed under load', async () => {
     await kernel.stop({ release: false });
     const owner = fork(process.argv[1] ?? '', ['owner']);
     const running = storm(place);

@@ -59,7 +59,7 @@ describe('names of executables', () => {
     }
   }
 
-  it('of every length that is read differently, before and after every other, are held to the byte', async () => {
+  it('of every length that is read differently, before and after every other, are compared byte for byte', async () => {
     // A quarter of the pairs still has every length as a directory and as a file.
     const pairs = NAME_BYTES.flatMap((directory) =>
       NAME_BYTES.map((file) => [directory, file] as const),
@@ -85,7 +85,7 @@ describe('names of executables', () => {
     deepStrictEqual(wrong([...unknown.values()], verdicts.others, 'EPERM'), []);
   });
 
-  it('of each length at every position of a deep path are held to the byte', async () => {
+  it('of each length at every position of a deep path are compared byte for byte', async () => {
     const depth = 6;
     const paths = [8, 9, 16, 17, 255].flatMap((bytes) =>
       Array.from({ length: depth }, (_, position) =>
@@ -103,7 +103,7 @@ describe('names of executables', () => {
     strictEqual(verdicts.others[0], 'EPERM');
   });
 
-  it('that are not UTF-8 are held to the byte, and recorded as they are', async () => {
+  it('that are not UTF-8 are compared byte for byte, and recorded as they are', async () => {
     const names = [
       [0xff],
       [0xc3, 0x28],
