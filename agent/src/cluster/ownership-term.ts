@@ -33,7 +33,7 @@ export const TERM_STOP_MS = 50_000;
 const DAEMON_SET_ANSWER_MS = 1_000;
 
 /** The components that outlive a term of ownership. */
-export interface TermParts {
+export interface OwnerDependencies {
   readonly context: RunContext;
   readonly cluster: ClusterOptions;
   readonly client: ApiClient;
@@ -47,7 +47,7 @@ export interface TermParts {
 }
 
 /** Adopts the previous agent's BPF maps and violation log, and enforces until `agent release` or the end of the term. */
-export async function enforce(term: NodeTerm, parts: TermParts): Promise<void> {
+export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise<void> {
   const { stops, signal } = term;
   const { context, cluster, client, certificates, exporter, daemonSet, node, health } = parts;
   const { options, log, metrics, termination } = context;
@@ -103,7 +103,7 @@ export async function enforce(term: NodeTerm, parts: TermParts): Promise<void> {
   if (mark !== undefined) health.released = describeRelease(mark);
 }
 
-async function openViolationStore({ stops }: NodeTerm, { context, journalDirectory }: TermParts) {
+async function openViolationStore({ stops }: NodeTerm, { context, journalDirectory }: OwnerDependencies) {
   const { log, metrics } = context;
   const store = await openLogStore<NodeViolation>({
     directory: journalDirectory,
@@ -147,7 +147,7 @@ async function shouldRelease(
 }
 
 /** Owns a released node without enforcing, and serves its violation log. Resolves at `agent resume`. */
-export async function waitReleased(term: NodeTerm, mark: ReleaseMark, parts: TermParts): Promise<void> {
+export async function waitReleased(term: NodeTerm, mark: ReleaseMark, parts: OwnerDependencies): Promise<void> {
   const { stops, signal } = term;
   const { context, cluster, certificates, health } = parts;
   const { options, log, metrics } = context;

@@ -14,7 +14,7 @@ import type { probeSupportedNode } from '../node/kernel-side.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
 import { readReleaseMark } from '../node/release-mark.ts';
 import { createOwnDaemonSet } from './daemon-set.ts';
-import { enforce, TERM_STOP_MS, type TermParts, waitReleased } from './ownership-term.ts';
+import { enforce, TERM_STOP_MS, type OwnerDependencies, waitReleased } from './ownership-term.ts';
 import { createNodeHealth } from './node-health.ts';
 import { createOwnershipLoop } from './ownership-loop.ts';
 
@@ -43,7 +43,7 @@ export async function runCluster(
   const certificates = await openCertificates(context, cluster);
   if (certificates === undefined)
     log.warn({}, 'gRPC is disabled by --grpc-mtls-enabled=false: no controller sees this node');
-  let exporter: TermParts['exporter'];
+  let exporter: OwnerDependencies['exporter'];
   if (cluster.otlp !== undefined) {
     const { openExport } = await import('./collector-export.ts');
     exporter = await openExport(context, cluster, cluster.otlp, certificates);
@@ -71,7 +71,7 @@ export async function runCluster(
   }
 
   const node = findFit({ options, log, failures: metrics.failures });
-  const parts: TermParts = {
+  const parts: OwnerDependencies = {
     context,
     cluster,
     client,

@@ -1,7 +1,7 @@
 import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { BoundContainer } from '../base/bound-container.ts';
-import type { OwnKernelError } from './own-kernel.ts';
+import type { SandboxedRuntimeError } from './sandboxed-runtime.ts';
 import type { ImplicitPolicies } from './policy-choice.ts';
 import type { RunningProgram } from './running-programs.ts';
 
@@ -79,7 +79,7 @@ export interface ContainerBinder {
    */
   bind(pod: NriPodSandbox, container: NriContainer): Promise<BindResult>;
   /** Returns an error if the pod is already known to run on a separate kernel. */
-  ownKernel(pod: NriPodSandbox): OwnKernelError | undefined;
+  sandboxError(pod: NriPodSandbox): SandboxedRuntimeError | undefined;
   /**
    * Denies all execs of a refused container until its policy can be enforced; one that is already enforced is
    * not changed. Never rejects or waits for {@link bind}. Resolves with false if the kernel cannot identify the

@@ -6,7 +6,7 @@ import { createContainerLocator, namedPolicy } from './container-locator.ts';
 import type { LocatedContainer, LocatorParts } from './container-locator.ts';
 import type { ContainerSlots } from './container-slots.ts';
 import { transition, UNBOUND, type Choice, type ContainerEvent } from './container-state.ts';
-import { createHandlerKinds, OwnKernelError, NotEnforceableError } from './own-kernel.ts';
+import { createHandlerKinds, SandboxedRuntimeError, NotEnforceableError } from './sandboxed-runtime.ts';
 import { choosePolicies, createImplicitPolicies, releaseChoices } from './policy-choice.ts';
 
 export interface ChangeParts extends LocatorParts {
@@ -54,7 +54,7 @@ export function createContainerChanges(parts: ChangeParts) {
   };
 
   /** Binds a located container to the policies that apply to it now. */
-  const choose = async (found: LocatedContainer, sandbox?: OwnKernelError): Promise<Change> => {
+  const choose = async (found: LocatedContainer, sandbox?: SandboxedRuntimeError): Promise<Change> => {
     const before = written.entries.get(found.containerId);
     const choices = await choosePolicies(table, implicit, found);
     try {
@@ -80,7 +80,7 @@ export function createContainerChanges(parts: ChangeParts) {
     try {
       return (await locator.locate(known, phase)) ?? { ...apply(known, { kind: 'ignored' }), errors: [] };
     } catch (error) {
-      if (!(error instanceof OwnKernelError)) throw error;
+      if (!(error instanceof SandboxedRuntimeError)) throw error;
       // A missing process proves nothing about the handler: a tenant can have it killed before the start.
       if (phase === 'starting' && error.program !== undefined) handlers.note(error.handler, true);
       if (!loggedHandlers.has(error.handler))
@@ -113,7 +113,7 @@ export function createContainerChanges(parts: ChangeParts) {
   };
 }
 
-function errorOf(choice: Choice, { slot }: Entry, sandbox?: OwnKernelError): Error | undefined {
+function errorOf(choice: Choice, { slot }: Entry, sandbox?: SandboxedRuntimeError): Error | undefined {
   if ('problem' in choice) return new PolicyNotReadyError(choice.policy, choice.problem, choice.message);
   // The mode label of the pod does not count: nothing could protect it when the monitor window ends.
   if (choice.mode !== 'protect' || (sandbox === undefined && !needsOverlay(choice, slot))) return undefined;

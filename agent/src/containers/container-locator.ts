@@ -9,7 +9,7 @@ import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { BoundContainer } from '../base/bound-container.ts';
 import { findContainerCgroup, type CgroupTree } from './cgroup-tree.ts';
 import { findRunningProcess, findStartingProcess, hasNoStartingProcess } from './container-process.ts';
-import { OwnKernelError, ownKernelProgram, type HandlerKinds } from './own-kernel.ts';
+import { SandboxedRuntimeError, sandboxProgram, type HandlerKinds } from './sandboxed-runtime.ts';
 import { isOwnPod, type AgentPodIdentity } from './own-pods.ts';
 import { processesBelow, readMountNamespace } from './running-programs.ts';
 
@@ -65,7 +65,7 @@ export function createContainerLocator(
 ) {
   const { native, tree, settings, learning, own, log, countFailure } = parts;
 
-  /** Undefined if the container needs no binding. Rejects with an {@link OwnKernelError} for a separate kernel. */
+  /** Undefined if the container needs no binding. Rejects with an {@link SandboxedRuntimeError} for a separate kernel. */
   const locate = async (
     known: LocatedContainer,
     phase: 'starting' | 'running',
@@ -73,11 +73,11 @@ export function createContainerLocator(
     if ((!learning && !mayHavePolicy(known)) || isOwnPod(known, own)) return undefined;
     const { cgroupsPath = '', handler = '', sandboxPid = 0 } = known.runtime ?? {};
     const isStarting = phase === 'starting';
-    const ownKernel = handlers.ownKernel({
+    const sandboxError = handlers.sandboxError({
       runtimeHandler: handler,
       pid: isStarting ? known.pid : sandboxPid,
     });
-    if (ownKernel !== undefined) throw ownKernel;
+    if (sandboxError !== undefined) throw sandboxError;
     let directory = '';
     try {
       const cgroup = await findContainerCgroup(native, tree, cgroupsPath, known.pid);
@@ -86,15 +86,15 @@ export function createContainerLocator(
         ? findStartingProcess(directory, known.pid)
         : await findRunningProcess(directory, known.pid);
       if (isAgent) return undefined;
-      if (pid === 0 && (await processesBelow(directory)).pids.size === 0) throwIfOwnKernel(handler, known);
+      if (pid === 0 && (await processesBelow(directory)).pids.size === 0) throwIfSandboxed(handler, known);
       if (mountNamespace === 0) countFailure('container_process_unknown');
       else handlers.note(handler, false);
       settings.coverLevels(cgroup.level, cgroup.level + tree.hiddenLevelsMax);
       return { ...known, cgroupId: cgroup.id, cgroupPath: cgroup.path, pid, mountNamespace };
     } catch (error) {
-      if (directory === '') throwIfOwnKernel(handler, known);
+      if (directory === '') throwIfSandboxed(handler, known);
       const isElsewhere = isStarting && hasNoStartingProcess(directory, known.pid);
-      if (isElsewhere && handlers.mayHaveOwnKernel(handler)) throw new OwnKernelError(handler, undefined);
+      if (isElsewhere && handlers.mayBeSandboxed(handler)) throw new SandboxedRuntimeError(handler, undefined);
       throw error;
     }
   };
@@ -120,7 +120,7 @@ export function createContainerLocator(
 }
 
 /** Call only if the cgroup is empty or missing: a tenant can give its own process any name. */
-function throwIfOwnKernel(handler: string, { pid }: LocatedContainer): void {
-  const program = ownKernelProgram(pid);
-  if (program !== undefined) throw new OwnKernelError(handler, program);
+function throwIfSandboxed(handler: string, { pid }: LocatedContainer): void {
+  const program = sandboxProgram(pid);
+  if (program !== undefined) throw new SandboxedRuntimeError(handler, program);
 }

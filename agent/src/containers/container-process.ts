@@ -1,7 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import type { Slot } from './slot-entry.ts';
-import { isProcessPresent } from './own-kernel.ts';
+import { isProcessPresent } from './sandboxed-runtime.ts';
 import { isGone, mountNamespaceFile, processesBelow, readMountNamespace } from './running-programs.ts';
 
 /** Search limit for the first process. crun with the systemd driver creates one child cgroup. */

@@ -290,7 +290,7 @@ describe('kernel binder', () => {
       await table.apply(examplePolicy('web', { app: ['/bin/a'] }, { mode: 'protect' }));
       const { pod, container } = await startSandboxed();
       const reason = 'runtime handler "sandboxed" runs its programs on a kernel of their own (runsc)';
-      expect(binder.ownKernel(pod)?.message).toContain(reason);
+      expect(binder.sandboxError(pod)?.message).toContain(reason);
       await expect(binder.bind(pod, container)).rejects.toThrow(reason);
       expect(binder.container(container.id)).toMatchObject({ state: 'notEnforceable', slot: 0 });
       expect(await binder.refuse(pod, container)).toBe(false);
@@ -323,11 +323,11 @@ describe('kernel binder', () => {
     it('is recognized by its runtime handler if it has no process', async () => {
       const { pod, container } = await startSandboxed();
       const unseen = { ...pod, pid: 0 };
-      expect(binder.ownKernel(unseen)).toBeUndefined();
+      expect(binder.sandboxError(unseen)).toBeUndefined();
       await expect(binder.bind(pod, container)).rejects.toThrow(PolicyNotReadyError);
-      expect(binder.ownKernel(unseen)?.message).toContain('no process of it is on this node');
-      expect(binder.ownKernel({ ...unseen, runtimeHandler: 'other' })).toBeUndefined();
-      expect(binder.ownKernel({ ...unseen, pid: process.pid })).toBeUndefined();
+      expect(binder.sandboxError(unseen)?.message).toContain('no process of it is on this node');
+      expect(binder.sandboxError({ ...unseen, runtimeHandler: 'other' })).toBeUndefined();
+      expect(binder.sandboxError({ ...unseen, pid: process.pid })).toBeUndefined();
     });
 
     it('is not assumed for later containers because one lost its process before the start', async () => {
@@ -336,7 +336,7 @@ describe('kernel binder', () => {
       const pod = { ...example.pod, pid: 0 };
       const killed = { ...example.container, id: 'killed', pid: 0, cgroupsPath: '/none/such' };
       await expect(binder.bind(pod, killed)).rejects.toThrow('no process of it');
-      expect(binder.ownKernel(pod)).toBeUndefined();
+      expect(binder.sandboxError(pod)).toBeUndefined();
       expect((await binder.bindRunning([pod], [example.container])).boundLate).toMatchObject([
         { state: 'enforced' },
       ]);

@@ -6,7 +6,7 @@ import type { Entry } from './container-entries.ts';
 import { describeContainer, namedPolicy } from './container-locator.ts';
 import { isFirstProcessOf } from './container-process.ts';
 import { isOwn, UNBOUND, type Rule } from './container-state.ts';
-import { isProcessPresent } from './own-kernel.ts';
+import { isProcessPresent } from './sandboxed-runtime.ts';
 import { createRunningContainers, isPresent } from './running-containers.ts';
 import { processesBelow, readRunningPrograms } from './running-programs.ts';
 
@@ -73,7 +73,7 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
           throw new Error(`unexpected container state after binding: ${state}`);
         return { state, container: bound };
       }),
-    ownKernel: (pod) => changes.handlers.ownKernel(pod),
+    sandboxError: (pod) => changes.handlers.sandboxError(pod),
     async refuse(pod, container) {
       const located = await changes.locateRefused(describeContainer(pod, container), container);
       // The process may have ended, and its pid may now belong to another container.

@@ -1,4 +1,4 @@
-import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import type { BoundContainer } from '../base/bound-container.ts';
 
 /** The agent's own pod; undefined outside Kubernetes. */
@@ -15,20 +15,12 @@ export function readAgentPod(environment: NodeJS.ProcessEnv): AgentPodIdentity {
   };
 }
 
-/**
- * Runtime Enforcer's own pods are never bound, because a policy could prevent them from starting. Tenants choose
- * labels, so the label counts only in the agent's namespace, where only administrators create pods.
- */
+/** Runtime Enforcer's own pods are never bound, because a policy could prevent them from starting. */
 export function isOwnPod(
   pod: Pick<BoundContainer, 'podUid' | 'namespace' | 'labels'>,
   own: AgentPodIdentity,
 ): boolean {
-  if (own.podUid !== undefined && pod.podUid === own.podUid) return true;
-  return (
-    own.namespace !== undefined &&
-    pod.namespace === own.namespace &&
-    pod.labels.get(PRODUCT_LABEL) === PRODUCT
-  );
+  return pod.podUid === own.podUid || (own.namespace !== undefined && isProductPod(pod, new Set([own.namespace])));
 }
 
 /** An empty variable must not match pods without a uid or namespace. */

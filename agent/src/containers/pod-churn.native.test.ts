@@ -106,11 +106,11 @@ it(`${ROUNDS * AT_A_TIME} containers that come and go leave nothing behind`, asy
     total: () => 1n,
     seen: () => Promise.resolve([]),
     onContainer: (container, total, seen) => {
-      tracker.counts(container, total, seen);
+      tracker.addCounters(container, total, seen);
       learner.counts(seen);
     },
     onRead: (presentIds) => {
-      tracker.counted(presentIds);
+      tracker.endScan(presentIds);
       learner.counted(presentIds);
     },
     onFailure: () => countFailure('reading'),

@@ -18,7 +18,7 @@ import type { AgentStatus } from './agent-status.ts';
 import { createContainerWatch, type PodSource } from './container-watch.ts';
 import { createEnforcementWatch } from './enforcement-watch.ts';
 import type { KernelSide } from './kernel-side.ts';
-import { createOversizedList } from './oversized-list.ts';
+import { createOversizedPods } from './oversized-list.ts';
 import { createPeriodicReading } from './periodic-reading.ts';
 import { createPolicyApplier, type PolicyApplier } from './policy-applier.ts';
 import type { PolicyExistence } from './refusals.ts';
@@ -95,11 +95,11 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     total: (slot) => enforcer.containerTotals(slot).violations,
     seen: () => enforcer.seen(lookup),
     onContainer: (container, total, seen) => {
-      tracker.counts(container, total, seen);
+      tracker.addCounters(container, total, seen);
       learner?.counts(seen);
     },
     onRead: (presentIds) => {
-      tracker.counted(presentIds);
+      tracker.endScan(presentIds);
       learner?.counted(presentIds);
       table.followClock();
     },
@@ -163,7 +163,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     events: { onReconciled, onBoundLate, onRemove: (container) => reading.leave(container) },
   });
   const nodeFiles = { tree, logDirectory: CONTAINER_LOG_DIRECTORY };
-  const oversizedList = createOversizedList({ ...nodeFiles, binder, log, failures });
+  const oversizedList = createOversizedPods({ ...nodeFiles, binder, log, failures });
   const runtimeLabels = createRuntimeLabels();
   const plugin = createNriPlugin({
     socketPath: options.nriSocketPath,
@@ -174,7 +174,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     counters: metrics.nri,
     handlers: {
       ...handlers,
-      connected: () => oversizedList.sent(),
+      connected: () => oversizedList.reset(),
       unsynchronized: () => oversizedList.failed(),
       async synchronize(pods, containers, runtime) {
         runtimeLabels.connected(runtime);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createFakeKernel, fakeContainer, fakeReporting } from '../testing/fake-kernel.ts';
-import { createOversizedList, type OversizedList } from './oversized-list.ts';
+import { createOversizedPods, type OversizedPods } from './oversized-list.ts';
 
 /** One variable holds at most 128 KiB. */
 const VARIABLE_BYTES = 100_000;
@@ -12,13 +12,13 @@ const VARIABLE_BYTES = 100_000;
 let root: string;
 let processes: ChildProcess[];
 let reporting: ReturnType<typeof fakeReporting>;
-let list: OversizedList;
+let list: OversizedPods;
 beforeEach(async () => {
   root = await mkdtemp(join(tmpdir(), 'oversized-list-'));
   processes = [];
   reporting = fakeReporting();
   const { binder } = createFakeKernel();
-  list = createOversizedList({
+  list = createOversizedPods({
     tree: { root },
     logDirectory: join(root, 'log'),
     binder: {
@@ -71,7 +71,7 @@ it('names the pods whose environments are too large for the list', async () => {
   list.failed();
   await list.settled();
   expect(reporting.lines).toHaveLength(1);
-  list.sent();
+  list.reset();
   expect(list.pods).toBe(0);
 });
 

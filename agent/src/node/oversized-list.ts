@@ -19,24 +19,24 @@ const EXAMINE_AGAIN_MS = 30_000;
 const PODS_SHOWN_MAX = 10;
 
 /** Finds the pods whose environment makes the runtime's Synchronize message exceed its size limit. */
-export interface OversizedList {
+export interface OversizedPods {
   /** Call when a connection ends before synchronization. Does not block. */
   failed(): void;
   /** Call after a successful synchronization. */
-  sent(): void;
+  reset(): void;
   readonly pods: number;
   /** At most ten, in descending size. */
   readonly largest: readonly LargePod[];
   settled(): Promise<void>;
 }
 
-export function createOversizedList(parts: {
+export function createOversizedPods(parts: {
   readonly tree: Pick<CgroupTree, 'root'>;
   readonly logDirectory: string;
   readonly binder: Pick<ContainerBinder, 'container'>;
   readonly log: Logger;
   readonly failures: (place: string) => void;
-}): OversizedList {
+}): OversizedPods {
   const { tree, logDirectory, binder, log, failures } = parts;
   let failed = 0;
   let pods: readonly LargePod[] = [];
@@ -88,7 +88,7 @@ export function createOversizedList(parts: {
       examineAt = performance.now() + EXAMINE_AGAIN_MS;
       examining = examine();
     },
-    sent() {
+    reset() {
       failed = 0;
       examineAt = 0;
       pods = [];

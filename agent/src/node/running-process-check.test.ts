@@ -48,7 +48,7 @@ function createFixture() {
     ...reporting,
     pathBytesMax: 4095,
     policy: (name) => (name === 'shop/web' ? POLICY : undefined),
-    tracker: { found: (_container, occurrences) => void found.push(occurrences) },
+    tracker: { addRunning: (_container, occurrences) => void found.push(occurrences) },
     learner: { running: (...args) => void learned.push(args) },
     failures: (place) => void failed.push(place),
   });

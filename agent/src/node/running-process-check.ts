@@ -32,7 +32,7 @@ export interface RunningProcessCheck {
 export function createRunningProcessCheck(parts: {
   binder: Pick<ContainerBinder, 'running'>;
   policy: (namespacedName: string) => WorkloadPolicy | undefined;
-  tracker: Pick<ViolationTracker, 'found'>;
+  tracker: Pick<ViolationTracker, 'addRunning'>;
   learner: Pick<Learner, 'running'> | undefined;
   log: Logger;
   counters: AgentCounters;
@@ -68,7 +68,7 @@ export function createRunningProcessCheck(parts: {
       },
       'container was already running when it was bound',
     );
-    tracker.found(container, occurrences);
+    tracker.addRunning(container, occurrences);
   };
 
   const examineChange = async (container: BoundContainer, previous: WorkloadPolicySpec): Promise<void> => {
@@ -86,7 +86,7 @@ export function createRunningProcessCheck(parts: {
       { ...describe(container), unlistedCount: occurrences.length },
       'container runs programs that its changed policy does not allow; they are reported, not stopped',
     );
-    tracker.found(container, occurrences);
+    tracker.addRunning(container, occurrences);
   };
 
   /** The programs that violate the policy. Their action is `monitor`, because they were not denied. */

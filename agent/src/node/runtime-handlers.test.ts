@@ -8,7 +8,7 @@ import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { PolicyNotReadyError } from '../containers/container-binder.ts';
-import { NotEnforceableError, OwnKernelError } from '../containers/own-kernel.ts';
+import { NotEnforceableError, SandboxedRuntimeError } from '../containers/sandboxed-runtime.ts';
 import { DeadlineExceededError } from '../nri/deadline.ts';
 import { ContainerRefusedError } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
@@ -213,7 +213,7 @@ describe('a container that starts', () => {
 
   it('is counted as unchecked if it is refused for its own kernel and runs anyway', async () => {
     const { kernel, start, counters, lines } = createFixture();
-    kernel.bindErrors.set('main', new OwnKernelError('gvisor', 'runsc'));
+    kernel.bindErrors.set('main', new SandboxedRuntimeError('gvisor', 'runsc'));
     kernel.unidentifiable.add('main');
     await expect(start(pod('protected'))).rejects.toThrow(ContainerRefusedError);
     await expect.poll(() => counters.value('containers_unchecked')).toBe(1);

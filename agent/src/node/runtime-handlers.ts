@@ -12,7 +12,7 @@ import {
   type LateContainer,
   type ReconcileReport,
 } from '../containers/container-binder.ts';
-import { NotEnforceableError } from '../containers/own-kernel.ts';
+import { NotEnforceableError } from '../containers/sandboxed-runtime.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import { DeadlineExceededError } from '../nri/deadline.ts';
 import { ContainerRefusedError, type NriHandlers } from '../nri/handlers.ts';
@@ -249,7 +249,7 @@ export function createRuntimeHandlers(parts: {
       const refusal = setting.isOpen ? undefined : policyRefusal(pod, policyExistence);
       if (refusal !== undefined) throw refuse(pod, container, { refusal, setting });
       const protecting = applied.find(({ mode, isRefusable }) => mode === 'protect' && isRefusable);
-      const error = protecting && !failOpen ? binder.ownKernel(pod) : undefined;
+      const error = protecting && !failOpen ? binder.sandboxError(pod) : undefined;
       if (error !== undefined)
         throw refuse(pod, container, {
           refusal: refusalOf(pod, error, protecting),

@@ -130,7 +130,7 @@ function logPage<T>(
   }));
   const more = found.more || full;
   const sequence = entries.at(-1)?.sequence ?? 0;
-  return { cursor: { incarnation, sequence }, resync, entries, more, refused: 0, refusals: [] };
+  return { cursor: { incarnation, sequence }, resync, entries, more, rejected: 0, rejections: [] };
 }
 
 /** Acknowledges a cursor. Returns false, and does nothing, if it is of another incarnation. */

@@ -7,7 +7,7 @@ import {
   type ContainerBinder,
   type ReboundContainer,
 } from '../containers/container-binder.ts';
-import { OwnKernelError } from '../containers/own-kernel.ts';
+import { SandboxedRuntimeError } from '../containers/sandboxed-runtime.ts';
 import { createImplicitPolicies } from '../containers/policy-choice.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent, KernelEnforcer, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
@@ -152,8 +152,8 @@ export function createFakeKernel(): FakeKernel {
         if (bound.state === 'waiting' || bound.state === 'refused') throw notReady(bound.policy ?? '');
         return { state: bound.state, container: bound };
       },
-      ownKernel: ({ runtimeHandler }) =>
-        runtimeHandler === 'gvisor' ? new OwnKernelError(runtimeHandler, 'runsc') : undefined,
+      sandboxError: ({ runtimeHandler }) =>
+        runtimeHandler === 'gvisor' ? new SandboxedRuntimeError(runtimeHandler, 'runsc') : undefined,
       refuse(pod, container) {
         const isIdentified = !fake.unidentifiable.has(container.name);
         const bound = put(pod, container);

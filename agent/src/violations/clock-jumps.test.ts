@@ -52,14 +52,14 @@ it.each([
 ])('setting the wall clock %s does not change the grace period of an ended container', (_, jumpMs) => {
   const { tracker, ended, happen, written, pass, setWall } = createTrackerWithClocks();
   happen('/bin/a');
-  tracker.counted(new Set());
+  tracker.endScan(new Set());
   setWall(jumpMs);
-  tracker.counted(new Set());
+  tracker.endScan(new Set());
   expect(ended).toEqual([]);
   happen('/bin/b');
   expect(written.map(({ executablePath }) => executablePath)).toEqual(['/bin/a', '/bin/b']);
   pass(16_000);
-  tracker.counted(new Set());
+  tracker.endScan(new Set());
   expect(ended).toEqual([CONTAINER.containerId]);
 });
 
@@ -68,8 +68,8 @@ it.each([-20 * YEAR_MS, -1, 1, 20 * YEAR_MS])(
   (jumpMs) => {
     const { tracker, happen, written, pass, setWall, bootMs } = createTrackerWithClocks();
     happen('/bin/a');
-    tracker.counts(CONTAINER, 1n, []);
-    tracker.counted(HERE);
+    tracker.addCounters(CONTAINER, 1n, []);
+    tracker.endScan(HERE);
     setWall(jumpMs);
     pass(2_000);
     for (const [total, count] of [
@@ -77,10 +77,10 @@ it.each([-20 * YEAR_MS, -1, 1, 20 * YEAR_MS])(
       [9n, 9n],
     ] as const) {
       const at = bootMs();
-      tracker.counts(CONTAINER, total, [
+      tracker.addCounters(CONTAINER, total, [
         fakeSeen(CONTAINER, '/bin/a', count, { firstMs: at - 100, lastMs: at }),
       ]);
-      tracker.counted(HERE);
+      tracker.endScan(HERE);
       pass(5_000);
     }
     const last = written.at(-1);

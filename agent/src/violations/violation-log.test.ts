@@ -37,13 +37,13 @@ function node(log: KeptLog<NodeViolation>) {
   });
   tracker.recover(violations.recovered());
   const read = (total: bigint, seen: readonly SeenEntry[] = []): void => {
-    tracker.counts(CONTAINER, total, seen);
-    tracker.counted(new Set([CONTAINER.containerId]));
+    tracker.addCounters(CONTAINER, total, seen);
+    tracker.endScan(new Set([CONTAINER.containerId]));
   };
   const leave = (): void => {
-    tracker.counted(new Set());
+    tracker.endScan(new Set());
     timeMs += 20_000;
-    tracker.counted(new Set());
+    tracker.endScan(new Set());
   };
   return { tracker, violations, reported, read, leave };
 }
@@ -144,7 +144,7 @@ describe('the next agent', () => {
     const second = await open();
     const { tracker } = node(second.log);
     expect(second.log.size.keys).toBe(1);
-    tracker.counted(new Set(['another']));
+    tracker.endScan(new Set(['another']));
     expect(second.log.size.keys).toBe(0);
     await second.stop(1_000);
   });

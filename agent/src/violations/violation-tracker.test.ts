@@ -25,9 +25,9 @@ function createTrackerWithLines(recovered: readonly NodeViolation[] = []) {
     for (const container of containers) {
       const isOfIt = ({ slot, generation }: SeenEntry): boolean =>
         slot === container.slot && generation === container.generation;
-      tracker.counts(container, total, seen.filter(isOfIt));
+      tracker.addCounters(container, total, seen.filter(isOfIt));
     }
-    tracker.counted(new Set(containers.map(({ containerId }) => containerId)));
+    tracker.endScan(new Set(containers.map(({ containerId }) => containerId)));
   };
   /** The latest line of each kind, as the reader of the file sees it. */
   const latest = (): Map<string, number> =>
@@ -271,7 +271,7 @@ describe('programs found running', () => {
       origin: 'snapshot',
       timeMs: 5,
     } as const;
-    tracker.found(CONTAINER, [found, found]);
+    tracker.addRunning(CONTAINER, [found, found]);
     expect(written).toHaveLength(1);
     expect(written[0]).toMatchObject({ occurrences: 1, origin: 'snapshot' });
     counts(1n);
@@ -285,8 +285,8 @@ it('counts the violations of each policy of a container apart, also after a rest
   const first = createTrackerWithLines();
   first.tracker.events([event('own', '/usr/bin/id'), fakeEvent(further, { key: fakeKey('all') })]);
   const next = createTrackerWithLines(first.written);
-  next.tracker.counts(CONTAINER, 2n, [fakeSeen(CONTAINER, 'own', 2n)]);
-  next.tracker.counts(further, 5n, [fakeSeen(further, 'all', 5n)]);
+  next.tracker.addCounters(CONTAINER, 2n, [fakeSeen(CONTAINER, 'own', 2n)]);
+  next.tracker.addCounters(further, 5n, [fakeSeen(further, 'all', 5n)]);
   expect(next.written.map(({ policyName, occurrences }) => [policyName, occurrences])).toEqual([
     ['web', 2],
     ['all', 5],

@@ -27,15 +27,15 @@ interface Tracked {
 export interface ViolationTracker {
   events(events: readonly ExecEvent[]): void;
   /** Adds programs that were running when their container was bound, and that its policy does not allow. */
-  found(container: BoundContainer, occurrences: readonly Occurrence[]): void;
+  addRunning(container: BoundContainer, occurrences: readonly Occurrence[]): void;
   /**
    * Adds a reading of the kernel's counters of one container.
    * @param total violations of the container in its current slot, read before `seen`
    * @param seen the counters that changed
    */
-  counts(container: BoundContainer, total: bigint, seen: readonly SeenEntry[]): void;
+  addCounters(container: BoundContainer, total: bigint, seen: readonly SeenEntry[]): void;
   /** Ends a reading. Containers that are not in `presentIds` have ended. */
-  counted(presentIds: ReadonlySet<string>): void;
+  endScan(presentIds: ReadonlySet<string>): void;
   /** Continues violations of the previous agent. To be called before the first event. */
   recover(violations: Iterable<NodeViolation>): void;
 }
@@ -104,13 +104,13 @@ export function createViolationTracker(options: {
       }
       for (const known of changed) flush(known);
     },
-    found(container, occurrences) {
+    addRunning(container, occurrences) {
       if (occurrences.length === 0) return;
       const known = track(container);
       for (const occurrence of occurrences) known.violations.found(occurrence);
       flush(known);
     },
-    counts(container, total, seen) {
+    addCounters(container, total, seen) {
       const { containerId, slot, generation, policy = '' } = container;
       if (total === 0n && tracked.get(containerId)?.byPolicy.has(policy) !== true) return;
       const known = track(container);
@@ -127,7 +127,7 @@ export function createViolationTracker(options: {
       );
       flush(known);
     },
-    counted(presentIds) {
+    endScan(presentIds) {
       for (const [containerId, known] of tracked) {
         if (presentIds.has(containerId)) {
           known.endedAtMs = undefined;

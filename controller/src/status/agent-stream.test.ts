@@ -22,8 +22,8 @@ const page = (incarnation: string) => ({
   entries,
   resync: true,
   more: true,
-  refused: 0,
-  refusals: [],
+  rejected: 0,
+  rejections: [],
 });
 
 /** A watch that yields full pages, and the number of pages read. */

@@ -86,8 +86,8 @@ export function createFakeAgent(nodeName: string): FakeAgent {
               resync: isOther,
               entries: page,
               more: false,
-              refused: 0,
-              refusals: [],
+              rejected: 0,
+              rejections: [],
             },
           }),
           ...(observedNow.length > 0 && {
@@ -96,8 +96,8 @@ export function createFakeAgent(nodeName: string): FakeAgent {
               resync: observed === 0,
               entries: observedNow,
               more: false,
-              refused: 0,
-              refusals: [],
+              rejected: 0,
+              rejections: [],
             },
           }),
         };

@@ -37,7 +37,7 @@ const reports =
     for (const sequence of sequences) {
       const cursor = { incarnation: 'one', sequence };
       stream.write({
-        violations: { cursor, resync: false, entries: [], more: false, refused: 0, refusals: [] },
+        violations: { cursor, resync: false, entries: [], more: false, rejected: 0, rejections: [] },
       } satisfies NodeReport);
     }
   };

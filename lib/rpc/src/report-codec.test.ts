@@ -58,7 +58,7 @@ const violation: fc.Arbitrary<ReportedViolation> = fc.record(
 );
 const cursor = { incarnation: 'one', sequence: 7 };
 const page = (entries: readonly { sequence: number; value: ReportedViolation; previousCount: number }[]) => ({
-  violations: { cursor, resync: true, entries, more: false, refused: 0, refusals: [] },
+  violations: { cursor, resync: true, entries, more: false, rejected: 0, rejections: [] },
 });
 const example: ReportedViolation = {
   namespace: 'shop',
@@ -174,7 +174,7 @@ describe('reportCodec', () => {
       { sequence: 2, value: example, previousCount: 0 },
     ];
     const { violations } = reportCodec.decode(reportCodec.encode(page(entries)));
-    expect(violations).toMatchObject({ refused: 1, refusals: [expect.stringMatching(reason)] });
+    expect(violations).toMatchObject({ rejected: 1, rejections: [expect.stringMatching(reason)] });
     expect(violations?.entries.map(({ sequence }) => sequence)).toEqual([2]);
     expect(violations?.cursor).toEqual(cursor);
   });
@@ -186,8 +186,8 @@ describe('reportCodec', () => {
     for (const sequence of [2n ** 53n, 2n ** 63n, 2n ** 64n - 1n]) {
       const bytes = plain.encode({ violations: { cursor, entries: [entryAt(sequence)] } });
       expect(reportCodec.decode(bytes).violations).toMatchObject({
-        refused: 1,
-        refusals: [expect.stringContaining(`sequence: ${sequence} is out of range`)],
+        rejected: 1,
+        rejections: [expect.stringContaining(`sequence: ${sequence} is out of range`)],
       });
     }
   });

@@ -48,7 +48,7 @@ type WirePage<Entry> = Omit<WireViolationPage, 'entries'> & { readonly entries: 
 /** Longest text in the state of a node. */
 const MAX_NODE_TEXT_CHARACTERS = 1024;
 /** Rejected entries of a page whose error is kept. */
-const MAX_REFUSALS = 5;
+const MAX_REJECTIONS = 5;
 
 const MESSAGE = 'runtimeenforcer.agent.v1.Report';
 /** Number of the policies' page in a report, and of an entry in that page. */
@@ -227,14 +227,14 @@ function pageFromWire<T, E>(
   entryFromWire: (entry: E) => Parsed<ReportedEntry<T>>,
 ): ReportedPage<T> {
   const accepted: ReportedEntry<T>[] = [];
-  const refusals: string[] = [];
-  let refused = 0;
+  const rejections: string[] = [];
+  let rejected = 0;
   for (const entry of entries) {
     const parsed = entryFromWire(entry);
     if (parsed.ok) accepted.push(parsed.value);
-    else if (++refused <= MAX_REFUSALS) refusals.push(parsed.errors.map(formatFieldError).join('; '));
+    else if (++rejected <= MAX_REJECTIONS) rejections.push(parsed.errors.map(formatFieldError).join('; '));
   }
-  return { cursor: cursorFromWire(cursor), resync, entries: accepted, more, refused, refusals };
+  return { cursor: cursorFromWire(cursor), resync, entries: accepted, more, rejected, rejections };
 }
 
 function violationEntryFromWire(entry: WireViolationEntry): Parsed<ReportedEntry<ReportedViolation>> {
@@ -262,11 +262,11 @@ function entryOf<T>(
     const message = `the previous entry counted ${previousCount}, and this one counts ${countOf(value)}`;
     return invalid('previous', message, 'a count that does not decrease');
   }
-  const place = Number(sequence);
+  const number = Number(sequence);
   // The API server would reject a status with this number, and with it the entries of all other agents.
-  if (!Number.isSafeInteger(place))
+  if (!Number.isSafeInteger(number))
     return invalid('sequence', `${sequence} is out of range`, 'a sequence number');
-  return { ok: true, value: { sequence: place, value, previousCount } };
+  return { ok: true, value: { sequence: number, value, previousCount } };
 }
 
 function invalid(field: string, message: string, expected: string): Parsed<never> {

@@ -68,9 +68,9 @@ export interface ReportedPage<T> {
   readonly entries: readonly ReportedEntry<T>[];
   readonly more: boolean;
   /** Number of entries that failed validation. A correct agent sends none. */
-  readonly refused: number;
+  readonly rejected: number;
   /** The first validation errors. */
-  readonly refusals: readonly string[];
+  readonly rejections: readonly string[];
 }
 
 export interface ReportedPolicies {

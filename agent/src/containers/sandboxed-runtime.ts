@@ -4,7 +4,7 @@ import { basename } from 'node:path';
 import type { NriPodSandbox } from '../nri/messages.ts';
 
 /** Host processes of containers with a separate kernel: gVisor, and Kata's VMMs and shim. */
-const OWN_KERNEL_PROGRAMS =
+const SANDBOX_PROGRAMS =
   /^(?:runsc|runsc-sandbox|qemu-kvm|qemu-system-[\w-]+|cloud-hypervisor|firecracker|stratovirt|acrn-dm|containerd-shim-kata-v2)$/;
 const MARKS = /^\/memfd:| \(deleted\)$/g;
 const HANDLERS_MAX = 256;
@@ -22,8 +22,8 @@ export class NotEnforceableError extends Error {
 }
 
 /** Programs of the container run on a kernel of their own, where nothing can be checked. */
-export class OwnKernelError extends NotEnforceableError {
-  override readonly name = 'OwnKernelError';
+export class SandboxedRuntimeError extends NotEnforceableError {
+  override readonly name = 'SandboxedRuntimeError';
   /** The runtime handler of the pod; empty for the runtime's default. */
   readonly handler: string;
   readonly program: string | undefined;
@@ -40,7 +40,7 @@ export class OwnKernelError extends NotEnforceableError {
 }
 
 /** The process's name if it is one of those programs. Synchronous: the runtime waits, and /proc is in memory. */
-export function ownKernelProgram(pid: number): string | undefined {
+export function sandboxProgram(pid: number): string | undefined {
   if (pid <= 0) return undefined;
   const names = [
     () => readlinkSync(`/proc/${pid}/exe`).replaceAll(MARKS, ''),
@@ -49,7 +49,7 @@ export function ownKernelProgram(pid: number): string | undefined {
   for (const read of names) {
     try {
       const name = basename(read());
-      if (OWN_KERNEL_PROGRAMS.test(name)) return name;
+      if (SANDBOX_PROGRAMS.test(name)) return name;
     } catch {
       // The process has ended, or is a kernel thread.
     }
@@ -60,24 +60,24 @@ export function ownKernelProgram(pid: number): string | undefined {
 /** Classifies runtime handlers by their containers, because handler names are arbitrary. */
 export interface HandlerKinds {
   /** Decides by the sandbox process if it is visible, otherwise by the handler's earlier containers. */
-  ownKernel(pod: Pick<NriPodSandbox, 'runtimeHandler' | 'pid'>): OwnKernelError | undefined;
+  sandboxError(pod: Pick<NriPodSandbox, 'runtimeHandler' | 'pid'>): SandboxedRuntimeError | undefined;
   /** Whether a container without any process may be one with a kernel of its own. */
-  mayHaveOwnKernel(handler: string): boolean;
-  note(handler: string, hasOwnKernel: boolean): void;
+  mayBeSandboxed(handler: string): boolean;
+  note(handler: string, isSandboxed: boolean): void;
 }
 
 export function createHandlerKinds(): HandlerKinds {
   const kinds = new Map<string, boolean>();
   return {
-    ownKernel({ runtimeHandler, pid }) {
-      const program = ownKernelProgram(pid);
-      if (program !== undefined) return new OwnKernelError(runtimeHandler, program);
+    sandboxError({ runtimeHandler, pid }) {
+      const program = sandboxProgram(pid);
+      if (program !== undefined) return new SandboxedRuntimeError(runtimeHandler, program);
       const isKnown = !isProcessPresent(pid) && kinds.get(runtimeHandler) === true;
-      return isKnown ? new OwnKernelError(runtimeHandler, undefined) : undefined;
+      return isKnown ? new SandboxedRuntimeError(runtimeHandler, undefined) : undefined;
     },
-    mayHaveOwnKernel: (handler) => kinds.get(handler) !== false,
-    note(handler, hasOwnKernel) {
-      if (kinds.size < HANDLERS_MAX || kinds.has(handler)) kinds.set(handler, hasOwnKernel);
+    mayBeSandboxed: (handler) => kinds.get(handler) !== false,
+    note(handler, isSandboxed) {
+      if (kinds.size < HANDLERS_MAX || kinds.has(handler)) kinds.set(handler, isSandboxed);
     },
   };
 }
