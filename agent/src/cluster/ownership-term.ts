@@ -147,7 +147,11 @@ async function shouldRelease(
 }
 
 /** Owns a released node without enforcing, and serves its violation log. Resolves at `agent resume`. */
-export async function waitReleased(term: NodeTerm, mark: ReleaseMark, parts: OwnerDependencies): Promise<void> {
+export async function waitReleased(
+  term: NodeTerm,
+  mark: ReleaseMark,
+  parts: OwnerDependencies,
+): Promise<void> {
   const { stops, signal } = term;
   const { context, cluster, certificates, health } = parts;
   const { options, log, metrics } = context;

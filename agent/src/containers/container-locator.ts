@@ -94,7 +94,8 @@ export function createContainerLocator(
     } catch (error) {
       if (directory === '') throwIfSandboxed(handler, known);
       const isElsewhere = isStarting && hasNoStartingProcess(directory, known.pid);
-      if (isElsewhere && handlers.mayBeSandboxed(handler)) throw new SandboxedRuntimeError(handler, undefined);
+      if (isElsewhere && handlers.mayBeSandboxed(handler))
+        throw new SandboxedRuntimeError(handler, undefined);
       throw error;
     }
   };

@@ -226,6 +226,13 @@ describe('policies for all pods', () => {
     expect(next.enforced(example)).toEqual(['/all']);
   });
 
+  it('report a running container as bound late although its own policy is missing', async () => {
+    const agent = await createAgent();
+    await agent.apply(ALL);
+    const one = [{}];
+    expect(await agent.reconcile(await start('app', WEB))).toMatchObject({ boundLate: one, waiting: one });
+  });
+
   it('apply once, beside the default and without the mode label, to a pod that names one', async () => {
     const agent = await createAgent();
     const example = await start('app', { [POLICY_LABEL]: 'all', [MODE_LABEL]: 'monitor' });

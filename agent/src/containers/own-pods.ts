@@ -20,7 +20,9 @@ export function isOwnPod(
   pod: Pick<BoundContainer, 'podUid' | 'namespace' | 'labels'>,
   own: AgentPodIdentity,
 ): boolean {
-  return pod.podUid === own.podUid || (own.namespace !== undefined && isProductPod(pod, new Set([own.namespace])));
+  return (
+    pod.podUid === own.podUid || (own.namespace !== undefined && isProductPod(pod, new Set([own.namespace])))
+  );
 }
 
 /** An empty variable must not match pods without a uid or namespace. */

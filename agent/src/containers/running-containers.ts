@@ -111,7 +111,8 @@ export function createRunningContainers(
           const error = change.errors.find((each) => each instanceof PolicyNotReadyError);
           if (state === 'waiting' && error !== undefined) waiting.push({ container: bound, error });
           else if (outcome === 'kept' || state === 'refused') kept++;
-          else if (outcome === 'late') boundLate.push(bound);
+          // A waiting container is checked by its other policies from now on.
+          if (outcome === 'late' && state !== 'refused') boundLate.push(bound);
           if (outcome !== 'kept' && state === 'notEnforceable') notEnforceable.push(bound);
         } catch (error) {
           failed.push({

@@ -163,7 +163,8 @@ export function createAgentStream(options: AgentStreamOptions): AgentStream {
       acknowledged[part] = 0;
     }
     const cursor = stored[part];
-    if (page.rejected > 0) intake.rejected(nodeName, 'Malformed', page.rejected, { reasons: page.rejections });
+    if (page.rejected > 0)
+      intake.rejected(nodeName, 'Malformed', page.rejected, { reasons: page.rejections });
     const readAtMs = performance.now();
     for (const { sequence, value, previousCount } of page.entries) {
       const release = countPending(cursor.read(sequence));
