@@ -103,6 +103,14 @@ describe('runProgram', () => {
     await visit(ROOT, '');
   });
 
+  it('begins its help with the first step, and groups the commands by task', async () => {
+    expect((await runLine('--help')).output).toMatch(
+      /protect cluster\n.*\nProtect without learning:\n +protect .*\nTroubleshoot:\n.*\nOther commands:\n/s,
+    );
+    const names = ROOT.subcommands?.map(({ name }) => name);
+    expect(names).toEqual(expect.arrayContaining(Object.values(ROOT.groups ?? {}).flat()));
+  });
+
   it('treats "help" as a command, except as an operand', async () => {
     const asked = await runLine('policy allow --help');
     for (const line of ['help policy allow', 'policy help allow'])

@@ -21,7 +21,7 @@ export async function runProgram(
 ): Promise<ExitCode> {
   let exitCode: ExitCode = EXIT_OK;
   const program = new Command(root.name)
-    .description(`${root.summary}.`)
+    .description(describe(root))
     .version(PRODUCT_VERSION, '-v, --version', 'print the version of the plugin')
     .helpOption('-h, --help', 'print help')
     .helpCommand(false)
@@ -30,13 +30,22 @@ export async function runProgram(
     .configureOutput({ writeOut: terminal.write, writeErr: () => undefined })
     .addHelpText('after', FOOTER);
   for (const flag of KUBE_FLAGS) program.addOption(createOption(flag).hideHelp(!flag.flags.startsWith('-n')));
-  for (const spec of root.subcommands ?? []) add(program, spec);
+  const remaining = new Map(root.subcommands?.map((spec) => [spec.name, spec]));
+  for (const [heading, names] of Object.entries(root.groups ?? {})) {
+    program.commandsGroup(`${heading}:`);
+    for (const spec of names.flatMap((name) => remaining.get(name) ?? [])) {
+      add(program, spec);
+      remaining.delete(spec.name);
+    }
+  }
+  program.commandsGroup('Other commands:');
+  for (const spec of remaining.values()) add(program, spec);
 
   function add(parent: Command, spec: CommandSpec): void {
     const command = parent
       .command(spec.name)
       .summary(spec.summary)
-      .description([`${spec.summary}.`, ...(spec.details === undefined ? [] : [spec.details])].join('\n\n'))
+      .description(describe(spec))
       .helpCommand(false);
     for (const subcommand of spec.subcommands ?? []) add(command, subcommand);
     // Defining the options of every command would slow down each start.
@@ -77,6 +86,10 @@ export function createOption({ flags, help, repeated = false }: OptionSpec): Opt
   return repeated
     ? option.argParser((value: string, before: readonly string[] | undefined) => [...(before ?? []), value])
     : option;
+}
+
+function describe({ summary, details }: CommandSpec): string {
+  return details === undefined ? `${summary}.` : `${summary}.\n\n${details}`;
 }
 
 function argumentOf({ name, optional = false, repeated = false }: OperandSpec): string {

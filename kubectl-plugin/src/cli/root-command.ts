@@ -1,3 +1,4 @@
+import { STATES } from '../output/workload-row.ts';
 import type { CommandSpec } from './command-spec.ts';
 import { IMAGE_COMMANDS } from './image-commands.ts';
 import {
@@ -22,6 +23,14 @@ const WAIT: readonly OptionSpec[] = [
 export const ROOT: CommandSpec = {
   name: 'kubectl runtime-enforcer',
   summary: 'Decide which executables the containers of a cluster may start',
+  details: 'The first step reports every program that is not from its image, and denies nothing:\n  kubectl runtime-enforcer protect cluster',
+  groups: {
+    'Protect without learning': ['protect', 'unprotect'],
+    'See what is protected': ['status', 'workloads', 'violations', 'ui'],
+    'Give a workload its own allow-list': ['proposal', 'promote', 'bind', 'unbind', 'policy'],
+    'Work with images and files': ['generate', 'check', 'simulate', 'test'],
+    Troubleshoot: ['explain', 'doctor'],
+  },
   subcommands: [
     ...PROTECT_COMMANDS,
     ...DEFAULT_POLICY_COMMANDS,
@@ -138,6 +147,29 @@ export const ROOT: CommandSpec = {
       ],
       examples: [['status --pods -n shop', 'List the pods that have a policy']],
       load: async () => (await import('../commands/status.ts')).status,
+    },
+    {
+      name: 'workloads',
+      summary: 'List every workload with its state, policies, violations and next step',
+      details: 'The least protected come first. The next step is a command of this plugin.',
+      options: [
+        {
+          flags: '--state <state>',
+          help: `list only these states, separated by commas: ${STATES.join(', ')}`,
+          repeated: true,
+          completes: STATES,
+        },
+        { flags: '--policy <policy>', help: 'list only those that use this policy', completes: 'policies' },
+        { flags: '--with-violations', help: 'list only those with active violations' },
+        ALL_NAMESPACES,
+        outputOption('table', 'wide', 'json', 'yaml', 'csv', 'jsonpath=TEMPLATE'),
+        NO_HEADERS,
+      ],
+      examples: [
+        ['workloads -A --state withoutPolicy,learning', 'List what has no policy'],
+        ['workloads -A -o csv > workloads.csv', 'Write a table for a spreadsheet'],
+      ],
+      load: async () => (await import('../commands/workloads.ts')).workloads,
     },
     {
       name: 'doctor',

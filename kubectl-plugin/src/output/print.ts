@@ -56,13 +56,13 @@ export type OutputFormat = DataFormat | Readonly<{ kind: 'table'; wide: boolean 
 const OUTPUT_FORMATS = ['table', 'wide', 'json', 'yaml', 'name', 'jsonpath'] as const;
 const JSON_PATH = 'jsonpath=';
 
-/** Parses `-o`. Throws a UsageError unless the value is one of `formats`. */
+/** Parses `-o`. Throws a UsageError unless the value is one of `formats`. The caller handles `csv` first. */
 export function parseOutputFormat(
   text = 'table',
-  formats: readonly (typeof OUTPUT_FORMATS)[number][] = OUTPUT_FORMATS,
+  formats: readonly ((typeof OUTPUT_FORMATS)[number] | 'csv')[] = OUTPUT_FORMATS,
 ): OutputFormat {
   const kind = formats.find((format) => format === (text.startsWith(JSON_PATH) ? 'jsonpath' : text));
-  if (kind === undefined) {
+  if (kind === undefined || kind === 'csv') {
     const expected = `"${formats.slice(0, -1).join('", "')}" or "${formats.at(-1) ?? ''}"`;
     throw new UsageError(`invalid output ${quote(text)}, expected ${expected}`);
   }

@@ -81,6 +81,7 @@ describe('the documented sessions', () => {
     await enforcer('bind deployment/web web --yes --wait');
     await violated('web', 'web', '/usr/bin/id', 'protect');
     await enforcer('violations -o wide');
+    await enforcer('workloads');
     await enforcer('policy show web');
     await createShopImage(directory, '1.0');
     await writeFile(join(directory, 'job.yaml'), JOB);

@@ -1,4 +1,6 @@
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { statusOf } from '@runtime-enforcer/controller/status/known-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, beforeAll } from 'vitest';
@@ -97,6 +99,22 @@ async function fillShop(shop: ClusterContents): Promise<void> {
         fileState: 'Created',
       }),
     ]),
+  );
+}
+
+/** Gives the shop a managed policy, which denied the exec that the cart's own policy reported. */
+export async function addClusterPolicy({ shop }: Example): Promise<void> {
+  const cart = statusOf((await shop.get(WORKLOAD_POLICIES, 'deploy-cart')) ?? { metadata: { name: '' } });
+  const denied = { ...cart.violations.at(-1), id: 0, action: 'protect', fileState: 'Volume' };
+  const executables = { imageFiles: 'All', drift: 'Deny' };
+  await shop.policy(
+    'cluster-policy',
+    {},
+    {
+      metadata: { labels: { [CLUSTER_POLICY_LABEL]: 'only-images' } },
+      spec: { mode: 'protect', binding: { allPods: true }, defaultRules: { executables } },
+      status: { ...violationStatus([denied]), ...READY },
+    },
   );
 }
 

@@ -2,7 +2,7 @@ import { copyFile, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
-import { useExample } from './example-cluster.ts';
+import { addClusterPolicy, useExample } from './example-cluster.ts';
 import { screenshotPath, visit } from './visitor.ts';
 
 const example = useExample();
@@ -111,6 +111,26 @@ describe('the views', () => {
     await see('Page 1 of 2 · 36 in total');
     await press('Next');
     await see('extra-39');
+  });
+
+  it('show each policy of a workload, and once an exec that violates two', async () => {
+    await addClusterPolicy(example());
+    const { page, see, row, press, dialog, inspect } = await open();
+    for (const text of ['deploy-cart Own · monitor', 'cluster-policy Cluster · protect', 'Protected'])
+      await see(text, row('cart'));
+    await inspect('several-policies');
+    await press('Violations');
+    await see('Violates cluster-policy, deploy-cart', row('/app/migrate'));
+    expect(await row('/app/migrate').count()).toBe(1);
+    await see('You may not update clusterworkloadpolicies.', row('/app/migrate'));
+    await inspect('several-violations');
+    await press('Acknowledge', row('/app/migrate'));
+    await dialog.getByLabel('Reason').fill('migration');
+    await see(/policy ack cluster-policy 0 .*policy ack deploy-cart 1 /s, dialog);
+    await page.keyboard.press('Escape');
+    await press('shop');
+    await see('Only an administrator can change it');
+    await inspect('managed');
   });
 
   it('provide every screenshot of the manual', async () => {

@@ -1,0 +1,88 @@
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { expect, it } from 'vitest';
+import { PODS, POLICIES, PROPOSALS } from '../cluster/objects.ts';
+import { parseWorkload } from '../cluster/workloads.ts';
+import { createFakeCluster } from '../testing/fake-cluster.ts';
+
+const RULES = { rulesByContainer: { app: { executables: { allowed: ['/app'] } } } };
+const VIOLATION = {
+  id: 0,
+  podName: 'cart-0',
+  workloadKind: 'Deployment',
+  workloadName: 'cart',
+  containerName: 'app',
+  nodeName: 'node-1',
+  executablePath: '/bin/sh',
+  action: 'protect',
+  lastObservedTimestamp: '2026-01-01T00:00:00Z',
+};
+
+function createShop() {
+  const cluster = createFakeCluster();
+  const putPolicy = (name: string, mode: string, violations: object[] = []) =>
+    cluster.put(POLICIES, {
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name },
+      spec: { mode, ...RULES },
+      status: { phase: 'Ready', observedGeneration: 1, violations },
+    });
+  const putWorkload = (name: string, policy = '', namespace = 'shop') => {
+    const template = { metadata: { labels: policy ? { [POLICY_LABEL]: policy } : {} }, spec: { containers: [{ name: 'app' }] } };
+    cluster.put(parseWorkload('deploy/any').resource, { metadata: { name, namespace }, spec: { template } });
+  };
+  putPolicy('cart', 'protect', [VIOLATION]);
+  putWorkload('cart', 'cart');
+  putPolicy('deploy-search', 'monitor');
+  putWorkload('search');
+  cluster.put(PROPOSALS, { apiVersion: API_VERSION, kind: 'WorkloadPolicyProposal', metadata: { name: 'deploy-web' }, spec: RULES });
+  putWorkload('web');
+  putWorkload('ledger', '', 'bank');
+  return cluster;
+}
+
+const cellsOf = (text: string) => text.trimEnd().split('\n').map((line) => line.split(/ {3,}/));
+
+it('lists the least protected workloads first', async () => {
+  expect(cellsOf((await createShop().run('workloads -A')).stdout)).toEqual([
+    ['NAMESPACE', 'KIND', 'NAME', 'PODS', 'STATE', 'POLICIES', 'VIOLATIONS', 'NEXT STEP'],
+    ['bank', 'Deployment', 'ledger', '0', 'without a policy', '<none>', '0', 'protect namespace bank'],
+    ['shop', 'Deployment', 'search', '0', 'without a policy', '<none>', '0', 'bind deployment/search deploy-search -n shop'],
+    ['shop', 'Deployment', 'web', '0', 'learning', '<none>', '0', 'proposal review deploy-web -n shop'],
+    ['shop', 'Deployment', 'cart', '0', 'protected', 'cart', '1', 'violations -n shop'],
+  ]);
+});
+
+it.each([
+  ['search', ['withoutPolicy', 'monitored', 'protected']],
+  ['ledger', ['withoutPolicy', 'monitored', 'protected']],
+])('has next steps that lead %s to protection', async (workload, expected) => {
+  const cluster = createShop();
+  const states = [];
+  for (const _ of expected) {
+    const rows = JSON.parse((await cluster.run('workloads -A -o json')).stdout) as Record<string, string>[];
+    const { state, nextStep = '' } = rows.find(({ name }) => name === workload) ?? {};
+    states.push(state);
+    if (nextStep !== '') await cluster.run(nextStep.startsWith('protect') ? `${nextStep} --no-wait` : nextStep, 'y');
+  }
+  expect(states).toEqual(expected);
+});
+
+it.each([
+  ['--state without-policy,learning', 'search web'],
+  ['--policy cart', 'cart'],
+  ['--with-violations', 'cart'],
+])('filters with %s', async (flags, names) => {
+  expect((await createShop().run(`workloads ${flags} -o jsonpath={[*].name}`)).stdout).toBe(names);
+});
+
+it('keeps a formula as text in CSV', async () => {
+  const cluster = createFakeCluster();
+  const ownerReferences = [{ kind: '=HYPERLINK("x")', name: '@a;=1', controller: true }];
+  cluster.put(PODS, { metadata: { name: 'odd', ownerReferences }, spec: { containers: [{ name: 'app' }] } });
+  expect((await cluster.run('workloads -o csv')).stdout.split('\r\n')).toEqual([
+    'NAMESPACE,KIND,NAME,PODS,STATE,POLICIES,VIOLATIONS,NEXT STEP,NOTE',
+    `shop,"'=HYPERLINK(""x"")","'@a;=1",1,without a policy,,0,protect namespace shop,`,
+    '',
+  ]);
+});
