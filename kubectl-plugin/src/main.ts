@@ -38,15 +38,23 @@ async function main(args: readonly string[]): Promise<ExitCode> {
 }
 
 function createContext(terminal: Terminal, flags: KubeFlags, connections: Connection[]): CommandContext {
+  const shown = new Set<string>();
+  const remember = (line: string): void => {
+    shown.add(line);
+    terminal.note(line);
+  };
+  // Admission repeats the losses that a command has shown before its change.
+  const note = (line: string): void => {
+    if (!shown.has(line.replace(/^Warning: .* lowers protection:/, 'warning:'))) terminal.note(line);
+  };
   return {
-    terminal,
+    terminal: { ...terminal, note: remember },
     flags,
     interruption,
     now: () => new Date(),
     async connect(options = {}) {
       const { connect } = await import('./cluster/connection.ts');
-      const { note, interactive } = terminal;
-      const connection = connect({ flags, note, interactive, ...options });
+      const connection = connect({ flags, note, interactive: terminal.interactive, ...options });
       connections.push(connection);
       return connection;
     },

@@ -7,7 +7,7 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { normalizeArguments } from './arguments.ts';
 import type { CommandSpec, OperandSpec } from './command-spec.ts';
-import type { OptionSpec } from './option-spec.ts';
+import { DRY_RUN, type OptionSpec } from './option-spec.ts';
 
 const HELP_CODES = new Set(['commander.help', 'commander.helpDisplayed', 'commander.version']);
 const USAGE_PREFIX = /^error: /;
@@ -56,7 +56,9 @@ export async function runProgram(
     const { load } = spec;
     if (load === undefined) return;
     command.action(async () => {
-      const context = openContext(kubeFlags(program.opts()));
+      const opened = openContext(kubeFlags(program.opts()));
+      // Only the commands that write have a dry run.
+      const context = spec.options?.includes(DRY_RUN) === true ? forWriting(opened) : opened;
       // If the parent command has the same option, commander stores the value there.
       exitCode = await (await load())(context, command.args, createCommandOptions(command.optsWithGlobals()));
     });
@@ -71,6 +73,16 @@ export async function runProgram(
     if (error.code === 'commander.help') terminal.write(commandOf(program, args).helpInformation());
   }
   return exitCode;
+}
+
+function forWriting(context: CommandContext): CommandContext {
+  return {
+    ...context,
+    async connect(options) {
+      const { withGitWarnings } = await import('../cluster/git-managers.ts');
+      return withGitWarnings(await context.connect(options), context.terminal, options?.dryRun === true);
+    },
+  };
 }
 
 const FOOTER = `

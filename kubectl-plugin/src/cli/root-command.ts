@@ -28,7 +28,7 @@ export const ROOT: CommandSpec = {
     'Protect without learning': ['protect', 'unprotect'],
     'See what is protected': ['status', 'workloads', 'violations', 'ui'],
     'Give a workload its own allow-list': ['proposal', 'promote', 'bind', 'unbind', 'policy'],
-    'Work with images and files': ['generate', 'check', 'simulate', 'test'],
+    'Work with images and files': ['generate', 'check', 'simulate', 'test', 'export'],
     Troubleshoot: ['explain', 'doctor'],
   },
   subcommands: [
@@ -135,6 +135,20 @@ export const ROOT: CommandSpec = {
       ],
       examples: [['test policies/ --junit report.xml', 'Run all tests and write a report for CI']],
       load: async () => (await import('../commands/test-policies.ts')).testPolicies,
+    },
+    {
+      name: 'export',
+      summary: 'Write policies as YAML for a git repository',
+      details:
+        'Leaves out the status, defaults and managed policies. With -A it includes cluster policies. It replaces files, and deletes none.',
+      operands: [{ name: 'POLICY', optional: true, repeated: true, completes: 'policies' }],
+      options: [
+        { flags: '-d, --directory <path>', help: 'write one file for each policy, instead of printing them', completes: 'files' },
+        { flags: '--proposals', help: 'include proposals, as the policies that they would become in monitor mode' },
+        ALL_NAMESPACES,
+      ],
+      examples: [['export -A -d policies/', 'Write all policies of the cluster']],
+      load: async () => (await import('../commands/export.ts')).exportPolicies,
     },
     {
       name: 'status',

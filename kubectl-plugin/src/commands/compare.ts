@@ -9,14 +9,16 @@ import { counted } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import { diffFiles } from './diff-files.ts';
 import { connectionFor, policyFromFile } from './policy-file.ts';
 
 /** `policy diff POLICY [PROPOSAL]`: what a proposal, or a file, would change in a policy. */
 export const diffPolicy: RunCommand = async (context, [operand = '', other], options) => {
   const { terminal, flags, connect } = context;
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml']);
-  const name = policyName(operand);
   const file = options.text('filename');
+  if (operand === '' && file !== undefined) return await diffFiles(context, file, format);
+  const name = policyName(operand);
   if (file !== undefined && other !== undefined)
     throw new UsageError('specify either a proposal or --filename');
   const given = file === undefined ? undefined : await policyFromFile(file, terminal, name);

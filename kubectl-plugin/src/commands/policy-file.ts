@@ -53,7 +53,7 @@ export async function policiesFromFile(
 }
 
 /** Includes a policy whose kind or API version is mistyped or missing, so that it is reported. */
-function isMeantAsPolicy({ group, kind }: Manifest): boolean {
+export function isMeantAsPolicy({ group, kind }: Manifest): boolean {
   if (kind === WORKLOAD_POLICY_PROPOSAL_KIND || kind === POLICY_TEST_KIND) return false;
   return group === GROUP || kind === '' || kind.toLowerCase() === WORKLOAD_POLICY_KIND.toLowerCase();
 }
@@ -76,7 +76,7 @@ export async function policyFromFile(
 
 /** The namespace of the file, else that of the command line. Throws a UsageError if they conflict. */
 export function namespaceOf(
-  { writtenNamespace: written }: FilePolicy,
+  { writtenNamespace: written }: Pick<FilePolicy, 'writtenNamespace'>,
   { namespace: flag }: KubeFlags,
   { namespace: current }: Pick<Connection, 'namespace'>,
 ): string {

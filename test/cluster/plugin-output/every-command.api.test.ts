@@ -95,6 +95,7 @@ describe('the documented sessions', () => {
     await enforcer('policy allow web --from-violations --dry-run');
     await enforcer('policy deny web app /usr/bin/ls');
     await enforcer('policy diff web -f web.yaml', 3);
+    await enforcer('export web');
     await enforcer('migrate --dry-run');
     await enforcer('policy protect nothing', 1);
     await enforcer('protect-namespace shop --no-wait');

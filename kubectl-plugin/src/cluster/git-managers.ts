@@ -1,0 +1,60 @@
+import { isDeepStrictEqual } from 'node:util';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
+import { recordOf, type Stored } from '../base/kube-types.ts';
+import type { Terminal } from '../base/terminal.ts';
+import type { Connection } from './connection.ts';
+
+/** Argo CD and Flux can install Helm charts, so they come first. */
+const MANAGERS = [
+  { tool: 'Argo CD', keys: ['argocd.argoproj.io/tracking-id', 'argocd.argoproj.io/instance'], fieldManager: 'argocd-controller' },
+  { tool: 'Flux', keys: ['kustomize.toolkit.fluxcd.io/name', 'helm.toolkit.fluxcd.io/name'], fieldManager: 'kustomize-controller' },
+  { tool: 'Helm', keys: ['meta.helm.sh/release-name'], fieldManager: 'helm' },
+];
+
+/**
+ * Warns once for each object whose spec a command changes, if a tool applies it from a repository. In a dry run it also
+ * prints the change. Every command reads an object before it changes it.
+ */
+export function withGitWarnings(connection: Connection, { note }: Terminal, isDryRun: boolean): Connection {
+  const { client } = connection;
+  const managed = new Map<string, Stored>();
+  const warned = new Set<string>();
+  const request: ApiClient['request'] = async (given) => {
+    const { method = 'GET', path } = given;
+    const response = await client.request(given);
+    if (method === 'GET') {
+      if (isKubeObject(response) && findTool(response) !== undefined) managed.set(path, response);
+      return response;
+    }
+    const before = managed.get(path);
+    const after = method === 'DELETE' ? undefined : recordOf(response)['spec'];
+    if (before === undefined || warned.has(path) || isDeepStrictEqual(before['spec'], after)) return response;
+    warned.add(path);
+    const title = `${before.kind ?? 'object'} ${quote(before.metadata.name)}`;
+    const text = `warning: ${findTool(before) ?? ''} manages ${title} and can undo this change. It belongs in git`;
+    if (after === undefined) note(`${text}.`);
+    else if (isDryRun) note([`${text}:`, ...(await describeChange(before['spec'], after))].join('\n  '));
+    else note(`${text}; --dry-run prints a change before it is made.`);
+    return response;
+  };
+  return { ...connection, client: { ...client, request } };
+}
+
+function findTool({ metadata: { labels, annotations, managedFields = [] } }: Stored): string | undefined {
+  return MANAGERS.find(
+    ({ keys, fieldManager }) =>
+      keys.some((key) => (labels?.[key] ?? annotations?.[key]) !== undefined) ||
+      managedFields.some(({ manager }) => manager === fieldManager),
+  )?.tool;
+}
+
+/** Loaded on demand, because every command with a connection loads this file. */
+async function describeChange(before: unknown, after: unknown): Promise<readonly string[]> {
+  const [{ yamlText }, { diffLines }] = await Promise.all([
+    import('@runtime-enforcer/api/schema/yaml-text'),
+    import('../output/line-diff.ts'),
+  ]);
+  return diffLines(yamlText({ spec: before }), yamlText({ spec: after }));
+}

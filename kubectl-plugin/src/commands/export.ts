@@ -1,0 +1,78 @@
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describeError } from '@runtime-enforcer/api/base/errors';
+import { promote } from '@runtime-enforcer/api/learning/promotion';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { EXIT_OK } from '../base/exit-code.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { listClusterPolicies, listOwnPolicies, toExported } from '../cluster/exported-policies.ts';
+import { ignoreForbidden, isMissingKind, listObjects, proposalOf, PROPOSALS } from '../cluster/objects.ts';
+import { policyName } from '../cluster/resource-names.ts';
+import { compareText, counted, named } from '../output/named.ts';
+
+/** `export [POLICY...]`: prints policies for a repository, or writes one file for each. */
+export const exportPolicies: RunCommand = async ({ terminal, connect }, operands, options) => {
+  const names = operands.map(policyName);
+  const directory = options.text('directory');
+  if (directory === '') throw new UsageError('--directory: expected a path');
+  const connection = await connect();
+  const { client } = connection;
+  const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
+  const [policies, clusterPolicies, proposals] = await Promise.all([
+    listOwnPolicies(client, namespace),
+    namespace === undefined
+      ? listClusterPolicies(client).catch((error: unknown) => (isMissingKind(error) ? [] : ignoreForbidden(error)))
+      : [],
+    options.flag('proposals') ? listObjects(client, PROPOSALS, namespace) : [],
+  ]);
+  if (clusterPolicies === undefined) terminal.note('warning: you may not list cluster policies, so they are left out');
+  const existing = new Set(policies.map(objectKey));
+  const promoted = proposals.flatMap((each) => toPromoted(terminal, each, existing) ?? []);
+  const all = [...(clusterPolicies ?? []), ...policies, ...promoted];
+  const missing = names.find((name) => !all.some(({ metadata }) => metadata.name === name));
+  if (missing !== undefined) {
+    throw new PluginError(
+      `policy ${quote(missing)} not found`,
+      'a cluster policy needs -A, and a proposal --proposals; managed policies are not exported',
+    );
+  }
+  const files = all
+    .filter(({ metadata }) => names.length === 0 || names.includes(metadata.name))
+    .map((object) => ({ file: fileNameOf(object), text: escapeInQuotes(yamlText(toExported(object))) }))
+    .sort((one, other) => compareText(one.file, other.file));
+  if (directory === undefined) {
+    if (files.length === 0) terminal.note('No policies found.');
+    terminal.write(files.map(({ text }) => text).join('---\n'));
+    return EXIT_OK;
+  }
+  try {
+    await mkdir(directory, { recursive: true });
+    for (const { file, text } of files) await writeFile(join(directory, file), text);
+  } catch (cause) {
+    throw new PluginError(`cannot write to ${quote(directory)}: ${describeError(cause)}`, undefined, { cause });
+  }
+  terminal.write(`Wrote ${counted(files.length, 'file')} to ${quote(directory)}.\n`);
+  return EXIT_OK;
+};
+
+/** The policy that a promotion in monitor mode would create. Warns and returns undefined if it would fail. */
+function toPromoted({ note }: Terminal, object: KubeObject, existing: ReadonlySet<string>): KubeObject | undefined {
+  const proposal = proposalOf(object);
+  const policy = promote(proposal, 'monitor');
+  const promoted = policy.ok ? (workloadPolicyObject(policy.value) as KubeObject) : undefined;
+  if (promoted !== undefined && !existing.has(objectKey(promoted))) return promoted;
+  const why = policy.ok ? 'a policy has its name' : policy.errors.map(formatFieldError).join('; ');
+  note(escapeUnprintable(`warning: ${named('WorkloadPolicyProposal', proposal.metadata)} is left out: ${why}`));
+  return undefined;
+}
+
+/** One directory, so that `kubectl apply -f` needs no recursion. No namespace has a dot or an underscore. */
+function fileNameOf({ metadata: { namespace = '_cluster', name } }: KubeObject): string {
+  return `${encodeURIComponent(`${namespace}.${name}`)}.yaml`;
+}
