@@ -81,7 +81,6 @@ describe('the documented sessions', () => {
     await enforcer('bind deployment/web web --yes --wait');
     await violated('web', 'web', '/usr/bin/id', 'protect');
     await enforcer('violations -o wide');
-    await enforcer('workloads');
     await enforcer('policy show web');
     await createShopImage(directory, '1.0');
     await writeFile(join(directory, 'job.yaml'), JOB);
@@ -90,6 +89,7 @@ describe('the documented sessions', () => {
     await enforcer('check -f web.yaml --image shop-1.0.tar', 1);
     await enforcer('policy prune web --image-archive example.invalid/app:1=shop-1.0.tar --dry-run');
     await enforcer('policy create --from fluent-bit --dry-run');
+    await enforcer('workloads');
     await enforcer('policy canary web --for 2h');
     await enforcer('policy monitor web');
     await enforcer('policy allow web --from-violations --dry-run');

@@ -184,6 +184,10 @@ describe('under the cluster policy of the quick start', () => {
       'is in force on all 1 node',
     );
     expect(await copy()).toContain(DENIED);
+    // Neither a cluster policy in monitor mode nor a pod's own policy makes a denied program run.
+    await team().plugin('protect cluster -l kubernetes.io/metadata.name=team');
+    expect(await copy()).toContain(DENIED);
+    expect((await team().exec('weak', '-c', 'named', '--', SHELL, '-c', RUN_COPY)).text).toContain(DENIED);
     await team().kubectl('delete namespace team --wait=false');
   });
 });
