@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { listAt, textAt, fieldOf, textsAt } from '../../../kubectl-plugin/src/base/json-field.ts';
+import { listOf, textOf, textsOf, unchecked } from '../../../kubectl-plugin/src/base/kube-types.ts';
 import { beforeAll, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { createShopImage, SHOP_VERSIONS } from '../../harness/images/shop.ts';
@@ -41,12 +41,13 @@ function variablesFor(version: string): Readonly<Record<string, string>> {
   };
 }
 
-const step = listAt(parse(GITHUB), 'jobs', 'policy', 'steps').at(-1);
-const job = fieldOf(parse(GITLAB), 'policy');
+const workflow = unchecked<{ jobs: { policy: { steps: { run: string; env: object }[] } } }>(parse(GITHUB));
+const step = listOf(workflow.jobs?.policy?.steps).at(-1);
+const job = unchecked<{ policy: { script: string[]; variables: object } }>(parse(GITLAB)).policy;
 
 it.each([
-  ['GitHub workflow', textAt(step, 'run'), textsAt(step, 'env')],
-  ['GitLab job', listAt(job, 'script').join('\n'), textsAt(job, 'variables')],
+  ['GitHub workflow', textOf(step?.run), textsOf(step?.env)],
+  ['GitLab job', listOf(job?.script).map(textOf).join('\n'), textsOf(job?.variables)],
 ])('the %s passes for the drafted image, and fails for the next', async (_, script, variables) => {
   for (const [code, version] of SHOP_VERSIONS.entries()) {
     const env: Record<string, string> = { NODE_EXTRA_CA_CERTS: join(certificates, 'ca.crt') };
