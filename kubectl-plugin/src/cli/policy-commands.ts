@@ -186,10 +186,17 @@ export const POLICY_COMMANDS: CommandSpec = {
     {
       name: 'diff',
       summary: 'Compare policies with a proposal, a file or a directory',
-      details: 'The proposal defaults to the name of the policy. Without a policy, it compares all that -f has, and names those that the files lack. Exits with 3 if they differ.',
-      operands: [{ ...POLICY, optional: true }, { name: 'PROPOSAL', optional: true, completes: 'proposals' }],
+      details:
+        'The proposal defaults to the name of the policy. Without a policy, it compares all that -f has, and names those that the files lack. Exits with 3 if they differ.',
+      operands: [
+        { ...POLICY, optional: true },
+        { name: 'PROPOSAL', optional: true, completes: 'proposals' },
+      ],
       options: [FILE, outputOption(...DATA_FORMATS.slice(0, 3))],
-      examples: [['policy diff deploy-web -f web.yaml', 'Preview a file before applying it'], ['policy diff -f policies/', 'Compare an export with the cluster']],
+      examples: [
+        ['policy diff deploy-web -f web.yaml', 'Preview a file before applying it'],
+        ['policy diff -f policies/', 'Compare an export with the cluster'],
+      ],
       load: async () => (await import('../commands/compare.ts')).diffPolicy,
     },
     {

@@ -23,7 +23,8 @@ const WAIT: readonly OptionSpec[] = [
 export const ROOT: CommandSpec = {
   name: 'kubectl runtime-enforcer',
   summary: 'Decide which executables the containers of a cluster may start',
-  details: 'The first step reports every program that is not from its image, and denies nothing:\n  kubectl runtime-enforcer protect cluster',
+  details:
+    'The first step reports every program that is not from its image, and denies nothing:\n  kubectl runtime-enforcer protect cluster',
   groups: {
     'Protect without learning': ['protect', 'unprotect'],
     'See what is protected': ['status', 'workloads', 'violations', 'ui'],
@@ -143,8 +144,15 @@ export const ROOT: CommandSpec = {
         'Leaves out the status, defaults and managed policies. With -A it includes cluster policies. It replaces files, and deletes none.',
       operands: [{ name: 'POLICY', optional: true, repeated: true, completes: 'policies' }],
       options: [
-        { flags: '-d, --directory <path>', help: 'write one file for each policy, instead of printing them', completes: 'files' },
-        { flags: '--proposals', help: 'include proposals, as the policies that they would become in monitor mode' },
+        {
+          flags: '-d, --directory <path>',
+          help: 'write one file for each policy, instead of printing them',
+          completes: 'files',
+        },
+        {
+          flags: '--proposals',
+          help: 'include proposals, as the policies that they would become in monitor mode',
+        },
         ALL_NAMESPACES,
       ],
       examples: [['export -A -d policies/', 'Write all policies of the cluster']],

@@ -1,4 +1,10 @@
-import { API_VERSION, CLUSTER_POLICY_LABEL, CLUSTER_WORKLOAD_POLICY_KIND, GROUP, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import {
+  API_VERSION,
+  CLUSTER_POLICY_LABEL,
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  GROUP,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf } from '../base/kube-types.ts';
@@ -15,7 +21,10 @@ const DEFAULTS = new Map<string, unknown>([
 ]);
 
 /** The policies that users write: those of one namespace, or of all, without the managed ones. */
-export async function listOwnPolicies(client: ApiClient, namespace: string | undefined): Promise<readonly KubeObject[]> {
+export async function listOwnPolicies(
+  client: ApiClient,
+  namespace: string | undefined,
+): Promise<readonly KubeObject[]> {
   const objects = await listObjects(client, POLICIES, namespace, `!${CLUSTER_POLICY_LABEL}`);
   return objects.map((object) => ({ ...object, kind: WORKLOAD_POLICY_KIND }));
 }
@@ -32,7 +41,9 @@ export async function listClusterPolicies(client: ApiClient): Promise<readonly K
 export function toExported({ kind = '', metadata, spec }: KubeObject): KubeObject {
   const { name, namespace, labels = {}, annotations = {} } = metadata;
   // The product's annotations record what happened to this object, such as an acknowledgement.
-  const lasting = Object.entries(annotations).filter(([key]) => key !== LAST_APPLIED && !key.startsWith(`${GROUP}/`));
+  const lasting = Object.entries(annotations).filter(
+    ([key]) => key !== LAST_APPLIED && !key.startsWith(`${GROUP}/`),
+  );
   const { mode, binding, ...others } = recordOf(withoutDefaults(spec));
   return {
     apiVersion: API_VERSION,

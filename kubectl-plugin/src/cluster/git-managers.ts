@@ -8,8 +8,16 @@ import type { Connection } from './connection.ts';
 
 /** Argo CD and Flux can install Helm charts, so they come first. */
 const MANAGERS = [
-  { tool: 'Argo CD', keys: ['argocd.argoproj.io/tracking-id', 'argocd.argoproj.io/instance'], fieldManager: 'argocd-controller' },
-  { tool: 'Flux', keys: ['kustomize.toolkit.fluxcd.io/name', 'helm.toolkit.fluxcd.io/name'], fieldManager: 'kustomize-controller' },
+  {
+    tool: 'Argo CD',
+    keys: ['argocd.argoproj.io/tracking-id', 'argocd.argoproj.io/instance'],
+    fieldManager: 'argocd-controller',
+  },
+  {
+    tool: 'Flux',
+    keys: ['kustomize.toolkit.fluxcd.io/name', 'helm.toolkit.fluxcd.io/name'],
+    fieldManager: 'kustomize-controller',
+  },
   { tool: 'Helm', keys: ['meta.helm.sh/release-name'], fieldManager: 'helm' },
 ];
 

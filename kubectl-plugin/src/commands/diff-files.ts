@@ -1,5 +1,12 @@
-import { API_VERSION, CLUSTER_WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
-import { clusterWorkloadPolicyObject, parseClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import {
+  API_VERSION,
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import {
+  clusterWorkloadPolicyObject,
+  parseClusterWorkloadPolicy,
+} from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -22,7 +29,11 @@ import { isMeantAsPolicy, namespaceOf } from './policy-file.ts';
  * `policy diff -f PATH`: compares the specs of the policies in a file or directory with the cluster. It also names the
  * policies that the files lack, in their namespaces.
  */
-export async function diffFiles({ terminal, flags, connect }: CommandContext, path: string, format: OutputFormat): Promise<ExitCode> {
+export async function diffFiles(
+  { terminal, flags, connect }: CommandContext,
+  path: string,
+  format: OutputFormat,
+): Promise<ExitCode> {
   const manifests = (await readManifests([path])).filter(isMeantAsPolicy);
   if (manifests.length === 0) throw new PluginError(`${quote(path)} contains no policy`);
   const namespaced = manifests.filter(({ kind }) => kind !== CLUSTER_WORKLOAD_POLICY_KIND);
@@ -41,17 +52,23 @@ export async function diffFiles({ terminal, flags, connect }: CommandContext, pa
     return { ...object, metadata: { ...object.metadata, namespace } };
   });
   const stored = clusterWide.length > 0 ? [...(await listClusterPolicies(connection.client))] : [];
-  for (const namespace of new Set(given.filter(({ kind }) => kind === WORKLOAD_POLICY_KIND).map(({ metadata }) => metadata.namespace)))
+  for (const namespace of new Set(
+    given.filter(({ kind }) => kind === WORKLOAD_POLICY_KIND).map(({ metadata }) => metadata.namespace),
+  ))
     stored.push(...(await listOwnPolicies(connection.client, namespace)));
 
   const [inCluster, inFiles] = [byTitle(stored), byTitle(given)];
-  const differences = [...new Set([...inCluster.keys(), ...inFiles.keys()])].sort(compareText).flatMap((policy) => {
-    const [from, to] = [inCluster.get(policy), inFiles.get(policy)];
-    if (from === undefined || to === undefined)
-      return [{ policy, difference: from === undefined ? 'only in the files' : 'only in the cluster', lines: [] }];
-    const lines = diffLines(specText(from), specText(to));
-    return lines.length === 0 ? [] : [{ policy, difference: 'differs', lines }];
-  });
+  const differences = [...new Set([...inCluster.keys(), ...inFiles.keys()])]
+    .sort(compareText)
+    .flatMap((policy) => {
+      const [from, to] = [inCluster.get(policy), inFiles.get(policy)];
+      if (from === undefined || to === undefined)
+        return [
+          { policy, difference: from === undefined ? 'only in the files' : 'only in the cluster', lines: [] },
+        ];
+      const lines = diffLines(specText(from), specText(to));
+      return lines.length === 0 ? [] : [{ policy, difference: 'differs', lines }];
+    });
   if (isDataFormat(format)) printData(terminal, format, differences);
   else if (differences.length === 0) terminal.write('No differences found.\n');
   else {
@@ -59,7 +76,8 @@ export async function diffFiles({ terminal, flags, connect }: CommandContext, pa
     terminal.write(`${red('--- cluster')}\n${green(escapeUnprintable(`+++ ${path}`))}\n`);
     for (const { policy, difference, lines } of differences) {
       terminal.write(`${bold(escapeUnprintable(policy))}: ${difference}\n`);
-      for (const line of lines) terminal.write(`${line.startsWith('-') ? red(line) : line.startsWith('+') ? green(line) : line}\n`);
+      for (const line of lines)
+        terminal.write(`${line.startsWith('-') ? red(line) : line.startsWith('+') ? green(line) : line}\n`);
     }
   }
   return differences.length === 0 ? EXIT_OK : EXIT_FINDING;
@@ -68,14 +86,20 @@ export async function diffFiles({ terminal, flags, connect }: CommandContext, pa
 function parseClusterName(input: unknown) {
   const parsed = parseClusterWorkloadPolicy(input);
   if (!parsed.ok) return parsed;
-  return { ok: true, value: { metadata: { name: parsed.value.metadata.name, namespace: 'cluster' } } } as const;
+  return {
+    ok: true,
+    value: { metadata: { name: parsed.value.metadata.name, namespace: 'cluster' } },
+  } as const;
 }
 
 function byTitle(objects: readonly KubeObject[]): ReadonlyMap<string, KubeObject> {
   return new Map(
     objects.map((object) => {
       const { kind = '', metadata } = object;
-      return [`${kind} ${kind === WORKLOAD_POLICY_KIND ? `${metadata.namespace ?? ''}/` : ''}${metadata.name}`, object];
+      return [
+        `${kind} ${kind === WORKLOAD_POLICY_KIND ? `${metadata.namespace ?? ''}/` : ''}${metadata.name}`,
+        object,
+      ];
     }),
   );
 }
@@ -83,6 +107,9 @@ function byTitle(objects: readonly KubeObject[]): ReadonlyMap<string, KubeObject
 /** Equal for specs that differ only in defaults, or in the order of a policy's lists. */
 function specText(object: KubeObject): string {
   const bare = { ...object, apiVersion: API_VERSION, status: undefined };
-  const plain = object.kind === WORKLOAD_POLICY_KIND ? workloadPolicyObject(policyOf(bare)) : clusterWorkloadPolicyObject(clusterPolicyOf(bare));
+  const plain =
+    object.kind === WORKLOAD_POLICY_KIND
+      ? workloadPolicyObject(policyOf(bare))
+      : clusterWorkloadPolicyObject(clusterPolicyOf(bare));
   return yamlText({ spec: toExported(plain as KubeObject)['spec'] });
 }

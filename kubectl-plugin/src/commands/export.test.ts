@@ -1,10 +1,15 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
-const RULES = { rulesByContainer: { app: { executables: { allowed: ['/b', '/a'], otherMountNamespaces: 'deny' } } } };
+const RULES = {
+  rulesByContainer: { app: { executables: { allowed: ['/b', '/a'], otherMountNamespaces: 'deny' } } },
+};
 
 function clusterWithPolicy(metadata: object = {}) {
   const cluster = createFakeCluster();
@@ -41,23 +46,55 @@ spec:
 it('exports proposals on request, unless a policy has their name', async () => {
   const cluster = clusterWithPolicy();
   for (const name of ['web', 'deploy-cart'])
-    cluster.put(PROPOSALS, { apiVersion: API_VERSION, kind: 'WorkloadPolicyProposal', metadata: { name }, spec: RULES });
+    cluster.put(PROPOSALS, {
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicyProposal',
+      metadata: { name },
+      spec: RULES,
+    });
   expect(await cluster.run('export deploy-cart')).toMatchObject({ code: 1 });
   const { stdout, stderr } = await cluster.run('export --proposals');
   expect(stdout.match(/(?<= name: |mode: ).*/g)).toEqual(['deploy-cart', 'monitor', 'web', 'protect']);
   expect(stderr).toContain('"web" in namespace "shop" is left out: a policy has its name');
 });
 
+it('compares a directory with the cluster, whatever the order of its paths', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'export-'));
+  onTestFinished(async () => await rm(directory, { recursive: true }));
+  const cluster = clusterWithPolicy();
+  await cluster.run('protect cluster --no-wait');
+  await cluster.run(`export -A -d ${directory}`);
+  await cluster.run('policy deny web app /b');
+  const differing = await cluster.run(`policy diff -f ${directory}`);
+  expect(differing.stdout).toMatch(/WorkloadPolicy shop\/web: differs\n.*\n\+ +- \/b\n/s);
+  expect(differing.code).toBe(3);
+  await cluster.run('policy allow web app /b');
+  expect(await cluster.run(`policy diff -f ${directory}`)).toMatchObject({ code: 0, stderr: '' });
+});
+
 it.each([
   ['Argo CD', { annotations: { 'argocd.argoproj.io/tracking-id': 'shop' } }],
   ['Flux', { labels: { 'helm.toolkit.fluxcd.io/name': 'shop' }, managedFields: [{ manager: 'helm' }] }],
   ['Helm', { annotations: { 'meta.helm.sh/release-name': 'shop' } }],
-])('says that a change of an object of %s belongs in git, and prints it in a dry run', async (tool, metadata) => {
-  const cluster = clusterWithPolicy(metadata);
-  const spec = { template: { spec: { containers: [{ name: 'app' }] } } };
-  cluster.put(parseWorkload('deploy/web').resource, { kind: 'Deployment', metadata: { name: 'web', ...metadata }, spec });
-  expect((await cluster.run('bind deploy/web web --dry-run')).stderr).toMatch(/manages Deployment "web".*\n {2}\+ .*policy: web\n/s);
-  expect((await cluster.run('policy allow web app /c --dry-run')).stderr).toMatch(/belongs in git:.*\n {2}\+ +- \/c\n/s);
-  expect((await cluster.run('policy monitor web')).stderr).toContain(`${tool} manages WorkloadPolicy "web"`);
-  expect((await clusterWithPolicy().run('policy monitor web')).stderr).toBe('');
-});
+])(
+  'says that a change of an object of %s belongs in git, and prints it in a dry run',
+  async (tool, metadata) => {
+    const cluster = clusterWithPolicy(metadata);
+    const spec = { template: { spec: { containers: [{ name: 'app' }] } } };
+    cluster.put(parseWorkload('deploy/web').resource, {
+      kind: 'Deployment',
+      metadata: { name: 'web', ...metadata },
+      spec,
+    });
+    expect((await cluster.run('bind deploy/web web --dry-run')).stderr).toMatch(
+      /manages Deployment "web".*\n {2}\+ .*policy: web\n/s,
+    );
+    expect((await cluster.run('policy allow web app /c --dry-run')).stderr).toMatch(
+      /belongs in git:.*\n {2}\+ +- \/c\n/s,
+    );
+    expect((await cluster.run('policy monitor web')).stderr).toContain(
+      `${tool} manages WorkloadPolicy "web"`,
+    );
+    expect((await clusterWithPolicy().run('policy monitor web')).stderr).toBe('');
+  },
+);

@@ -27,11 +27,14 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   const [policies, clusterPolicies, proposals] = await Promise.all([
     listOwnPolicies(client, namespace),
     namespace === undefined
-      ? listClusterPolicies(client).catch((error: unknown) => (isMissingKind(error) ? [] : ignoreForbidden(error)))
+      ? listClusterPolicies(client).catch((error: unknown) =>
+          isMissingKind(error) ? [] : ignoreForbidden(error),
+        )
       : [],
     options.flag('proposals') ? listObjects(client, PROPOSALS, namespace) : [],
   ]);
-  if (clusterPolicies === undefined) terminal.note('warning: you may not list cluster policies, so they are left out');
+  if (clusterPolicies === undefined)
+    terminal.note('warning: you may not list cluster policies, so they are left out');
   const existing = new Set(policies.map(objectKey));
   const promoted = proposals.flatMap((each) => toPromoted(terminal, each, existing) ?? []);
   const all = [...(clusterPolicies ?? []), ...policies, ...promoted];
@@ -55,20 +58,28 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     await mkdir(directory, { recursive: true });
     for (const { file, text } of files) await writeFile(join(directory, file), text);
   } catch (cause) {
-    throw new PluginError(`cannot write to ${quote(directory)}: ${describeError(cause)}`, undefined, { cause });
+    throw new PluginError(`cannot write to ${quote(directory)}: ${describeError(cause)}`, undefined, {
+      cause,
+    });
   }
   terminal.write(`Wrote ${counted(files.length, 'file')} to ${quote(directory)}.\n`);
   return EXIT_OK;
 };
 
 /** The policy that a promotion in monitor mode would create. Warns and returns undefined if it would fail. */
-function toPromoted({ note }: Terminal, object: KubeObject, existing: ReadonlySet<string>): KubeObject | undefined {
+function toPromoted(
+  { note }: Terminal,
+  object: KubeObject,
+  existing: ReadonlySet<string>,
+): KubeObject | undefined {
   const proposal = proposalOf(object);
   const policy = promote(proposal, 'monitor');
   const promoted = policy.ok ? (workloadPolicyObject(policy.value) as KubeObject) : undefined;
   if (promoted !== undefined && !existing.has(objectKey(promoted))) return promoted;
   const why = policy.ok ? 'a policy has its name' : policy.errors.map(formatFieldError).join('; ');
-  note(escapeUnprintable(`warning: ${named('WorkloadPolicyProposal', proposal.metadata)} is left out: ${why}`));
+  note(
+    escapeUnprintable(`warning: ${named('WorkloadPolicyProposal', proposal.metadata)} is left out: ${why}`),
+  );
   return undefined;
 }
 

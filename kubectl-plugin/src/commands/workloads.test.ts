@@ -28,26 +28,47 @@ function createShop() {
       status: { phase: 'Ready', observedGeneration: 1, violations },
     });
   const putWorkload = (name: string, policy = '', namespace = 'shop') => {
-    const template = { metadata: { labels: policy ? { [POLICY_LABEL]: policy } : {} }, spec: { containers: [{ name: 'app' }] } };
+    const template = {
+      metadata: { labels: policy ? { [POLICY_LABEL]: policy } : {} },
+      spec: { containers: [{ name: 'app' }] },
+    };
     cluster.put(parseWorkload('deploy/any').resource, { metadata: { name, namespace }, spec: { template } });
   };
   putPolicy('cart', 'protect', [VIOLATION]);
   putWorkload('cart', 'cart');
   putPolicy('deploy-search', 'monitor');
   putWorkload('search');
-  cluster.put(PROPOSALS, { apiVersion: API_VERSION, kind: 'WorkloadPolicyProposal', metadata: { name: 'deploy-web' }, spec: RULES });
+  cluster.put(PROPOSALS, {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicyProposal',
+    metadata: { name: 'deploy-web' },
+    spec: RULES,
+  });
   putWorkload('web');
   putWorkload('ledger', '', 'bank');
   return cluster;
 }
 
-const cellsOf = (text: string) => text.trimEnd().split('\n').map((line) => line.split(/ {3,}/));
+const cellsOf = (text: string) =>
+  text
+    .trimEnd()
+    .split('\n')
+    .map((line) => line.split(/ {3,}/));
 
 it('lists the least protected workloads first', async () => {
   expect(cellsOf((await createShop().run('workloads -A')).stdout)).toEqual([
     ['NAMESPACE', 'KIND', 'NAME', 'PODS', 'STATE', 'POLICIES', 'VIOLATIONS', 'NEXT STEP'],
     ['bank', 'Deployment', 'ledger', '0', 'without a policy', '<none>', '0', 'protect namespace bank'],
-    ['shop', 'Deployment', 'search', '0', 'without a policy', '<none>', '0', 'bind deployment/search deploy-search -n shop'],
+    [
+      'shop',
+      'Deployment',
+      'search',
+      '0',
+      'without a policy',
+      '<none>',
+      '0',
+      'bind deployment/search deploy-search -n shop',
+    ],
     ['shop', 'Deployment', 'web', '0', 'learning', '<none>', '0', 'proposal review deploy-web -n shop'],
     ['shop', 'Deployment', 'cart', '0', 'protected', 'cart', '1', 'violations -n shop'],
   ]);
@@ -63,7 +84,8 @@ it.each([
     const rows = JSON.parse((await cluster.run('workloads -A -o json')).stdout) as Record<string, string>[];
     const { state, nextStep = '' } = rows.find(({ name }) => name === workload) ?? {};
     states.push(state);
-    if (nextStep !== '') await cluster.run(nextStep.startsWith('protect') ? `${nextStep} --no-wait` : nextStep, 'y');
+    if (nextStep !== '')
+      await cluster.run(nextStep.startsWith('protect') ? `${nextStep} --no-wait` : nextStep, 'y');
   }
   expect(states).toEqual(expected);
 });

@@ -7,7 +7,14 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { ignoreForbidden, listObjects, POLICIES, policyOf, proposalOf, PROPOSALS } from '../cluster/objects.ts';
+import {
+  ignoreForbidden,
+  listObjects,
+  POLICIES,
+  policyOf,
+  proposalOf,
+  PROPOSALS,
+} from '../cluster/objects.ts';
 import { findAgents, findContainerEvents } from '../cluster/protection-facts.ts';
 import { listWorkloads } from '../cluster/workload-pods.ts';
 import { distinctViolations, toWorkloadRows, workloadOfViolation } from '../cluster/workload-rows.ts';
@@ -40,7 +47,10 @@ const COLUMNS: readonly Column<ListedWorkload>[] = [
 /** `workloads`: lists every workload, the least protected first. */
 export const workloads: RunCommand = async ({ terminal, connect }, _operands, options) => {
   const output = options.text('output');
-  const format = output === 'csv' ? undefined : parseOutputFormat(output, ['table', 'wide', 'json', 'yaml', 'csv', 'jsonpath']);
+  const format =
+    output === 'csv'
+      ? undefined
+      : parseOutputFormat(output, ['table', 'wide', 'json', 'yaml', 'csv', 'jsonpath']);
   const wanted = options.texts('state').flatMap((text) => text.split(',').map(parseState));
   const policy = options.text('policy');
   const connection = await connect();
@@ -86,8 +96,12 @@ async function fetchWorkloads(
     findContainerEvents(client, namespace),
   ]);
   const forbidden = [...listed.forbidden, ...(proposalObjects ? [] : [PROPOSALS.plural])];
-  if (forbidden.length > 0) note(`warning: you may not list ${forbidden.join(', ')}, so this list is incomplete`);
-  const byNamespace = <T extends { metadata: { namespace: string } }>(objects: readonly KubeObject[], parse: (object: KubeObject) => T) =>
+  if (forbidden.length > 0)
+    note(`warning: you may not list ${forbidden.join(', ')}, so this list is incomplete`);
+  const byNamespace = <T extends { metadata: { namespace: string } }>(
+    objects: readonly KubeObject[],
+    parse: (object: KubeObject) => T,
+  ) =>
     Map.groupBy(
       objects.flatMap((object) => {
         try {
@@ -104,27 +118,47 @@ async function fetchWorkloads(
   const eventsIn = events && Map.groupBy(events, ({ podNamespace }) => podNamespace);
   return [...new Set([...listed.namespaces, ...proposalsIn.keys()])].sort().flatMap((name) => {
     const policies = policiesIn.get(name) ?? [];
-    const violationsOf = Map.groupBy(distinctViolations(policies), ({ record }) => workloadOfViolation(record));
-    const containerEvents = eventsIn && (eventsIn.get(name) ?? []);
-    const facts = { ...listed.of(name), ...agents, name, policies, proposals: proposalsIn.get(name) ?? [], containerEvents };
+    const violationsOf = Map.groupBy(distinctViolations(policies), ({ record }) =>
+      workloadOfViolation(record),
+    );
+    const containerEvents = eventsIn === undefined ? undefined : (eventsIn.get(name) ?? []);
+    const facts = {
+      ...listed.of(name),
+      ...agents,
+      name,
+      policies,
+      proposals: proposalsIn.get(name) ?? [],
+      containerEvents,
+    };
     return toWorkloadRows(facts).map((row) => {
       const violations = violationsOf.get(`${row.kind}/${row.name}`)?.length ?? 0;
-      return { ...row, violations, nextStep: findNextStep(row, violations, policies).map(shellWord).join(' ') };
+      return {
+        ...row,
+        violations,
+        nextStep: findNextStep(row, violations, policies).map(shellWord).join(' '),
+      };
     });
   });
 }
 
-function findNextStep(row: WorkloadRow, violations: number, policies: readonly WorkloadPolicy[]): readonly string[] {
+function findNextStep(
+  row: WorkloadRow,
+  violations: number,
+  policies: readonly WorkloadPolicy[],
+): readonly string[] {
   const { namespace, kind, name, state, proposal, unboundPolicy } = row;
   const where = ['-n', namespace];
   if (state === 'exempt') return [];
   if (state === 'notEnforceable' || state === 'unknown') return ['status', '--pods', ...where];
   if (violations > 0) return ['violations', ...where];
   // The template of a Job cannot be changed.
-  if (unboundPolicy !== undefined && kind !== 'Job') return ['bind', `${kind.toLowerCase()}/${name}`, unboundPolicy, ...where];
+  if (unboundPolicy !== undefined && kind !== 'Job')
+    return ['bind', `${kind.toLowerCase()}/${name}`, unboundPolicy, ...where];
   if (state === 'learning' && proposal !== undefined) return ['proposal', 'review', proposal, ...where];
   if (state === 'withoutPolicy') return ['protect', 'namespace', namespace];
-  const monitoring = policies.find(({ metadata }) => metadata.name === row.policies.find(({ mode }) => mode !== 'protect')?.name);
+  const monitoring = policies.find(
+    ({ metadata }) => metadata.name === row.policies.find(({ mode }) => mode !== 'protect')?.name,
+  );
   if (monitoring === undefined) return [];
   // A container's own mode, an exception or a canary overrides the mode of the policy.
   if (monitoring.spec.mode === 'protect') return ['policy', 'show', monitoring.metadata.name, ...where];

@@ -5,7 +5,11 @@ import type { Column } from './table.ts';
 const FORMULA = /^\s*[=+\-@＝＋－＠]/;
 
 /** Formats all columns as in RFC 4180. An apostrophe keeps a cell that looks like a formula as text. */
-export function formatCsv<Row>(rows: readonly Row[], columns: readonly Column<Row>[], { headers }: { headers: boolean }): string {
+export function formatCsv<Row>(
+  rows: readonly Row[],
+  columns: readonly Column<Row>[],
+  { headers }: { headers: boolean },
+): string {
   const lines = rows.map((row) => columns.map(({ cell }) => cell(row)));
   if (headers) lines.unshift(columns.map(({ title }) => title));
   return lines.map((cells) => `${cells.map(toField).join(',')}\r\n`).join('');

@@ -28,7 +28,11 @@ async function succeed(command: string): Promise<string> {
 it('has an export that apply and diff agree with, also after a status has changed', async () => {
   const shop = await createClusterContents(plane.admin.client, 'shop');
   await shop.policy('web', { app: ['/z', '/a b', '/#1'], empty: [] });
-  await shop.policy('cluster-policy', {}, { metadata: { labels: { [CLUSTER_POLICY_LABEL]: 'only-images' } } });
+  await shop.policy(
+    'cluster-policy',
+    {},
+    { metadata: { labels: { [CLUSTER_POLICY_LABEL]: 'only-images' } } },
+  );
   await succeed('kubectl runtime-enforcer protect namespace shop --no-wait');
   await succeed('kubectl runtime-enforcer protect cluster -l stage=live --no-wait');
   await succeed('kubectl runtime-enforcer export -A -d policies');
@@ -38,15 +42,21 @@ it('has an export that apply and diff agree with, also after a status has change
   await succeed(`kubectl patch wp web --subresource status --type merge -p '{"status":{"phase":"Ready"}}'`);
   await succeed('kubectl apply --server-side -f policies && kubectl apply -f policies');
   const generations = "-o 'jsonpath={.items[*].metadata.generation}'";
-  expect(await succeed(`kubectl get workloadpolicies,clusterworkloadpolicies ${generations}`)).toBe('1 1 1 1');
+  expect(await succeed(`kubectl get workloadpolicies,clusterworkloadpolicies ${generations}`)).toBe(
+    '1 1 1 1',
+  );
   expect(await succeed('kubectl runtime-enforcer policy diff -f policies')).toBe('No differences found.\n');
-  const texts = await Promise.all(files.map(async (file) => await readFile(join(shell.directory, 'policies', file), 'utf8')));
+  const texts = await Promise.all(
+    files.map(async (file) => await readFile(join(shell.directory, 'policies', file), 'utf8')),
+  );
   expect(await succeed('kubectl runtime-enforcer export -A')).toBe(texts.join('---\n'));
 
   await succeed('kubectl runtime-enforcer protect cluster --mode protect --no-wait && kubectl delete wp web');
   await shop.policy('extra', {});
   const { code, stdout } = await shell.plugin(`policy diff -f ${join(shell.directory, 'policies')}`);
-  expect(stdout).toMatch(/ClusterWorkloadPolicy only-images: differs\n.*\n- +mode: protect\n\+ +mode: monitor\n/);
+  expect(stdout).toMatch(
+    /ClusterWorkloadPolicy only-images: differs\n.*\n- +mode: protect\n\+ +mode: monitor\n/,
+  );
   expect(stdout).toContain('shop/extra: only in the cluster\nWorkloadPolicy shop/web: only in the files\n');
   expect(code).toBe(3);
 });
