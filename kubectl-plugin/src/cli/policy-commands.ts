@@ -211,18 +211,18 @@ export const POLICY_COMMANDS: CommandSpec = {
     },
     {
       name: 'create',
-      summary: 'Create policies from a file, or from a ready list',
+      summary: 'Create policies from a file, or from a preset',
       details: 'All policies in the file are validated before the first is created.',
       options: [
         FILE,
         {
-          flags: '--from <list>',
-          help: 'copy the ready list of a common sidecar or node agent, in monitor mode; repeatable',
+          flags: '--from <preset>',
+          help: 'copy the preset of a common sidecar or node agent, in monitor mode; repeatable',
           repeated: true,
         },
         {
           flags: '--name <name>',
-          help: 'with --from: the name of the policy (default: that of the first list)',
+          help: 'with --from: the name of the policy (default: that of the first preset)',
         },
         { flags: '-c, --container <name>', help: 'with one --from: the name of the container' },
         DRY_RUN,
