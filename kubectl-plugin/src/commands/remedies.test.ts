@@ -144,6 +144,11 @@ describe('policy allow', () => {
 });
 
 describe('explain', () => {
+  it('finds the violation of an image whose /var/run is no link', async () => {
+    const { cluster } = clusterWith([record('/var/run/x', CHANGED)]);
+    expect((await cluster.run('explain web-0 /var/run/x')).code).toBe(3);
+  });
+
   it('says where it only assumes, and knows that /var/run is /run', async () => {
     const { cluster } = clusterWith([]);
     expect((await cluster.run('explain web-0 /tmp/x')).stdout).toContain('It depends on the file');

@@ -95,12 +95,17 @@ describe('readRecording', () => {
   });
 
   it.each([
-    [' \n', 'v is empty'],
     ['7\n', 'v:1: the entry is not a JSON object'],
     ['[{"executablePath":"/a"}]', 'v[0]: containerName is missing'],
     ['[{', 'v: the file is not a JSON array'],
   ])('rejects %j', (text, message) => {
     expect(() => readRecording('v', Buffer.from(text))).toThrow(message);
+  });
+
+  it.each(['', ' \n', '[]'])('names %j as empty', (text) => {
+    const notes: string[] = [];
+    expect(readRecording('v', Buffer.from(text), undefined, (line) => notes.push(line))).toEqual([]);
+    expect(notes).toEqual(['warning: v is empty']);
   });
 
   it('counts lines without a container ID separately', () => {

@@ -69,7 +69,8 @@ export function readRecording(
     const key = entry.containerId ? JSON.stringify([fileKey, policyName, entry.action]) : place;
     execs.set(key, { file: fileKey, policyName, exec });
   }
-  if (violations === 0 && entries.length > 0)
+  if (entries.length === 0) note?.(`warning: ${escapeUnprintable(file)} is empty`);
+  else if (violations === 0)
     note?.(`warning: no entry of ${escapeUnprintable(file)} has an executablePath`);
   const all = [...execs.values()];
   // The policy that knows the file's state, and then the one that saw it most often.
@@ -87,7 +88,6 @@ export function readRecording(
 function readEntries(file: string, content: Buffer): readonly Entry[] {
   const { text, error } = decodeText(content);
   if (error) throw new PluginError(`${file}:${error.line}: ${error.message}`, 'save it as UTF-8');
-  if (text.trim() === '') throw new PluginError(`${file} is empty`, SOURCES);
   const entries = text.trimStart().startsWith('[')
     ? [parseJson(text, `${file}: the file is not a JSON array`)]
         .flat()

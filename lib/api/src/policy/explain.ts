@@ -112,7 +112,7 @@ export function explainExec(exec: ExplainedExec): Explanation {
 
 /** The latest violation of this file in this container. One that states the file's state is preferred. */
 function findOwnViolation({ policies, podName, container, path, linkedPath = path }: ExplainedExec) {
-  const paths = new Set([path, linkedPath, `${path} (deleted)`]);
+  const paths = new Set([path, linkedPath, path.replace(/^\/run\//, '/var/run/'), `${path} (deleted)`]);
   const rank = ({ fileState }: ViolationRecord): number => Number(fileState !== undefined);
   return policies
     .flatMap((policy) =>
