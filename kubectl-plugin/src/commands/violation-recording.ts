@@ -70,8 +70,7 @@ export function readRecording(
     execs.set(key, { file: fileKey, policyName, exec });
   }
   if (entries.length === 0) note?.(`warning: ${escapeUnprintable(file)} is empty`);
-  else if (violations === 0)
-    note?.(`warning: no entry of ${escapeUnprintable(file)} has an executablePath`);
+  else if (violations === 0) note?.(`warning: no entry of ${escapeUnprintable(file)} has an executablePath`);
   const all = [...execs.values()];
   // The policy that knows the file's state, and then the one that saw it most often.
   const speakers = new Map(

@@ -237,7 +237,7 @@ describe('policy allow and deny', () => {
     expect((await shell.plugin('policy allow managed app /tools/run --reason tools')).stdout).toContain(
       'by an exception',
     );
-    await shell.plugin("policy set managed '*' memoryFiles=Allow");
+    expect((await shell.plugin('policy set managed * memoryFiles=Allow')).code).toBe(0);
     expect((await shell.plugin('policy set managed app extendsDefault=false')).stderr).toContain(
       'can only add',
     );

@@ -7,11 +7,7 @@ import {
 import { formatFieldError } from '../schema/field-error.ts';
 import { POLICY_LABEL, MODE_LABEL } from '../resources/api-names.ts';
 import { objectNameError } from '../schema/kubernetes-name.ts';
-import {
-  MAX_POLICY_NAME_CHARACTERS,
-  type WorkloadPolicySpec,
-  type WorkloadPolicy,
-} from '../resources/workload-policy.ts';
+import { MAX_POLICY_NAME_CHARACTERS, type WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
 /** The policy that a pod's label selects. */
 export type PolicyBinding =
@@ -101,29 +97,4 @@ export function findOldest<T extends Pick<DefaultCandidate, 'metadata'>>(
   return policies.toSorted(
     (one, other) => createdAt(one) - createdAt(other) || (one.metadata.name < other.metadata.name ? -1 : 1),
   )[0];
-}
-
-/** The default of each namespace that has one. */
-export function findNamespaceDefaults(
-  policies: Iterable<WorkloadPolicy>,
-): ReadonlyMap<string, WorkloadPolicy> {
-  const defaults = new Map<string, WorkloadPolicy>();
-  for (const [namespace, candidates] of Map.groupBy(policies, ({ metadata }) => metadata.namespace)) {
-    const found = findNamespaceDefault(candidates);
-    if (found !== undefined) defaults.set(namespace, found);
-  }
-  return defaults;
-}
-
-/**
- * Whether the namespace's default applies to a container. `named` is the policy that the pod's label names. If that is
- * missing, the pod is refused and the default does not apply.
- */
-export function isBoundByDefault(
-  { labels, container }: { readonly labels: ReadonlyMap<string, string>; readonly container: string },
-  named: WorkloadPolicySpec | undefined,
-  namespaceDefault: WorkloadPolicySpec | undefined,
-): boolean {
-  if (namespaceDefault === undefined || !isRestricted(namespaceDefault, container)) return false;
-  return (labels.get(POLICY_LABEL) ?? '') === '' || (named !== undefined && !isRestricted(named, container));
 }
