@@ -137,6 +137,7 @@ describe('limits', () => {
       'in:1: the nesting is too deep; expected at most 200',
       () => `{"a":${'['.repeat(1e5)}${']'.repeat(1e5)}}`,
     ],
+    ['in at most 1500000 tokens', () => `a: ${'!a &b '.repeat(400_000)}`],
     ['in:1: the nesting is too deep', () => '&a {kind: List, items: [*a]}'],
     ['the aliases expand too much', () => `a0: &a0 [x]\n${aliases.join('')}`],
     [

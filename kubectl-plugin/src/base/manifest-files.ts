@@ -7,14 +7,15 @@ import {
 import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { decodeText, type Position } from '@runtime-enforcer/api/schema/text-file';
 import {
-  checkValueCount,
+  hasTooManyValues,
+  TOO_MANY_VALUES,
   MAX_YAML_BYTES,
   readYaml,
   withOctalNumbers,
   type YamlDocument,
   type YamlError,
 } from '@runtime-enforcer/api/schema/yaml-document';
-import { CORE_SCHEMA, loadAll, mergeTag } from 'js-yaml';
+import { CORE_SCHEMA, loadAll, mergeTag, type Schema } from 'js-yaml';
 import { parseDocument } from 'yaml';
 import { listManifestFiles, MAX_INPUT_BYTES, MIB, readInput } from './input-file.ts';
 import { textOf, unchecked } from './kube-types.ts';
@@ -95,7 +96,7 @@ function withinSizeLimit(document: Part, file: string): readonly Part[] {
 }
 
 function sizeError(text: string): YamlError | undefined {
-  if (Buffer.byteLength(text) <= MAX_YAML_BYTES) return checkValueCount(text);
+  if (Buffer.byteLength(text) <= MAX_YAML_BYTES) return hasTooManyValues(text) ? TOO_MANY_VALUES : undefined;
   const remedy = 'only a List in the form that kubectl prints may be larger';
   return {
     ...START,
@@ -130,11 +131,15 @@ function parsePart(part: Part, file: string, admit: (data: unknown) => void): re
   if (quick !== undefined) admit(quick);
   if (quick !== undefined && !hasOwnKind(quick)) return quick;
   const strict = readYaml(Buffer.from(part.text));
+  if (!strict.ok && strict.errors.includes(TOO_MANY_VALUES)) throw invalid(part, file, strict.errors);
   const values = strict.ok ? strict.documents.map(({ data }) => data) : (quick ?? parseLeniently(part.text));
   if (quick === undefined) admit(values);
   if (values !== undefined && (strict.ok || !hasOwnKind(values))) return values;
   throw invalid(part, file, strict.ok ? [] : strict.errors);
 }
+
+/** Made on demand, so that JSON does not load the library. */
+let schema: Schema | undefined;
 
 /** Takes a fraction of the time and memory of `readYaml`, but gives no positions. Undefined for all but plain data. */
 function parseQuickly(text: string): readonly unknown[] | undefined {
@@ -142,7 +147,7 @@ function parseQuickly(text: string): readonly unknown[] | undefined {
     if (text.startsWith('{')) return [JSON.parse(text) as unknown];
     // Only `readYaml` repairs indentation with no-break spaces, and reads octal numbers.
     if (/\u00a0|[\s[,]0[0-7]+(?![^\s,\]}])/.test(text)) return undefined;
-    const schema = CORE_SCHEMA.withTags(mergeTag);
+    schema ??= CORE_SCHEMA.withTags(mergeTag);
     return loadAll(text, { schema, json: true, maxAliases: 0 }).filter((data) => data !== null);
   } catch {
     return undefined;

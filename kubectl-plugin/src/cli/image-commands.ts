@@ -41,7 +41,7 @@ export const DRAFT_MODE: OptionSpec = {
 
 const MANIFESTS: OptionSpec = {
   flags: '-f, --filename <file>',
-  help: 'a file with manifests; - for standard input; repeatable',
+  help: 'a file or directory with manifests; - for standard input; repeatable',
   repeated: true,
   completes: 'files',
 };

@@ -34,7 +34,7 @@ export const NO_HEADERS: OptionSpec = { flags: '--no-headers', help: 'omit colum
 export const SELECTOR: OptionSpec = { flags: '-l, --selector <selector>', help: 'filter by label selector' };
 export const FILE: OptionSpec = {
   flags: '-f, --filename <file>',
-  help: 'a file with policies; - for standard input',
+  help: 'a file or directory with policies; - for standard input',
   completes: 'files',
 };
 

@@ -5,6 +5,7 @@ import {
   isNode,
   isScalar,
   isSeq,
+  Lexer,
   LineCounter,
   Parser,
   type Alias,
@@ -20,6 +21,8 @@ export const MAX_YAML_BYTES = 8 * 1024 * 1024;
 /** The parser needs several hundred bytes for each value. */
 const MAX_SEPARATORS = 600_000;
 const SEPARATOR = /[,[{]|[-?:](?=\s)|\n[ \t]*(?=[#\n])/g;
+/** For text that is not made of values. An entry of a list has six tokens. */
+const MAX_TOKENS = 1_500_000;
 const MAX_DOCUMENTS = 1000;
 /** Deepest nesting of a document; a policy needs seven levels. */
 const MAX_DEPTH = 32;
@@ -50,6 +53,14 @@ export type YamlResult =
   | { readonly ok: true; readonly documents: readonly YamlDocument[] }
   | { readonly ok: false; readonly errors: readonly YamlError[] };
 
+export const TOO_MANY_VALUES: YamlError = {
+  line: 1,
+  column: 1,
+  message: 'the document has too many values',
+  expected: `at most ${MAX_SEPARATORS}, in at most ${MAX_TOKENS} tokens`,
+  remedy: 'split it',
+};
+
 type Problem = Omit<YamlError, 'line' | 'column'>;
 
 /**
@@ -65,8 +76,7 @@ export function readYaml(content: Uint8Array): YamlResult {
   }
   const decoded = decodeText(content);
   if (decoded.error) return { ok: false, errors: [{ ...decoded.error, expected: 'a YAML file in UTF-8' }] };
-  const tooMany = checkValueCount(decoded.text);
-  if (tooMany !== undefined) return { ok: false, errors: [tooMany] };
+  if (hasTooManyValues(decoded.text) || hasTooManyTokens(decoded.text)) return { ok: false, errors: [TOO_MANY_VALUES] };
   const text = decoded.text.replaceAll(LINE_START, (start) => start.replaceAll('\u00a0', ' '));
   const aliasBudget = { characters: Math.min(MAX_YAML_BYTES, MAX_ALIAS_FACTOR * text.length) };
   const lines = new LineCounter();
@@ -113,12 +123,12 @@ export function withOctalNumbers(tags: Tags): Tags {
 }
 
 /** Estimates the values, comments and empty lines of a text without parsing it. */
-export function checkValueCount(text: string): YamlError | undefined {
-  if (text.length <= MAX_SEPARATORS) return undefined;
-  const separators = text.matchAll(SEPARATOR);
-  if (separators.drop(MAX_SEPARATORS).next().done === true) return undefined;
-  const expected = `at most ${MAX_SEPARATORS}`;
-  return { line: 1, column: 1, message: 'the document has too many values', expected, remedy: 'split it' };
+export function hasTooManyValues(text: string): boolean {
+  return text.length > MAX_SEPARATORS && text.matchAll(SEPARATOR).drop(MAX_SEPARATORS).next().done !== true;
+}
+
+function hasTooManyTokens(text: string): boolean {
+  return text.length > MAX_SEPARATORS && new Lexer().lex(text).drop(MAX_TOKENS).next().done !== true;
 }
 
 /** Nothing but comments between two separators; an explicit null has a source. */
