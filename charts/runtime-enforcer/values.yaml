@@ -234,6 +234,7 @@ telemetry:
       kubernetes.io/os: linux
     affinity: {}
     tolerations: []
+    exporters: {}
   externalCollector:
     endpoint: ''
     protocol: grpc

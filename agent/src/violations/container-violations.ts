@@ -46,6 +46,7 @@ export type ContainerFields = Pick<
   NodeViolation,
   | 'namespace'
   | 'podName'
+  | 'podUid'
   | 'containerName'
   | 'containerId'
   | 'image'
@@ -231,6 +232,7 @@ export function toContainerFields(container: BoundContainer, nodeName: string): 
   return {
     namespace,
     podName,
+    podUid: container.podUid,
     containerName,
     containerId,
     image,

@@ -10,6 +10,8 @@ import type { RecordKey } from '../kernel/enforcer.ts';
  */
 export interface NodeViolation extends Violation {
   readonly containerId: string;
+  /** Undefined in entries of version 0.1.0. */
+  readonly podUid?: string;
   readonly overflow?: true;
   /** The kernel's counter that continues this violation; undefined for a program that was found running. */
   readonly recordKey?: RecordKey;
@@ -58,7 +60,7 @@ const REQUIRED_TEXTS = [
   'policyName',
   'executablePath',
 ];
-const OPTIONAL_TEXTS = ['workloadName', 'workloadKind', 'parentName', 'image'];
+const OPTIONAL_TEXTS = ['workloadName', 'workloadKind', 'parentName', 'image', 'podUid'];
 
 export function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;

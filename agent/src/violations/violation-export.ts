@@ -1,5 +1,6 @@
 import { toExecFacts } from '@runtime-enforcer/api/resources/violation';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
+import { toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import type { NodeViolation } from './node-violation.ts';
 
 /** Name of the instrumentation scope, and of the event. */
@@ -11,22 +12,15 @@ const VIOLATION_EVENT = 'policy_violation';
  * @param occurrences number of occurrences since the previous event of this violation
  */
 export function toViolationEvent(violation: NodeViolation, occurrences: number): ExportedEvent {
-  const { workloadName, workloadKind, pid, uid, parentName, image, overflow } = violation;
+  const { podUid, pid, uid, parentName, image, overflow } = violation;
   return {
     name: VIOLATION_EVENT,
     severity: 'WARN',
     attributes: {
-      'policy.name': violation.policyName,
-      'k8s.namespace.name': violation.namespace,
-      'k8s.pod.name': violation.podName,
-      'container.name': violation.containerName,
-      'proc.exepath': violation.executablePath,
-      'node.name': violation.nodeName,
-      action: violation.action,
-      ...(workloadName !== undefined && { 'workload.name': workloadName }),
-      ...(workloadKind !== undefined && { 'workload.kind': workloadKind }),
+      ...toViolationAttributes(violation),
+      ...(podUid !== undefined && { 'k8s.pod.uid': podUid }),
       ...(pid !== undefined && { 'process.pid': pid }),
-      ...(uid !== undefined && { 'user.id': uid }),
+      ...(uid !== undefined && { 'user.id': uid, 'process.user.id': uid }),
       ...(parentName !== undefined && { 'process.parent.name': parentName }),
       'container.id': violation.containerId,
       ...(image !== undefined && { 'container.image.name': image }),

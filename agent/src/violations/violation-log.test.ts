@@ -180,6 +180,11 @@ it('exports a violation with the documented attribute names', () => {
       action: 'protect',
       'container.id': 'c1',
       'user.id': 0,
+      'security_rule.name': 'web',
+      'k8s.container.name': 'main',
+      'process.executable.path': '/bin/a',
+      'k8s.node.name': 'node-1',
+      'process.user.id': 0,
       count: 3,
     },
   });
@@ -188,6 +193,7 @@ it('exports a violation with the documented attribute names', () => {
       ...violation(),
       workloadName: 'web',
       workloadKind: 'Deployment',
+      podUid: 'u1',
       pid: 12,
       parentName: 'sh',
       image: 'shop/web:1',
@@ -200,6 +206,8 @@ it('exports a violation with the documented attribute names', () => {
   expect(whole.attributes).toMatchObject({
     'workload.name': 'web',
     'workload.kind': 'Deployment',
+    'k8s.deployment.name': 'web',
+    'k8s.pod.uid': 'u1',
     'process.pid': 12,
     'process.parent.name': 'sh',
     'container.image.name': 'shop/web:1',

@@ -54,6 +54,7 @@ describe('violation lines', () => {
         podName: 'web-1',
         containerName: 'main',
         containerId: 'c1',
+        podUid: 'u1',
         image: 'shop/web:1',
         workloadKind: 'Pod',
         workloadName: 'web-1',

@@ -4,6 +4,24 @@
 {{- if and (eq $strategy "default") ((include "runtime-enforcer.global" . | fromJson).otel).endpoint }}external{{ else }}{{ $strategy }}{{ end }}
 {{- end }}
 
+{{/* The configuration of the bundled collector, with the user's exporters in its pipeline of logs. */}}
+{{- define "runtime-enforcer.collectorConfiguration" -}}
+{{- $text := .Files.Get "files/otel-collector.yaml" -}}
+{{- with .Values.telemetry.defaultCollector.exporters }}
+{{- $config := fromYaml $text }}
+{{- $logs := $config.service.pipelines.logs }}
+{{- range $id, $settings := . }}
+{{- if or (hasKey $config.exporters $id) (hasKey $config.connectors $id) }}
+{{- fail (printf "telemetry.defaultCollector.exporters: the chart uses the name %s; add a suffix, such as %s/mine" $id $id) }}
+{{- end }}
+{{- $_ := set $config.exporters $id $settings }}
+{{- $_ := set $logs "exporters" (append $logs.exporters $id) }}
+{{- end }}
+{{- $text = toYaml $config }}
+{{- end }}
+{{- $text }}
+{{- end }}
+
 {{/* `telemetry.externalCollector`, with its empty fields taken from `global.otel`, as JSON. */}}
 {{- define "runtime-enforcer.externalCollector" -}}
 {{- $otel := (include "runtime-enforcer.global" . | fromJson).otel | default dict -}}

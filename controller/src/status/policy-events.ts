@@ -1,3 +1,4 @@
+import { toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
 import type { StatusOutcome } from '@runtime-enforcer/api/status/merge-status';
@@ -90,7 +91,6 @@ export function toAcknowledgedEvent(
   { metadata }: KubeObject,
   { violation, reason }: AcknowledgedViolation,
 ): ExportedEvent {
-  const { workloadName, workloadKind } = violation;
   return {
     name: 'policy_violation_acknowledged',
     severity: 'INFO',
@@ -98,15 +98,7 @@ export function toAcknowledgedEvent(
       id: violation.id,
       lastObservedTimestamp: new Date(violation.lastObservedTimestamp).toISOString(),
       reason,
-      'policy.name': metadata.name,
-      'k8s.namespace.name': metadata.namespace ?? '',
-      'k8s.pod.name': violation.podName,
-      'container.name': violation.containerName,
-      'proc.exepath': violation.executablePath,
-      'node.name': violation.nodeName,
-      action: violation.action,
-      ...(workloadName !== undefined && { 'workload.name': workloadName }),
-      ...(workloadKind !== undefined && { 'workload.kind': workloadKind }),
+      ...toViolationAttributes({ ...violation, policyName: metadata.name, namespace: metadata.namespace ?? '' }),
     },
   };
 }

@@ -320,7 +320,7 @@ describe('violations', () => {
     expect(cluster.emitted).toMatchObject([
       {
         name: 'policy_violation_acknowledged',
-        attributes: { id, reason: 'a test', 'k8s.pod.name': 'web-n1' },
+        attributes: { id, reason: 'a test', 'k8s.pod.name': 'web-n1', 'k8s.node.name': 'n1' },
       },
     ]);
     const reasons = cluster.events.notes.map(({ reason }) => reason);

@@ -286,6 +286,12 @@ export const VALUE_CASES: readonly ValueCase[] = [
     [undefined, undefined],
   ],
   [
+    'telemetry.defaultCollector.exporters',
+    collector({ exporters: { 'otlphttp/siem': { endpoint: '${env:SIEM}' } } }),
+    (all) => JSON.stringify(named(all, 'ConfigMap', 'runtime-enforcer-otel-collector')).match(/- otlphttp\/siem|endpoint: \$\{env:SIEM\}/g),
+    ['endpoint: ${env:SIEM}', '- otlphttp/siem'],
+  ],
+  [
     'telemetry.externalCollector.endpoint',
     external({ endpoint: 'o:1' }),
     environmentOf('controller', 'OTEL_EXPORTER_OTLP_ENDPOINT'),

@@ -1,4 +1,4 @@
-import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
@@ -14,6 +14,8 @@ import {
   type TlsSource,
 } from '@runtime-enforcer/telemetry/tls-source';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { named } from '../../harness/chart/component-values.ts';
+import { renderChart } from '../../harness/chart/render-chart.ts';
 import {
   type Collector,
   collectorCertificates,
@@ -132,10 +134,10 @@ it('counts exactly what was sent, in many batches', async () => {
 it('counts exactly when a batch exceeds its message size', async () => {
   const logExport = exportWith(await agentTls());
   const long = violation({ policyName: 'long', executablePath: `/${'\\xff'.repeat(4_000)}` });
-  for (let index = 0; index < 300; index++) logExport.emit(toViolationEvent(long, 1));
+  for (let index = 0; index < 150; index++) logExport.emit(toViolationEvent(long, 1));
   await expect.poll(() => logExport.waiting).toBe(0);
-  expect(logExport.counts()).toMatchObject({ exported: { records: 300 }, failures: 1 });
-  await expect.poll(series({ policy_name: 'long' })).toBe(300);
+  expect(logExport.counts()).toMatchObject({ exported: { records: 150 }, failures: 1 });
+  await expect.poll(series({ policy_name: 'long' })).toBe(150);
 });
 
 it('receives the waiting records when missing certificate files appear', async () => {
@@ -152,6 +154,21 @@ it('receives the waiting records when missing certificate files appear', async (
   await expect.poll(() => logExport.counts().failures).toBeGreaterThan(0);
   await cp(certificates.agent, late, { recursive: true });
   await expect.poll(series({ policy_name: 'late' })).toBe(1);
+});
+
+it("passes records to an exporter of the chart's values, and still counts them", async () => {
+  const exporters = { 'debug/siem': { verbosity: 'detailed' } };
+  const rendered = await renderChart({ values: { telemetry: { defaultCollector: { exporters } } } });
+  const data = named(rendered, 'ConfigMap', 'runtime-enforcer-otel-collector')?.['data'] as Record<string, string>;
+  const own = await mkdtemp(join(directory, 'exporters-'));
+  await writeFile(join(own, 'config.yaml'), data['config.yaml'] ?? '');
+  const extended = await startCollector(own, certificates.collector, undefined, join(own, 'config.yaml'));
+  stops.push(() => extended.stop());
+  exportWith(await agentTls(), `localhost:${extended.port}`).emit(toViolationEvent(violation({ podUid: 'u-1' }), 4));
+  await expect.poll(() => extended.value('runtime_enforcer_violations_total', { action: 'monitor' })).toBe(4);
+  await expect
+    .poll(() => readFile(join(own, 'otelcol.log'), 'utf8'))
+    .toMatch(/process\.executable\.path: Str\(\/bin\/ps\).*k8s\.pod\.uid: Str\(u-1\)/s);
 });
 
 it('counts acknowledgements separately', async () => {

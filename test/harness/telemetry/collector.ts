@@ -69,6 +69,7 @@ export async function startCollector(
   directory: string,
   certificates: string,
   port?: number,
+  configuration = CONFIGURATION,
 ): Promise<Collector> {
   const program = await collectorBinary(printProgress);
   const [otlpPort = 0, metricsPort = 0, healthPort = 0] = await freePorts(3);
@@ -83,7 +84,7 @@ export async function startCollector(
       `CERTIFICATES=${certificates}`,
       program,
       '--config',
-      CONFIGURATION,
+      configuration,
     ],
     join(directory, 'otelcol.log'),
   );

@@ -11,7 +11,7 @@ metadata:
   {{- include "runtime-enforcer.metadata" (list . "otel-collector") | nindent 2 }}
 data:
   config.yaml: |
-    {{- .Files.Get "files/otel-collector.yaml" | nindent 4 }}
+    {{- include "runtime-enforcer.collectorConfiguration" . | nindent 4 }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -30,7 +30,7 @@ spec:
       labels:
         {{- include "runtime-enforcer.podLabels" (list . "otel-collector" $collector) | nindent 8 }}
       annotations:
-        checksum/config: {{ .Files.Get "files/otel-collector.yaml" | sha256sum }}
+        checksum/config: {{ include "runtime-enforcer.collectorConfiguration" . | sha256sum }}
         {{- with $collector.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

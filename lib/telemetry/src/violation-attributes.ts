@@ -1,0 +1,25 @@
+import type { Violation } from '@runtime-enforcer/api/resources/violation';
+import { OWNER_KINDS } from '@runtime-enforcer/api/resources/workload';
+import type { ExportedEvent } from './log-export.ts';
+
+/** The attributes that say where a violation occurred, under their first names and those of OpenTelemetry's conventions. */
+export function toViolationAttributes(violation: Violation): ExportedEvent['attributes'] {
+  const { policyName, containerName, executablePath, nodeName, workloadKind, workloadName } = violation;
+  const builtIn = OWNER_KINDS.find((kind) => kind === workloadKind);
+  return {
+    'policy.name': policyName,
+    'security_rule.name': policyName,
+    'k8s.namespace.name': violation.namespace,
+    'k8s.pod.name': violation.podName,
+    'container.name': containerName,
+    'k8s.container.name': containerName,
+    'proc.exepath': executablePath,
+    ...(executablePath !== '' && { 'process.executable.path': executablePath }),
+    'node.name': nodeName,
+    'k8s.node.name': nodeName,
+    action: violation.action,
+    ...(workloadName !== undefined && { 'workload.name': workloadName }),
+    ...(workloadKind !== undefined && { 'workload.kind': workloadKind }),
+    ...(builtIn !== undefined && workloadName !== undefined && { [`k8s.${builtIn.toLowerCase()}.name`]: workloadName }),
+  };
+}
