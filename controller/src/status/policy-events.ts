@@ -98,7 +98,11 @@ export function toAcknowledgedEvent(
       id: violation.id,
       lastObservedTimestamp: new Date(violation.lastObservedTimestamp).toISOString(),
       reason,
-      ...toViolationAttributes({ ...violation, policyName: metadata.name, namespace: metadata.namespace ?? '' }),
+      ...toViolationAttributes({
+        ...violation,
+        policyName: metadata.name,
+        namespace: metadata.namespace ?? '',
+      }),
     },
   };
 }

@@ -20,6 +20,7 @@ export function toViolationAttributes(violation: Violation): ExportedEvent['attr
     action: violation.action,
     ...(workloadName !== undefined && { 'workload.name': workloadName }),
     ...(workloadKind !== undefined && { 'workload.kind': workloadKind }),
-    ...(builtIn !== undefined && workloadName !== undefined && { [`k8s.${builtIn.toLowerCase()}.name`]: workloadName }),
+    ...(builtIn !== undefined &&
+      workloadName !== undefined && { [`k8s.${builtIn.toLowerCase()}.name`]: workloadName }),
   };
 }

@@ -288,7 +288,10 @@ export const VALUE_CASES: readonly ValueCase[] = [
   [
     'telemetry.defaultCollector.exporters',
     collector({ exporters: { 'otlphttp/siem': { endpoint: '${env:SIEM}' } } }),
-    (all) => JSON.stringify(named(all, 'ConfigMap', 'runtime-enforcer-otel-collector')).match(/- otlphttp\/siem|endpoint: \$\{env:SIEM\}/g),
+    (all) =>
+      JSON.stringify(named(all, 'ConfigMap', 'runtime-enforcer-otel-collector')).match(
+        /- otlphttp\/siem|endpoint: \$\{env:SIEM\}/g,
+      ),
     ['endpoint: ${env:SIEM}', '- otlphttp/siem'],
   ],
   [

@@ -41,7 +41,11 @@ describe('values', () => {
       },
       'expected a URL such as',
     ],
-    ['an exporter with a name in use', { telemetry: { defaultCollector: { exporters: { debug: {} } } } }, 'such as debug/mine'],
+    [
+      'an exporter with a name in use',
+      { telemetry: { defaultCollector: { exporters: { debug: {} } } } },
+      'such as debug/mine',
+    ],
     [
       'an invalid header',
       {

@@ -159,12 +159,17 @@ it('receives the waiting records when missing certificate files appear', async (
 it("passes records to an exporter of the chart's values, and still counts them", async () => {
   const exporters = { 'debug/siem': { verbosity: 'detailed' } };
   const rendered = await renderChart({ values: { telemetry: { defaultCollector: { exporters } } } });
-  const data = named(rendered, 'ConfigMap', 'runtime-enforcer-otel-collector')?.['data'] as Record<string, string>;
+  const data = named(rendered, 'ConfigMap', 'runtime-enforcer-otel-collector')?.['data'] as Record<
+    string,
+    string
+  >;
   const own = await mkdtemp(join(directory, 'exporters-'));
   await writeFile(join(own, 'config.yaml'), data['config.yaml'] ?? '');
   const extended = await startCollector(own, certificates.collector, undefined, join(own, 'config.yaml'));
   stops.push(() => extended.stop());
-  exportWith(await agentTls(), `localhost:${extended.port}`).emit(toViolationEvent(violation({ podUid: 'u-1' }), 4));
+  exportWith(await agentTls(), `localhost:${extended.port}`).emit(
+    toViolationEvent(violation({ podUid: 'u-1' }), 4),
+  );
   await expect.poll(() => extended.value('runtime_enforcer_violations_total', { action: 'monitor' })).toBe(4);
   await expect
     .poll(() => readFile(join(own, 'otelcol.log'), 'utf8'))

@@ -76,7 +76,8 @@ export function readYaml(content: Uint8Array): YamlResult {
   }
   const decoded = decodeText(content);
   if (decoded.error) return { ok: false, errors: [{ ...decoded.error, expected: 'a YAML file in UTF-8' }] };
-  if (hasTooManyValues(decoded.text) || hasTooManyTokens(decoded.text)) return { ok: false, errors: [TOO_MANY_VALUES] };
+  if (hasTooManyValues(decoded.text) || hasTooManyTokens(decoded.text))
+    return { ok: false, errors: [TOO_MANY_VALUES] };
   const text = decoded.text.replaceAll(LINE_START, (start) => start.replaceAll('\u00a0', ' '));
   const aliasBudget = { characters: Math.min(MAX_YAML_BYTES, MAX_ALIAS_FACTOR * text.length) };
   const lines = new LineCounter();
