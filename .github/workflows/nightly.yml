@@ -18,7 +18,7 @@ jobs:
         # By name, a suite includes its slow tests.
         suites:
           - api kubectl plugin-output controller chart telemetry
-          - compat
+          - compat archives
           - kernel
           - runtime cluster-agent host-package
           - arm64

@@ -42,7 +42,10 @@ async function main(): Promise<void> {
   const platforms = platformsNamed(values.platform);
   const directory = resolve(values.output);
   await checkVersion(REPOSITORY);
-  const hasCosign = await runHostCommand(['cosign', 'version']).then(Boolean, () => false);
+  const hasCosign = await runHostCommand(['cosign', 'version']).then(
+    () => true,
+    () => false,
+  );
   if (!hasCosign && values.key !== undefined) throw new Error('--key needs cosign, which is not on PATH');
   await mkdir(directory, { recursive: true });
   if ((await readdir(directory)).length > 0) {

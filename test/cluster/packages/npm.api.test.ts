@@ -3,7 +3,9 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { HostCommandError, runHostCommand } from '../../../tools/host/host-command.ts';
+import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
 import { createShopImage } from '../../harness/images/shop.ts';
 import { expectWorkingPlugin } from './installed-plugin.ts';
@@ -26,13 +28,22 @@ spec: { mode: protect, rulesByContainer: { app: { executables: { allowed: [/usr/
 `;
 
 let directory: string;
+let tools: string;
 let imageArchive: string;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-npm-'));
-  const tools = Object.entries(NPM_VERSIONS).map(([major, version]) => [`npm-${major}`, `npm@${version}`]);
-  for (const [name = '', spec = ''] of [...tools, ['node-20', `node-linux-${process.arch}@20`]]) {
-    await runHostCommand(['npm', 'install', '--prefer-offline', '--prefix', join(directory, name), spec]);
-  }
+  const specs = Object.entries(NPM_VERSIONS).map(([major, version]) => [`npm-${major}`, `npm@${version}`]);
+  specs.push(['node-20', `node-linux-${process.arch}@20`]);
+  const make = async (target: string): Promise<void> => {
+    for (const [name = '', spec = ''] of specs) {
+      await runHostCommand(['npm', 'install', '--prefer-offline', '--prefix', join(target, name), spec]);
+    }
+  };
+  const key = contentKey(specs.flat());
+  tools = await cachedAsset(
+    { kind: 'npm-versions', key, title: 'npm 10 to 12 and Node 20', make },
+    printProgress,
+  );
   // No installation may compile anything.
   await mkdir(join(directory, 'no-compiler'));
   for (const name of ['make', 'clang', 'g++']) {
@@ -51,8 +62,8 @@ function createUser(name: string, npm: keyof typeof NPM_VERSIONS, node: 20 | 24)
   const commands = [
     join(prefix, 'bin'),
     join(prefix, 'node_modules/.bin'),
-    join(directory, `npm-${npm}/node_modules/.bin`),
-    node === 24 ? dirname(NODE_BINARY) : join(directory, 'node-20/node_modules/.bin'),
+    join(tools, `npm-${npm}/node_modules/.bin`),
+    node === 24 ? dirname(NODE_BINARY) : join(tools, 'node-20/node_modules/.bin'),
   ];
   const path = [...commands, ...SYSTEM_PATH].join(delimiter);
   // The npm that runs the tests exports its own settings.
@@ -108,16 +119,18 @@ it.each([
   await createUser(`git-${npm}`, npm, 24).install(`npm install -g ${flags} ${GIT_URL}`);
 });
 
-it('npm 12 installs from a fresh clone, and packs a tarball that every npm installs', async () => {
+it('npm 12 installs from a fresh clone, which the commands do not need afterwards', async () => {
   const clone = join(directory, 'clone');
   await runHostCommand(['git', 'clone', '--quiet', REPOSITORY, clone]);
-  const packer = createUser('packer', 12, 24);
-  await packer.install('npm install -g --install-links .', clone);
-  await packer.run('rm -r dist; npm ci; test -x node_modules/node/bin/node; test ! -e dist', clone);
-  await packer.run(`npm pack --pack-destination ${directory}`, clone);
+  const user = createUser('from-clone', 12, 24);
+  await user.install('npm install -g --install-links .', clone);
+  await user.run('rm -r dist; npm ci; test -x node_modules/node/bin/node; test ! -e dist', clone);
   await rm(clone, { recursive: true });
-  await packer.run('wpgen --help');
+  await user.run('wpgen --help');
+});
 
+it('npm 12 packs a tarball that every npm installs', async () => {
+  await createUser('packer', 12, 24).run(`npm pack --pack-destination ${directory}`, REPOSITORY);
   const install = 'npm install -g --offline ./runtime-enforcer-*.tgz';
   for (const npm of [10, 11, 12] as const) {
     const user = createUser(`tarball-${npm}`, npm, 24);

@@ -77,6 +77,7 @@ beforeAll(async () => {
     REGISTRY: `${REGISTRY}/readme`,
     COSIGN_PASSWORD: 'test',
     npm_config_prefix: home,
+    npm_config_update_notifier: 'false',
   };
   return async () => await registry.stop();
 });
@@ -89,6 +90,7 @@ async function attempt(line: string): Promise<{ code: number | null; text: strin
   );
   const command = line.startsWith('helm install ') ? `${line} --set ${resources.join(',')}` : line;
   const { code, stdout, stderr } = await cluster.user.command(command, { env, limitMs: LIMIT_MS });
+  await note(`$ ${command}\n${stdout}${stderr}`);
   return { code, text: stdout + stderr };
 }
 
@@ -121,7 +123,7 @@ it("plays the README's installation, from the plugin and the images to a ready r
   expect(commands.length).toBeGreaterThan(2);
   expect(commands.length).toBeLessThanOrEqual(5);
   await removeProductImages();
-  for (const command of commands) await note(`$ ${command}\n${await run(command)}`);
+  for (const command of commands) await run(command);
   await expectPulledAgent(`${REGISTRY}/readme`);
 });
 
@@ -131,8 +133,7 @@ it("plays the README's session, which ends with a denied exec", async () => {
   expect(commands.at(-1)?.expected.join()).toMatch(/Operation not permitted/);
   for (const { command, expected } of commands) {
     const { code, text } = await attempt(command);
-    await note(`$ ${command}\n${text}`);
-    expect(missingLine(expected, text), `${command}\n${text}`).toBeUndefined();
+    expect.soft(missingLine(expected, text), `${command}\n${text}`).toBeUndefined();
     expect(code === 0, command).toBe(command !== commands.at(-1)?.command);
   }
 });

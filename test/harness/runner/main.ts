@@ -87,6 +87,12 @@ const SUITES: readonly Suite[] = [
     run: suiteModule('test/e2e/conformance/suite.ts'),
     isByNameOnly: true,
   },
+  {
+    name: 'archives',
+    level: 'cluster',
+    run: suiteModule('test/cluster/archives/suite.ts'),
+    isByNameOnly: true,
+  },
   { name: 'compat', level: 'cluster', run: suiteModule('test/cluster/compat/suite.ts'), isByNameOnly: true },
 ];
 

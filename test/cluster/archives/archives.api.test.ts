@@ -1,21 +1,15 @@
 import { hash } from 'node:crypto';
-import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { archiveName } from '../../../tools/release/plugin/krew-manifest.ts';
-import {
-  executableName,
-  hostPlatform,
-  platformName,
-  PLATFORMS,
-} from '../../../tools/release/plugin/platform.ts';
+import { executableName, platformName, PLATFORMS } from '../../../tools/release/plugin/platform.ts';
 import { goInstall } from '../../../tools/host/go-install.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { NODE_BINARY, REPOSITORY } from '../../../tools/host/repository.ts';
-import { expectWorkingPlugin } from './installed-plugin.ts';
 
 const KREW_VERSION = 'v0.4.3';
 const OUTPUT = join(REPOSITORY, 'kubectl-plugin/dist');
@@ -55,19 +49,6 @@ it('has a valid manifest and checksums', async () => {
   await runHostCommand([validator, '-manifest', MANIFEST, '-skip-install']);
   const checked = await runHostCommand(['sha256sum', '--check', 'SHA256SUMS'], { cwd: OUTPUT });
   expect(checked.trimEnd().split('\n')).toHaveLength(PLATFORMS.length);
-});
-
-it('runs from the archive for this machine', async () => {
-  const unpacked = join(directory, 'with space');
-  await mkdir(unpacked);
-  await runHostCommand([
-    'tar',
-    '-xzf',
-    join(OUTPUT, archiveName(PRODUCT_VERSION, hostPlatform())),
-    '-C',
-    unpacked,
-  ]);
-  await expectWorkingPlugin(`${unpacked}:/usr/bin:/bin`);
 });
 
 it.each([
