@@ -193,6 +193,7 @@ admission:
   autoBind: auto
   requireNriPlugin: false
   unknownPolicy: warn
+  recordSessions: true
   exemptNamespaces:
     - cert-manager
   exemptLabel:

@@ -90,6 +90,10 @@ export const FLAGS = {
     value: 'NAME,...',
     help: 'namespaces besides kube-system that a cluster policy selects only by name',
   },
+  'session-config-map': {
+    value: 'NAME',
+    help: 'ConfigMap in which to record who runs kubectl exec and kubectl debug; empty disables it',
+  },
   'wp-status-reconciler-agent-grpc-port': { value: 'PORT', help: 'gRPC port of agents', default: '50051' },
   'wp-status-reconciler-update-interval': { value: 'TIME', help: 'policy status update interval (required)' },
   'wp-status-reconciler-agent-label-selector': {
@@ -148,6 +152,8 @@ export interface ControllerOptions {
     readonly customWorkloads: readonly WorkloadType[];
     readonly shutdownDelayMs: number;
   };
+  /** In the controller's namespace. Absent: sessions are not recorded. */
+  readonly sessionConfigMap?: string;
   readonly reportsMissingDriver: boolean;
   readonly exemptNamespaces: readonly string[];
   readonly status: {
@@ -195,6 +201,7 @@ export function readControllerOptions(
   });
   const kubeconfig = flags.text('kubeconfig');
   const agentCertificateDirectory = flags.text('wp-status-reconciler-agent-grpc-mtls-cert-dir');
+  const sessionConfigMap = flags.text('session-config-map');
   const agentServerName = flags.text('wp-status-reconciler-agent-grpc-server-name');
   const generatedCertificates = readGeneratedCertificates(flags);
   const otlp = readOtlpOptions(flags.given, environment);
@@ -229,6 +236,7 @@ export function readControllerOptions(
       ...(agentServerName && { agentServerName }),
     },
     ...(generatedCertificates && { generatedCertificates }),
+    ...(sessionConfigMap && { sessionConfigMap }),
     ...(otlp && { otlp }),
     ...(podName && { podName }),
     ...(podNamespace && { podNamespace }),

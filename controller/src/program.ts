@@ -14,6 +14,8 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createMetricsEndpoint } from '@runtime-enforcer/telemetry/metrics-endpoint';
 import type { Admit } from './admission/admission-review.ts';
 import { createAdmissionServer } from './admission/admission-server.ts';
+import { recordAuthors } from './admission/authors.ts';
+import { createSessionAdmission } from './admission/exec-sessions.ts';
 import { createKnownPolicies, type KnownPolicies } from './admission/known-policies.ts';
 import { createManagedPolicyAdmission } from './admission/managed-policy.ts';
 import { createNamespaceDefaultAdmission } from './admission/namespace-default.ts';
@@ -28,6 +30,7 @@ import { createMetricsAccess } from './metrics-access.ts';
 import { createControllerMetrics, observeClusterPolicies, observeExportLosses } from './metrics.ts';
 import type { CertificateLocation, ControllerOptions } from './options.ts';
 import { STATUS_SCOPE } from './status/policy-events.ts';
+import { createSessionStore, type SessionStore } from './status/session-store.ts';
 import { createStatusMetrics } from './status/status-metrics.ts';
 
 const EXPORT_STOP_MS = 700;
@@ -141,6 +144,10 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     webhook: () => certificates.current().notAfter,
     ...(agentCertificates && { agents: () => agentCertificates.current().notAfter }),
   });
+  const { sessionConfigMap: name } = options;
+  const sessions = name === undefined ? undefined : createSessionStore({ client, namespace, name, log });
+  stops.push(async () => await sessions?.stop());
+  sessions?.start();
   const tasks = createLeaderTasks({
     host,
     log,
@@ -152,6 +159,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
       ...asked,
       ...(agentServerName !== undefined && { agentServerName }),
       ...(agentCertificates && { certificates: agentCertificates }),
+      ...(sessions && { sessionsOf: sessions.sessionsOf }),
       metrics: createStatusMetrics(metrics.registry, () => tasks.statusGauges()),
       ...(exporter && { emit: (event) => exporter.emit(event) }),
     },
@@ -197,6 +205,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
       ownNamespace: namespace,
       client,
       policies,
+      sessions,
       exemptNamespaces: options.exemptNamespaces,
       unknownPolicy,
       types: [...BUILT_IN_TYPES, ...customWorkloads],
@@ -220,6 +229,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
 function createWebhooks(options: {
   readonly client: ApiClient;
   readonly policies: KnownPolicies;
+  readonly sessions: SessionStore | undefined;
   readonly exemptNamespaces: readonly string[];
   readonly ownNamespace: string;
   readonly unknownPolicy: UnknownPolicyAction;
@@ -242,6 +252,8 @@ function createWebhooks(options: {
     ],
     ['/mutate-namespace-default', createNamespaceDefaultAdmission(implicit)],
     ['/mutate-managed-policy', createManagedPolicyAdmission({ client, policies, exemptNamespaces })],
+    ['/mutate-authors', (request) => Promise.resolve(recordAuthors(request, new Date()))],
+    ['/validate-session', createSessionAdmission(options.sessions)],
     ['/validate-allow-lists', createPolicyChangeAdmission(policies)],
     [
       '/validate-policy-label',

@@ -69,6 +69,9 @@ annotations:
 {{- define "runtime-enforcer.webhookService" -}}
 {{ include "runtime-enforcer.fullname" . }}-controller-webhook
 {{- end }}
+{{- define "runtime-enforcer.sessionsName" -}}
+{{ include "runtime-enforcer.fullname" . }}-sessions
+{{- end }}
 {{- define "runtime-enforcer.collectorService" -}}
 {{ include "runtime-enforcer.fullname" . }}-otel-collector
 {{- end }}

@@ -16,6 +16,8 @@ export interface AdmissionRequest {
   readonly isDryRun?: boolean;
   readonly object: KubeObject | undefined;
   readonly oldObject: KubeObject | undefined;
+  /** The parameters of a CONNECT, such as PodExecOptions. */
+  readonly connectOptions?: Readonly<Record<string, unknown>>;
 }
 
 /** The authenticated user. */
@@ -97,6 +99,7 @@ export function parseReview(text: string): AdmissionRequest {
     ...(request['dryRun'] === true && { isDryRun: true }),
     object: objectOf(object),
     oldObject: objectOf(oldObject),
+    ...(operation === 'CONNECT' && isJsonObject(object) && { connectOptions: object }),
   };
 }
 

@@ -46,6 +46,7 @@ function context(
     synced: Promise.resolve(),
     wasOn: () => answer,
     createdAt: () => createdAt,
+    uidOf: () => undefined,
     imageOf: () => undefined,
     nodesIn: () => new Set(),
     nodesOf: () => new Set(nodes),

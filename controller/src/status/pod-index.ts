@@ -11,6 +11,7 @@ import { PODS } from '@runtime-enforcer/kube/resource-path';
 const MAX_DELETED = 20_000;
 
 interface IndexedPod {
+  readonly uid: string | undefined;
   readonly nodeName: string;
   readonly namespace: string;
   readonly policy: string;
@@ -38,6 +39,8 @@ export interface PodIndex {
   wasOn(key: string, nodeName: string, seenAt: string, policy?: string): 'yes' | 'no' | 'unknown';
   /** Milliseconds since 1970; undefined for an unknown pod. Of two pods with this name, that of the existing one. */
   createdAt(key: string): number | undefined;
+  /** Undefined unless the pod exists. */
+  uidOf(key: string): string | undefined;
   /** The image of a container, for runtimes that do not report it. */
   imageOf(key: string, containerName: string): string | undefined;
   /** Nodes with running pods that name the policy, `namespace/name`. */
@@ -92,6 +95,7 @@ export function createPodIndex({ client, onChange, onWatchError, timings = {} }:
       return pods.some(({ createdAt }) => createdAt <= Date.parse(seenAt)) ? 'no' : 'unknown';
     },
     createdAt: (key) => (store.get(key) ?? deleted.get(key))?.createdAt,
+    uidOf: (key) => store.get(key)?.uid,
     imageOf: (key, containerName) =>
       (store.get(key) ?? deleted.get(key))?.images.find(([name]) => name === containerName)?.[1],
     nodesOf: (policy) => nodesOf(store.byIndex('policy', policy)),
@@ -108,14 +112,14 @@ function toIndexedPod({ metadata, spec, status }: KubeObject): IndexedPod | unde
   const nodeName = isJsonObject(spec) ? spec['nodeName'] : undefined;
   if (typeof nodeName !== 'string' || nodeName === '') return undefined;
   const name = metadata.labels?.[POLICY_LABEL] ?? '';
-  const { namespace = '' } = metadata;
+  const { namespace = '', uid } = metadata;
   const policy = name === '' ? '' : `${namespace}/${name}`;
   const createdAt = Date.parse(String(metadata['creationTimestamp'])) || 0;
   const images = [...containersOf(spec)].flatMap(([container, { image }]) =>
     typeof image === 'string' && image.length <= MAX_IMAGE_CHARACTERS ? [[container, image] as const] : [],
   );
   // `slice` drops the spare capacity of the array.
-  return { nodeName, namespace, policy, isFinished: isFinished(status), images: images.slice(), createdAt };
+  return { uid, nodeName, namespace, policy, isFinished: isFinished(status), images: images.slice(), createdAt };
 }
 
 /** The pod of an agent. */

@@ -12,13 +12,14 @@ import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventNote, EventSubject } from '@runtime-enforcer/kube/event-series';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
+import type { PodIndex } from './pod-index.ts';
 
 /** Name of the instrumentation scope of {@link toAcknowledgedEvent}. */
 export const STATUS_SCOPE = 'workload-policy-status';
 
-/** Records the changes of a policy's status as Events on the policy, at most one for each reason. */
+/** Records the changes of a policy's status as Events on the policy, at most one for each reason. A violation's Event is also on its pod. */
 export function recordPolicyEvents(
-  events: EventRecorder,
+  { events, pods }: { readonly events: EventRecorder; readonly pods: Pick<PodIndex, 'uidOf'> },
   policy: KubeObject,
   before: WorkloadPolicyStatus,
   { status, added, acknowledged, unknownRequests }: StatusOutcome,
@@ -38,11 +39,22 @@ export function recordPolicyEvents(
     const verb = first.action === 'protect' ? 'was denied' : 'is not allowed';
     const more = firsts.size > 1 ? `, and ${firsts.size - 1} more new violations` : '';
     const cause = describeRemedy(first);
-    record(
-      'Warning',
-      'PolicyViolation',
-      `${first.executablePath || 'an executable'} ${verb} in container ${first.containerName} of pod ${first.podName}${cause === undefined ? '' : ` (${cause})`}${more}`,
-    );
+    const { executablePath, containerName, podName, matchedUsers } = first;
+    const what = `${executablePath || 'an executable'} ${verb} in container ${containerName}`;
+    const details =
+      (cause === undefined ? '' : ` (${cause})`) +
+      (matchedUsers === undefined ? '' : `, likely run by ${matchedUsers.join(' or ')}`);
+    record('Warning', 'PolicyViolation', `${what} of pod ${podName}${details}${more}`);
+    const { namespace = '', name } = policy.metadata;
+    const uid = pods.uidOf(`${namespace}/${podName}`);
+    if (uid !== undefined) {
+      events.record({
+        subject: { apiVersion: 'v1', kind: 'Pod', namespace, name: podName, uid },
+        type: 'Warning',
+        reason: 'PolicyViolation',
+        message: escapeUnprintable(`WorkloadPolicy ${name}: ${what}${details}`),
+      });
+    }
   }
   if (status.phase !== undefined && status.phase !== before.phase) {
     const ready = status.conditions.find(({ type }) => type === 'Ready');
@@ -89,7 +101,7 @@ function subjectOf({ metadata: { name, namespace, uid } }: KubeObject): EventSub
 /** Converts an acknowledgement to an event for a collector. */
 export function toAcknowledgedEvent(
   { metadata }: KubeObject,
-  { violation, reason }: AcknowledgedViolation,
+  { violation, reason, acknowledgedBy }: AcknowledgedViolation,
 ): ExportedEvent {
   return {
     name: 'policy_violation_acknowledged',
@@ -98,6 +110,7 @@ export function toAcknowledgedEvent(
       id: violation.id,
       lastObservedTimestamp: new Date(violation.lastObservedTimestamp).toISOString(),
       reason,
+      ...(acknowledgedBy !== undefined && { acknowledgedBy }),
       ...toViolationAttributes({
         ...violation,
         policyName: metadata.name,

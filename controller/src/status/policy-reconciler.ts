@@ -11,6 +11,9 @@ import {
   nodeVerdict,
   type PolicyFacts,
 } from '@runtime-enforcer/api/status/node-status';
+import { authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
+import { matchUsers } from '@runtime-enforcer/api/status/exec-sessions';
+import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violation-status';
 import { policyStatus, type StatusInput } from '@runtime-enforcer/api/status/merge-status';
 import { workloadPolicyStatusObject } from '@runtime-enforcer/api/resources/plain-object';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
@@ -28,6 +31,7 @@ import { type KnownPolicy, toKnownPolicy, statusOf, asksToBeImplicit } from './k
 import type { PendingEntry } from './pending-entries.ts';
 import type { PodGroup } from './pod-index.ts';
 import { recordNotStored, recordPolicyEvents, toAcknowledgedEvent } from './policy-events.ts';
+import type { SessionStore } from './session-store.ts';
 import { createStatusWriter, type StatusContext, type StatusWriter } from './status-writer.ts';
 
 /** Time that nodes have to receive a new policy. */
@@ -40,9 +44,13 @@ type Selection = NamespacePolicies<string>;
 
 /** Writes the states of nodes, violations and acknowledgements to the status of each policy. */
 export function createPolicyReconciler(
-  context: StatusContext & { readonly events: EventRecorder; readonly emit?: (event: ExportedEvent) => void },
+  context: StatusContext & {
+    readonly events: EventRecorder;
+    readonly emit?: (event: ExportedEvent) => void;
+    readonly sessionsOf?: SessionStore['sessionsOf'];
+  },
 ): StatusWriter<KnownPolicy, ReportedViolation> & { enqueueImplicit(namespace: string): void } {
-  const { client, pods, completeness, metrics, events, emit } = context;
+  const { client, pods, completeness, metrics, events, emit, sessionsOf } = context;
   const newUntilMs = new Map<string, number>();
   let isSynced = false;
   const store = createObjectStore<KnownPolicy, 'implicit'>({
@@ -112,7 +120,7 @@ export function createPolicyReconciler(
     );
     const batches = validated.map((batch) => ({
       ...batch,
-      entries: batch.entries.map((entry) => toStatusEntry(withImage(entry), now)),
+      entries: batch.entries.map((entry) => withUsers(toStatusEntry(withImage(entry), now), namespace)),
     }));
     const result = await writer.update(object, validated, signal, (current) => {
       const latest = current === object ? policy : toKnownPolicy(current);
@@ -143,7 +151,7 @@ export function createPolicyReconciler(
     const { before, outcome } = result;
     const isWritten = result.status !== undefined;
     // A request to acknowledge an unknown violation does not change the status.
-    if (isWritten || outcome.unknownRequests.length > 0) recordPolicyEvents(events, object, before, outcome);
+    if (isWritten || outcome.unknownRequests.length > 0) recordPolicyEvents(context, object, before, outcome);
     if (isWritten) {
       metrics?.merged(outcome.status.violationCount - before.violationCount);
       for (const each of outcome.acknowledged) emit?.(toAcknowledgedEvent(object, each));
@@ -157,6 +165,12 @@ export function createPolicyReconciler(
     const { namespace, podName, containerName, image: reported } = entry.value;
     const image = reported ?? pods.imageOf(`${namespace}/${podName}`, containerName);
     return image === undefined || image === reported ? entry : { ...entry, value: { ...entry.value, image } };
+  }
+
+  function withUsers(entry: ViolationLogEntry, namespace: string): ViolationLogEntry {
+    const pod = `${namespace}/${entry.violation.podName}`;
+    const matchedUsers = matchUsers(sessionsOf?.(pod) ?? [], entry.violation, pods.createdAt(pod) ?? 0);
+    return matchedUsers.length === 0 ? entry : { ...entry, violation: { ...entry.violation, matchedUsers } };
   }
 
   return { ...writer, enqueueImplicit };
@@ -181,7 +195,9 @@ function standingOf(
 async function removeRequests(client: ApiClient, policy: KnownPolicy, signal: AbortSignal): Promise<void> {
   if (policy.requests.length === 0) return;
   const { namespace, name, uid } = policy.object.metadata;
-  const annotations = Object.fromEntries(policy.requests.map(({ annotation }) => [annotation, null]));
+  const annotations = Object.fromEntries(
+    policy.requests.flatMap(({ annotation }) => [annotation, authorAnnotation(annotation)]).map((key) => [key, null]),
+  );
   try {
     await client.request({
       method: 'PATCH',

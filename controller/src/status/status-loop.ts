@@ -19,6 +19,7 @@ import type { Rejection } from './pending-entries.ts';
 import { type AgentPod, createPodIndex } from './pod-index.ts';
 import { createPolicyReconciler } from './policy-reconciler.ts';
 import { createProposalReconciler } from './proposal-reconciler.ts';
+import type { SessionStore } from './session-store.ts';
 import type { StatusGauges, StatusMetrics } from './status-metrics.ts';
 
 /** Longest time that a new leader waits for the first reports of all agents. */
@@ -47,6 +48,7 @@ export interface StatusLoopOptions {
   readonly metrics?: StatusMetrics;
   /** Sends an event to a collector. Must not throw or block. */
   readonly emit?: (event: ExportedEvent) => void;
+  readonly sessionsOf?: SessionStore['sessionsOf'];
   readonly timings?: Partial<ReflectorTimings>;
   /** For tests. */
   readonly connect?: (pod: AgentPod, address: string) => AgentClient;

@@ -158,7 +158,7 @@ function printViolations(
   else {
     terminal.write(`\nProtect mode ${spec.mode === 'protect' ? 'denies' : 'would deny'}:\n`);
     const rows = records.map((record) => ({ namespace, policy, record }));
-    terminal.write(formatTable(rows, violationColumns(now(), { places: false })));
+    terminal.write(formatTable(rows, violationColumns(now(), rows, { places: false })));
     for (const note of remedyNotes({ metadata, spec }, records)) terminal.note(note);
   }
   terminal.note(`To watch for violations: kubectl runtime-enforcer violations -w -n ${namespace}`);

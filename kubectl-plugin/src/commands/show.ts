@@ -2,6 +2,7 @@ import type { RulesByContainer } from '@runtime-enforcer/api/resources/container
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { type PolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
 import { SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
@@ -56,6 +57,8 @@ function describePolicy(
   line(`Mode:        ${spec.mode}`);
   if (podCounts !== undefined) line(`Pods:        ${podCounts.get(toPolicyKey(metadata)) ?? 'none uses it'}`);
   if (spec.binding.allPods === true) line('All pods:    it applies in addition to their own policies');
+  const change = lastChangeOf(metadata);
+  if (change !== undefined) line(`Changed by:  ${change.user}, at ${change.time}`);
   const others = spec.unlistedContainers === 'allow' ? 'anything' : 'nothing';
   const effect =
     spec.defaultRules === undefined ? `may start ${others}` : `have the rules of ${OTHER_CONTAINERS}`;
@@ -84,7 +87,7 @@ function describePolicy(
   if (rows.length === 0) return;
   const { activeViolationCount = 0, violationCount = 0 } = status ?? {};
   terminal.write(`\n${bold('Violations')} (${activeViolationCount} active, ${violationCount} in total)\n`);
-  terminal.write(formatTable(rows, violationColumns(now, { places: false })));
+  terminal.write(formatTable(rows, violationColumns(now, rows, { places: false })));
   for (const note of remedyNotes({ metadata, spec }, status?.violations ?? [])) terminal.note(note);
 }
 

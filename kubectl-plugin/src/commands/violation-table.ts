@@ -8,11 +8,13 @@ export interface ViolationRow extends PolicyViolation {
   readonly others?: readonly PolicyViolation[];
   /** The reason given in the acknowledgement. */
   readonly reason?: string;
+  readonly acknowledgedBy?: string;
 }
 
-/** The executable comes last because it can be long. */
+/** The executable comes last because it can be long. Users have a column only if one of the `rows` has any. */
 export function violationColumns(
   now: Date,
+  rows: readonly ViolationRow[],
   shown: { readonly places: boolean; readonly namespaces?: boolean; readonly reasons?: boolean },
 ): readonly Column<ViolationRow>[] {
   const age = (time: string) => formatAge(now.getTime() - Date.parse(time));
@@ -56,6 +58,12 @@ export function violationColumns(
     { title: 'PARENT', wide: true, cell: ({ record }) => record.parentName ?? '' },
     { title: 'NODE', wide: true, cell: ({ record }) => record.nodeName },
     ...(shown.reasons === true ? [{ title: 'REASON', cell: ({ reason = '' }: ViolationRow) => reason }] : []),
+    ...(rows.some(({ acknowledgedBy }) => acknowledgedBy !== undefined)
+      ? [{ title: 'ACKNOWLEDGED BY', cell: (row: ViolationRow) => row.acknowledgedBy ?? '-' }]
+      : []),
+    ...(rows.some(({ record }) => record.matchedUsers !== undefined)
+      ? [{ title: 'LIKELY USER', cell: ({ record }: ViolationRow) => record.matchedUsers?.join() ?? '-' }]
+      : []),
     { title: 'EXECUTABLE', cell: ({ record }) => describeExecutable(record) },
   ];
 }

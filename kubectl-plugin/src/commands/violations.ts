@@ -53,7 +53,7 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     return exitCode;
   }
   const shown = { places: true, namespaces: everywhere, reasons: wanted.acknowledged };
-  const columns = violationColumns(now(), shown);
+  const columns = violationColumns(now(), rows, shown);
   const wide = format.kind === 'table' && format.wide;
   const where = namespace === undefined ? '' : ` in namespace ${quote(namespace)}`;
   printTable(terminal, wide, {
@@ -87,10 +87,11 @@ function rowsOf(
     const status = policyStatusOf(object);
     const place = { namespace: object.metadata.namespace ?? '', policy: object.metadata.name };
     const rows: readonly ViolationRow[] = wanted.acknowledged
-      ? status.acknowledgedViolations.map(({ violation, reason }) => ({
+      ? status.acknowledgedViolations.map(({ violation, reason, acknowledgedBy }) => ({
           ...place,
           record: violation,
           reason,
+          ...(acknowledgedBy !== undefined && { acknowledgedBy }),
         }))
       : status.violations.map((record) => ({ ...place, record }));
     return rows.filter(({ record }) => Date.parse(record.lastObservedTimestamp) >= wanted.sinceMs);
@@ -123,7 +124,7 @@ async function watchViolations(
     if (rows.length === 0) return;
     const wide = options.text('output') === 'wide';
     const oldestFirst = rows.toSorted(newestFirst).reverse();
-    terminal.write(formatTable(oldestFirst, violationColumns(now(), shown), { wide, headers: false }));
+    terminal.write(formatTable(oldestFirst, violationColumns(now(), rows, shown), { wide, headers: false }));
   };
   const reflector = createReflector({
     client,
@@ -154,6 +155,6 @@ function newestFirst({ record: one }: ViolationRow, { record: other }: Violation
   return Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp) || other.id - one.id;
 }
 
-function plainRow({ namespace, policy, record, reason }: ViolationRow): Readonly<Record<string, unknown>> {
-  return { namespace, policy, ...record, ...(reason !== undefined && { acknowledgedReason: reason }) };
+function plainRow({ namespace, policy, record, reason, acknowledgedBy }: ViolationRow): Readonly<Record<string, unknown>> {
+  return { namespace, policy, ...record, ...(reason !== undefined && { acknowledgedReason: reason }), ...(acknowledgedBy !== undefined && { acknowledgedBy }) };
 }

@@ -171,6 +171,7 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     fieldsOf('ValidatingAdmissionPolicy', 'expression'),
     expect.arrayContaining([expect.stringContaining('group in ["platform",')]),
   ],
+  ['admission.recordSessions', { admission: { recordSessions: false } }, argsOf('controller', 'session-config-map'), []],
   [
     'clusterName',
     { clusterName: 'eu, 1' },

@@ -39,6 +39,7 @@ spec:
         && ['labels', 'finalizers', 'ownerReferences'].all(f, variables.after.metadata[?f] == variables.before.metadata[?f])
         && [variables.before, variables.after].all(o, o.metadata.?annotations.orValue({}).all(key,
         key.startsWith('runtimeenforcer.kubewarden.io/acknowledge-')
+        || key.startsWith('runtimeenforcer.kubewarden.io/acknowledged-by-')
         || variables.after.metadata.?annotations[?key] == variables.before.metadata.?annotations[?key]))
     # The namespace controller has this permission. A tenant must not remove the policy ahead of the pods.
     - name: isNamespaceDeletion

@@ -35,6 +35,9 @@
 {{- with .Values.admission.exemptNamespaces }}
 {{- $args = append $args (printf "--exempt-namespaces=%s" (join "," .)) }}
 {{- end }}
+{{- if .Values.admission.recordSessions }}
+{{- $args = append $args (printf "--session-config-map=%s" (include "runtime-enforcer.sessionsName" .)) }}
+{{- end }}
 {{- with .Values.workloadKinds }}
 {{- $args = append $args (printf "--workload-kinds=%s" (toJson .)) }}
 {{- end }}

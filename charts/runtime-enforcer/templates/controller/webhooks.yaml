@@ -70,6 +70,33 @@ webhooks:
     matchConditions:
       - name: not-static
         expression: "!object.metadata.?annotations[?'kubernetes.io/config.mirror'].hasValue()"
+{{- /* A request that could leave a wrong author must be checked. Without a controller, others leave none. */}}
+  {{- range $name, $failurePolicy := dict "check" "Fail" "mark" "Ignore" }}
+  - name: {{ $name }}-authors.runtimeenforcer.kubewarden.io
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    failurePolicy: {{ $failurePolicy }}
+    timeoutSeconds: {{ min $timeout 5 }}
+    {{- include "runtime-enforcer.webhookClient" (list $ "/mutate-authors") | nindent 4 }}
+    rules:
+      - apiGroups: [runtimeenforcer.kubewarden.io]
+        apiVersions: [v1alpha1]
+        operations: [CREATE, UPDATE]
+        resources: [workloadpolicies, clusterworkloadpolicies]
+    matchConditions:
+      - name: not-controller
+        expression: >-
+          request.userInfo.username
+          != 'system:serviceaccount:{{ $.Release.Namespace }}:{{ include "runtime-enforcer.controllerName" $ }}'
+      - name: sets-author
+        expression: >-
+          object.metadata.?annotations.orValue({}).exists(key,
+          (oldObject == null || oldObject.metadata.?annotations[?key] != object.metadata.annotations[?key])
+          && (key == 'runtimeenforcer.kubewarden.io/changed-by'
+          || key.startsWith('runtimeenforcer.kubewarden.io/acknowledged-by-')
+          || (key.startsWith('runtimeenforcer.kubewarden.io/acknowledge-')
+          && key.replace('/acknowledge-', '/acknowledged-by-') in object.metadata.annotations))) == {{ eq $name "check" }}
+  {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
@@ -160,6 +187,25 @@ webhooks:
     matchConditions:
       - name: spec-changed
         expression: oldObject == null || object.spec != oldObject.spec
+  {{- if .Values.admission.recordSessions }}
+  # Records who starts a session, and never refuses it.
+  - name: record-sessions.runtimeenforcer.kubewarden.io
+    admissionReviewVersions: [v1]
+    sideEffects: NoneOnDryRun
+    failurePolicy: Ignore
+    timeoutSeconds: {{ min $timeout 2 }}
+    {{- include "runtime-enforcer.webhookClient" (list . "/validate-session") | nindent 4 }}
+    rules:
+      - apiGroups: ['']
+        apiVersions: [v1]
+        operations: [CONNECT, UPDATE]
+        resources: [pods/exec, pods/ephemeralcontainers]
+    namespaceSelector:
+      matchExpressions:
+        - key: kubernetes.io/metadata.name
+          operator: NotIn
+          values: [{{ quote .Release.Namespace }}]
+  {{- end }}
   # Safe to skip: the agent refuses containers whose policy does not exist.
   - name: validate-pod-policy-label.runtimeenforcer.kubewarden.io
     admissionReviewVersions: [v1]

@@ -282,6 +282,16 @@ properties:
     type: string
     description: The command name of the parent process. The workload controls this value.
     maxLength: 64
+  matchedUsers:
+    type: array
+    description: >-
+      Kubernetes users whose kubectl exec or kubectl debug fits an occurrence by pod, container and time, most recent
+      first. This is a match, not proof.
+    maxItems: 3
+    x-kubernetes-list-type: atomic
+    items:
+      type: string
+      maxLength: 253
   containerId:
     type: string
     maxLength: 253

@@ -244,6 +244,10 @@ spec:
                       reason:
                         type: string
                         maxLength: 1024
+                      acknowledgedBy:
+                        type: string
+                        description: The Kubernetes user who asked for the acknowledgement, as admission recorded it.
+                        maxLength: 253
                       acknowledgedAt:
                         type: string
                         format: date-time

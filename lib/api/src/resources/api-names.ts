@@ -32,6 +32,10 @@ export const NAMESPACE_DEFAULT_ANNOTATION = `${GROUP}/namespace-default`;
 export const MANAGED_POLICY_ANNOTATION = `${GROUP}/managed-policy`;
 /** Policy annotation prefix, followed by a violation's id; the value is the reason. */
 export const ACKNOWLEDGE_ANNOTATION_PREFIX = `${GROUP}/acknowledge-`;
+/** Policy annotation prefix, followed by a violation's id. Admission sets it to the user who asks for the acknowledgement. */
+export const ACKNOWLEDGED_BY_ANNOTATION_PREFIX = `${GROUP}/acknowledged-by-`;
+/** Policy annotation, set at admission: the user, time and generation of the last change of the spec, as JSON. */
+export const CHANGED_BY_ANNOTATION = `${GROUP}/changed-by`;
 
 export const DEFAULT_NAMESPACE = 'default';
 

@@ -18,6 +18,9 @@ export const MAX_VIOLATION_RECORD_BYTES = 192 * 1024;
 /** Log positions of agents in one status. */
 export const MAX_MERGE_POSITIONS = 5_000;
 export const MAX_INCARNATION_CHARACTERS = 128;
+/** Length of the name of a Kubernetes user, and the users in one violation. */
+export const MAX_USER_CHARACTERS = 253;
+export const MAX_MATCHED_USERS = 3;
 export const MAX_CONDITIONS = 16;
 /** Length of a message in a status, in characters. */
 export const MAX_MESSAGE_CHARACTERS = 1024;

@@ -1,7 +1,9 @@
 import { MAX_PATH_TEXT_CHARACTERS } from '../paths/executable-path.ts';
 import { EXEC_ORIGINS } from './exec-origin.ts';
 import { FILE_FACT_FIELDS } from './file-state.ts';
+import { MAX_MATCHED_USERS, MAX_USER_CHARACTERS } from './limits.ts';
 import {
+  list,
   mapped,
   object,
   oneOf,
@@ -43,13 +45,15 @@ export interface ViolationRecord extends Given {
   readonly firstObservedTimestamp: string;
   /** Unique within the policy. */
   readonly id: number;
+  /** Kubernetes users whose sessions fit an occurrence, most recent first. The controller adds them. */
+  readonly matchedUsers?: readonly string[];
 }
 
 /** What the kernel found out about an exec. A fact has the same name in its record, in logs, in gRPC and in the status. */
 export type ExecFacts = Pick<Given, keyof typeof facts>;
 
 /** Repeats of one violation as an agent reports them. */
-export interface Violation extends Omit<ViolationRecord, 'id'> {
+export interface Violation extends Omit<ViolationRecord, 'id' | 'matchedUsers'> {
   readonly namespace: string;
   readonly policyName: string;
 }
@@ -77,12 +81,14 @@ export function isHostFile({
   );
 }
 
-/** Adds the occurrences and spans the times. Other fields come from the later record, the id from `known`. */
+/** Adds the occurrences and users, and spans the times. Other fields come from the later record, the id from `known`. */
 export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, repeat: Omit<T, 'id'>): T {
   const latest = later(known.lastObservedTimestamp, repeat.lastObservedTimestamp);
   const details = latest === known.lastObservedTimestamp ? { ...repeat, ...known } : { ...known, ...repeat };
+  const users = new Set([...(repeat.matchedUsers ?? []), ...(known.matchedUsers ?? [])]);
   return {
     ...details,
+    ...(users.size > 0 && { matchedUsers: [...users].slice(0, MAX_MATCHED_USERS) }),
     occurrences: known.occurrences + repeat.occurrences,
     firstObservedTimestamp: earlier(known.firstObservedTimestamp, repeat.firstObservedTimestamp),
     lastObservedTimestamp: latest,
@@ -148,9 +154,11 @@ const optional = {
 
 type Given = ObjectOf<typeof required, typeof optional>;
 
+const matchedUsers = list(text({ max: MAX_USER_CHARACTERS }), { max: MAX_MATCHED_USERS });
+
 /** A record of a policy's status. */
 export const violationRecord: Check<ViolationRecord> = mapped(
-  object({ id: wholeNumber({ min: 0 }), ...required }, optional),
+  object({ id: wholeNumber({ min: 0 }), ...required }, { ...optional, matchedUsers }),
   withDefaults,
 );
 

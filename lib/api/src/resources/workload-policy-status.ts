@@ -1,5 +1,5 @@
 import { conditions, type Condition } from './condition.ts';
-import { MAX_MESSAGE_CHARACTERS, MAX_STATUS_NODES, MAX_VIOLATION_RECORDS } from './limits.ts';
+import { MAX_MESSAGE_CHARACTERS, MAX_STATUS_NODES, MAX_USER_CHARACTERS, MAX_VIOLATION_RECORDS } from './limits.ts';
 import { mergePositions, type MergePosition } from './merge-position.ts';
 import { list, mapOf, mapped, object, oneOf, text, wholeNumber, type Check } from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
@@ -47,6 +47,8 @@ export interface AcknowledgedViolation {
   readonly violation: ViolationRecord;
   readonly reason: string;
   readonly acknowledgedAt: string;
+  /** Absent if no controller answered at admission. */
+  readonly acknowledgedBy?: string;
 }
 
 export const POLICY_PHASES = ['Ready', 'Failed', 'Transitioning'] as const;
@@ -64,7 +66,7 @@ const acknowledgedViolation: Check<AcknowledgedViolation> = object(
     reason: text({ max: MAX_MESSAGE_CHARACTERS }),
     acknowledgedAt: timestamp,
   },
-  {},
+  { acknowledgedBy: text({ max: MAX_USER_CHARACTERS }) },
 );
 
 export const workloadPolicyStatus: Check<WorkloadPolicyStatus> = mapped(

@@ -1,4 +1,5 @@
-import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '../resources/api-names.ts';
+import { ACKNOWLEDGE_ANNOTATION_PREFIX, ACKNOWLEDGED_BY_ANNOTATION_PREFIX } from '../resources/api-names.ts';
+import { toUserName } from '../resources/authors.ts';
 import { MAX_VIOLATION_RECORDS } from '../resources/limits.ts';
 import { statusMessage } from './status-message.ts';
 import { withinBytes } from './violation-status.ts';
@@ -9,9 +10,15 @@ export interface AcknowledgementRequest {
   readonly annotation: string;
   readonly id: number;
   readonly reason: string;
+  readonly user?: string;
 }
 
 const ID = /^\d{1,19}$/;
+
+/** The annotation that names the author of the request in `annotation`. */
+export function authorAnnotation(annotation: string): string {
+  return annotation.replace(ACKNOWLEDGE_ANNOTATION_PREFIX, ACKNOWLEDGED_BY_ANNOTATION_PREFIX);
+}
 
 /** Reads the acknowledge annotations. Ignores those without a numeric id. */
 export function acknowledgementRequests(
@@ -20,7 +27,9 @@ export function acknowledgementRequests(
   return Object.entries(annotations).flatMap(([annotation, reason]) => {
     if (!annotation.startsWith(ACKNOWLEDGE_ANNOTATION_PREFIX)) return [];
     const id = annotation.slice(ACKNOWLEDGE_ANNOTATION_PREFIX.length);
-    return ID.test(id) ? [{ annotation, id: Number(id), reason: statusMessage(reason) }] : [];
+    if (!ID.test(id)) return [];
+    const user = annotations[authorAnnotation(annotation)];
+    return [{ annotation, id: Number(id), reason: statusMessage(reason), ...(user && { user: toUserName(user) }) }];
   });
 }
 
@@ -46,7 +55,8 @@ export function acknowledge(
   for (const request of requests) {
     const violation = violations.find(({ id }) => id === request.id);
     if (violation !== undefined && !takenIds.has(request.id)) {
-      taken.push({ violation, reason: request.reason, acknowledgedAt: now });
+      const { reason, user } = request;
+      taken.push({ violation, reason, acknowledgedAt: now, ...(user !== undefined && { acknowledgedBy: user }) });
       takenIds.add(request.id);
     } else if (violation === undefined && !before.has(request.id)) {
       unknown.push(request);

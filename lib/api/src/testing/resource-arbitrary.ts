@@ -133,6 +133,7 @@ const violation = record(
     pid: fc.nat(4_194_304),
     uid: fc.nat(4_294_967_295),
     parentName: fc.constantFrom('sh'),
+    matchedUsers: fc.subarray(['ann', 'oidc:bob@example.com']),
     containerId: fc.constantFrom('abc'),
     image: fc.constantFrom('registry.example/app:1'),
   },

@@ -1,0 +1,32 @@
+import { isDeepStrictEqual } from 'node:util';
+import {
+  ACKNOWLEDGED_BY_ANNOTATION_PREFIX,
+  CHANGED_BY_ANNOTATION,
+} from '@runtime-enforcer/api/resources/api-names';
+import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/authors';
+import { acknowledgementRequests, authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
+import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';
+
+/**
+ * Records in annotations who changes the spec of a policy, and who asks for each acknowledgement. Values that the
+ * client has set are discarded.
+ */
+export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now: Date): AdmissionVerdict {
+  if (object === undefined) return ALLOWED;
+  const name = toUserName(user.username);
+  const given = object.metadata.annotations ?? {};
+  const previous = oldObject?.metadata.annotations ?? {};
+  const annotations = new Map<string, string | undefined>(
+    Object.entries(given).filter(([key]) => !key.startsWith(ACKNOWLEDGED_BY_ANNOTATION_PREFIX)),
+  );
+  for (const { annotation } of acknowledgementRequests(given)) {
+    const key = authorAnnotation(annotation);
+    annotations.set(key, previous[annotation] === given[annotation] ? previous[key] : name);
+  }
+  // The API server increments the generation after admission.
+  const generation = Number(oldObject?.metadata['generation'] ?? 0) + 1;
+  const change: SpecChange = { user: name, time: now.toISOString(), generation };
+  const isChanged = !isDeepStrictEqual(object['spec'], oldObject?.['spec']);
+  annotations.set(CHANGED_BY_ANNOTATION, isChanged ? JSON.stringify(change) : previous[CHANGED_BY_ANNOTATION]);
+  return { allowed: true, patch: [{ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) }] };
+}

@@ -1,0 +1,37 @@
+import { escapeUnprintable } from '../schema/printable-text.ts';
+import { timestamp } from '../schema/timestamp.ts';
+import { object, parseWith, text, wholeNumber } from '../schema/validators.ts';
+import { CHANGED_BY_ANNOTATION } from './api-names.ts';
+import { MAX_USER_CHARACTERS } from './limits.ts';
+import type { ObjectMeta } from './object-meta.ts';
+
+/** Who wrote one generation of a spec. */
+export interface SpecChange {
+  readonly user: string;
+  /** RFC 3339 */
+  readonly time: string;
+  readonly generation: number;
+}
+
+const specChange = object(
+  { user: text({ max: MAX_USER_CHARACTERS }), time: timestamp, generation: wholeNumber({ min: 1 }) },
+  {},
+);
+
+/** Escapes the name of a Kubernetes user, and truncates it to the limit of the CRDs. */
+export function toUserName(name: string): string {
+  const characters = Array.from(escapeUnprintable(name.slice(0, 2 * MAX_USER_CHARACTERS)));
+  if (characters.length <= MAX_USER_CHARACTERS) return characters.join('');
+  return `${characters.slice(0, MAX_USER_CHARACTERS - 1).join('')}…`;
+}
+
+/** Who last changed the spec. Undefined if admission has not recorded the current generation. */
+export function lastChangeOf({ annotations, generation }: Pick<ObjectMeta, 'annotations' | 'generation'>): SpecChange | undefined {
+  try {
+    const parsed = parseWith(specChange, JSON.parse(annotations.get(CHANGED_BY_ANNOTATION) ?? ''));
+    if (!parsed.ok || parsed.value.generation !== generation) return undefined;
+    return { ...parsed.value, user: toUserName(parsed.value.user) };
+  } catch {
+    return undefined;
+  }
+}
