@@ -273,6 +273,10 @@ networkPolicy:
   enabled: true
   metricsFrom: []
 
+openReports:
+  enabled: true
+  managedBy: runtime-enforcer
+
 rbac:
   userRoles: true
 

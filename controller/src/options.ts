@@ -94,6 +94,10 @@ export const FLAGS = {
     value: 'NAME',
     help: 'ConfigMap in which to record who runs kubectl exec and kubectl debug; empty disables it',
   },
+  'open-reports-managed-by': {
+    value: 'NAME',
+    help: 'write OpenReports reports with this value of app.kubernetes.io/managed-by; empty disables them',
+  },
   'wp-status-reconciler-agent-grpc-port': { value: 'PORT', help: 'gRPC port of agents', default: '50051' },
   'wp-status-reconciler-update-interval': { value: 'TIME', help: 'policy status update interval (required)' },
   'wp-status-reconciler-agent-label-selector': {
@@ -172,6 +176,8 @@ export interface ControllerOptions {
     readonly authorityLifetimeMs: number;
     readonly lifetimeMs: number;
   };
+  /** Absent: no reports are written. */
+  readonly reportsManagedBy?: string;
   readonly otlp?: OtlpOptions | InvalidOtlpOptions;
   /** The controller's own pod. */
   readonly podName?: string;
@@ -202,6 +208,9 @@ export function readControllerOptions(
   const kubeconfig = flags.text('kubeconfig');
   const agentCertificateDirectory = flags.text('wp-status-reconciler-agent-grpc-mtls-cert-dir');
   const sessionConfigMap = flags.text('session-config-map');
+  const reportsManagedBy = flags.parse('open-reports-managed-by', (text) =>
+    text === '' || isDnsLabel(text) ? text : expected('a name such as runtime-enforcer'),
+  );
   const agentServerName = flags.text('wp-status-reconciler-agent-grpc-server-name');
   const generatedCertificates = readGeneratedCertificates(flags);
   const otlp = readOtlpOptions(flags.given, environment);
@@ -237,6 +246,7 @@ export function readControllerOptions(
     },
     ...(generatedCertificates && { generatedCertificates }),
     ...(sessionConfigMap && { sessionConfigMap }),
+    ...(reportsManagedBy && { reportsManagedBy }),
     ...(otlp && { otlp }),
     ...(podName && { podName }),
     ...(podNamespace && { podNamespace }),

@@ -144,7 +144,8 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     webhook: () => certificates.current().notAfter,
     ...(agentCertificates && { agents: () => agentCertificates.current().notAfter }),
   });
-  const { sessionConfigMap: name } = options;
+  const { sessionConfigMap: name, reportsManagedBy: managedBy } = options;
+  const types = [...BUILT_IN_TYPES, ...options.webhook.customWorkloads];
   const sessions = name === undefined ? undefined : createSessionStore({ client, namespace, name, log });
   stops.push(async () => await sessions?.stop());
   sessions?.start();
@@ -160,6 +161,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
       ...(agentServerName !== undefined && { agentServerName }),
       ...(agentCertificates && { certificates: agentCertificates }),
       ...(sessions && { sessionsOf: sessions.sessionsOf }),
+      ...(managedBy !== undefined && { reports: { managedBy, types } }),
       metrics: createStatusMetrics(metrics.registry, () => tasks.statusGauges()),
       ...(exporter && { emit: (event) => exporter.emit(event) }),
     },
@@ -198,7 +200,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
   policies.start();
   void policies.synced.then(() => (isReady.policies = true));
 
-  const { unknownPolicy, customWorkloads, shutdownDelayMs } = options.webhook;
+  const { unknownPolicy, shutdownDelayMs } = options.webhook;
   const server = createAdmissionServer({
     ...options.webhook.address,
     routes: createWebhooks({
@@ -208,7 +210,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
       sessions,
       exemptNamespaces: options.exemptNamespaces,
       unknownPolicy,
-      types: [...BUILT_IN_TYPES, ...customWorkloads],
+      types,
     }),
     certificates,
     log,

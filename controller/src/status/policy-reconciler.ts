@@ -14,6 +14,7 @@ import {
 import { authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
 import { matchUsers } from '@runtime-enforcer/api/status/exec-sessions';
 import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violation-status';
+import type { ViolatedPolicy } from '@runtime-enforcer/api/status/workload-reports';
 import { policyStatus, type StatusInput } from '@runtime-enforcer/api/status/merge-status';
 import { workloadPolicyStatusObject } from '@runtime-enforcer/api/resources/plain-object';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
@@ -48,14 +49,19 @@ export function createPolicyReconciler(
     readonly events: EventRecorder;
     readonly emit?: (event: ExportedEvent) => void;
     readonly sessionsOf?: SessionStore['sessionsOf'];
+    readonly onPolicyChange: (namespace: string) => void;
   },
-): StatusWriter<KnownPolicy, ReportedViolation> & { enqueueImplicit(namespace: string): void } {
+): StatusWriter<KnownPolicy, ReportedViolation> & {
+  enqueueImplicit(namespace: string): void;
+  readonly violatedIn: (namespace: string) => ViolatedPolicy[];
+} {
   const { client, pods, completeness, metrics, events, emit, sessionsOf } = context;
   const newUntilMs = new Map<string, number>();
   let isSynced = false;
-  const store = createObjectStore<KnownPolicy, 'implicit'>({
+  const store = createObjectStore<KnownPolicy, 'implicit' | 'namespace'>({
     transform: toKnownPolicy,
     indexes: {
+      namespace: ({ object }) => [object.metadata.namespace ?? ''],
       implicit: ({ object }) => (asksToBeImplicit(object) ? [object.metadata.namespace ?? ''] : []),
     },
   });
@@ -70,7 +76,9 @@ export function createPolicyReconciler(
     onChange(type, key) {
       if (type === 'added' && isSynced) newUntilMs.set(key, performance.now() + NEW_POLICY_MS);
       if (type === 'deleted') newUntilMs.delete(key);
-      select(parsePolicyKey(key).namespace);
+      const { namespace } = parsePolicyKey(key);
+      select(namespace);
+      context.onPolicyChange(namespace);
     },
     onPermanentFailure: ({ object }, error) => recordNotStored(events, object, error),
   });
@@ -173,7 +181,14 @@ export function createPolicyReconciler(
     return matchedUsers.length === 0 ? entry : { ...entry, violation: { ...entry.violation, matchedUsers } };
   }
 
-  return { ...writer, enqueueImplicit };
+  function violatedIn(namespace: string): ViolatedPolicy[] {
+    return store.byIndex('namespace', namespace).map(({ object }) => {
+      const { name, uid = '' } = object.metadata;
+      return { name, uid, violations: statusOf(object).violations };
+    });
+  }
+
+  return { ...writer, enqueueImplicit, violatedIn };
 }
 
 /** The pods that a policy applies to without being named, and the older policies that apply in its place. */

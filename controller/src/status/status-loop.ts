@@ -19,6 +19,7 @@ import type { Rejection } from './pending-entries.ts';
 import { type AgentPod, createPodIndex } from './pod-index.ts';
 import { createPolicyReconciler } from './policy-reconciler.ts';
 import { createProposalReconciler } from './proposal-reconciler.ts';
+import { createReportWriter, type ReportSettings, type ReportWriter } from './report-writer.ts';
 import type { SessionStore } from './session-store.ts';
 import type { StatusGauges, StatusMetrics } from './status-metrics.ts';
 
@@ -48,6 +49,8 @@ export interface StatusLoopOptions {
   readonly metrics?: StatusMetrics;
   /** Sends an event to a collector. Must not throw or block. */
   readonly emit?: (event: ExportedEvent) => void;
+  /** Undefined: no reports are written. */
+  readonly reports?: ReportSettings;
   readonly sessionsOf?: SessionStore['sessionsOf'];
   readonly timings?: Partial<ReflectorTimings>;
   /** For tests. */
@@ -97,7 +100,9 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
   });
   const context = { ...options, timings, fleet: () => fleet, pods, completeness, onRejected, onWatchError };
-  const policies = createPolicyReconciler(context);
+  const policies = createPolicyReconciler({ ...context, onPolicyChange: (each) => reportWriter?.enqueue(each) });
+  const reportWriter: ReportWriter | undefined =
+    options.reports && createReportWriter({ ...options.reports, client, log, intervalMs, policiesIn: policies.violatedIn });
   const proposals = createProposalReconciler(context);
   const fleet: AgentFleet = createAgentFleet({
     client,
@@ -124,7 +129,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     onFailure: (_, err) => log.error({ err }, 'scheduling status updates failed; will retry'),
   });
   const watches = [policies.watch, proposals.watch, pods, fleet];
-  const queues = [policies.queue, proposals.queue, reportQueue];
+  const queues = [policies.queue, proposals.queue, reportQueue, ...(reportWriter ? [reportWriter] : [])];
 
   function countPending(): number {
     return policies.pending.size() + proposals.pending.size();

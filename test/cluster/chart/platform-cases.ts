@@ -172,6 +172,13 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     expect.arrayContaining([expect.stringContaining('group in ["platform",')]),
   ],
   ['admission.recordSessions', { admission: { recordSessions: false } }, argsOf('controller', 'session-config-map'), []],
+  ['openReports.enabled', { openReports: { enabled: false } }, argsOf('controller', 'open-reports-managed-by'), []],
+  [
+    'openReports.managedBy',
+    { openReports: { managedBy: 'kubewarden' } },
+    argsOf('controller', 'open-reports-managed-by'),
+    ['--open-reports-managed-by=kubewarden'],
+  ],
   [
     'clusterName',
     { clusterName: 'eu, 1' },

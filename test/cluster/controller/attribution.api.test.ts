@@ -10,6 +10,8 @@ import { statusOf } from '@runtime-enforcer/controller/status/known-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { freePorts } from '../../harness/control-plane/port.ts';
@@ -79,10 +81,11 @@ beforeAll(async () => {
   plane = await startControlPlane();
   const { client } = plane.admin;
   await installCustomResources(client);
+  await installForeignResources(client, printProgress);
   await plane.serviceAccount('shop', 'default');
   fixture = await createControllerFixture(plane);
   const objects = await chartObjects('controller');
-  await createAll(client, objects.filter(({ metadata }) => /-sessions$/.test(metadata.name)));
+  await createAll(client, objects.filter(({ metadata }) => /-(sessions|open-reports)$/.test(metadata.name)));
   const [port = 0] = await freePorts(1);
   agent = await createSimulatedAgent({ authority: plane.credentials.authority, index: 0, port });
   await agent.start();
@@ -95,6 +98,7 @@ beforeAll(async () => {
       sessions,
       `--wp-status-reconciler-agent-grpc-port=${port}`,
       '--wp-status-reconciler-update-interval=100ms',
+      '--open-reports-managed-by=runtime-enforcer',
       '--leader-elect',
     ],
   });
@@ -183,5 +187,43 @@ describe('authors', () => {
     expect(await lastChange()).toBeUndefined();
     expect((await annotate('ann', { [`${ACKNOWLEDGE_ANNOTATION_PREFIX}999`]: 'known' })).status).toBe(200);
     expect((await exec('ann')).body['message']).not.toContain('webhook');
+  });
+});
+
+describe('OpenReports', () => {
+  const REPORTS = '/apis/openreports.io/v1alpha1/namespaces/shop/reports';
+  const reports = async () => (await read(REPORTS))['items'] as KubeObject[];
+
+  it('has one report for the workload, with its active violations', async () => {
+    await expect.poll(reports).toMatchObject([
+      {
+        metadata: { labels: { 'app.kubernetes.io/managed-by': 'runtime-enforcer' }, ownerReferences: [{ name: 'web' }] },
+        scope: { apiVersion: 'apps/v1', kind: 'Deployment', namespace: 'shop', name: 'web' },
+        summary: { fail: 2, warn: 1 },
+        results: [
+          { policy: 'web', result: 'fail', message: '/bin/id was denied in container app', properties: { matchedUsers: 'ann' } },
+          { result: 'fail', properties: { executable: '/bin/sh', matchedUsers: 'bob' } },
+          { result: 'warn', properties: { executable: '/bin/own' } },
+        ],
+      },
+    ]);
+  });
+
+  it('does not write it again for a repeat or another replica', async () => {
+    const [before] = await reports();
+    violate('/bin/id', { occurrences: 5 });
+    violate('/bin/id', { podName: 'web-2' });
+    violate('/bin/later', { workloadKind: '../Odd', workloadName: 'Ü/'.repeat(100) });
+    await expect.poll(reports).toHaveLength(2);
+    expect(await reports()).toContainEqual(before);
+  });
+
+  it('restores a deleted report, and deletes one without violations', async () => {
+    const results = (await reports()).map((report) => report['results']);
+    await plane.admin.client.request({ method: 'DELETE', path: REPORTS });
+    await expect.poll(async () => (await reports()).map((report) => report['results'])).toEqual(results);
+    const allowed = ['/bin/id', '/bin/sh', '/bin/own', '/bin/later'];
+    await send('ann', 'PATCH', POLICY, { spec: { defaultRules: { executables: { allowed } } } });
+    await expect.poll(reports).toEqual([]);
   });
 });

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import { etcdBinaries } from '../../harness/control-plane/etcd-binary.ts';
 import { kubernetesBinary } from '../../harness/control-plane/kubernetes-binary.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
@@ -12,10 +13,11 @@ const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
 /** The controller suite: the controller's process, webhooks and admission policies against a real control plane. */
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
-    report.note('more kills and violations, and revoked permissions, run by name: npm test -- controller');
+    report.note('more kills, revoked permissions, authors and reports run by name: npm test -- controller');
   // Building takes minutes, so it happens here with progress output and outside the tests' time limits.
   await etcdBinaries(printProgress);
   await helmBinary(printProgress);
+  if (scope === 'whole') await foreignResources(printProgress);
   for (const program of PROGRAMS) await kubernetesBinary(program, printProgress);
   return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts')], {
     [SCOPE_VARIABLE]: scope,

@@ -9,7 +9,7 @@ import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.t
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import type { Progress } from '../../../tools/host/progress.ts';
 
-/** Go modules that contain the third-party CRDs that the chart uses. */
+/** Go modules that contain the third-party CRDs that the product uses. */
 const MODULES = [
   {
     module: 'github.com/cert-manager/cert-manager@v1.18.2',
@@ -21,11 +21,12 @@ const MODULES = [
       join('example/prometheus-operator-crd', `monitoring.coreos.com_${plural}.yaml`),
     ),
   },
+  { module: 'github.com/openreports/reports-api@v0.2.1', files: ['config/crd/openreports.io_reports.yaml'] },
 ] as const;
 const RECIPE = '1';
 
 /**
- * Downloads the cert-manager and Prometheus operator CRDs that the chart uses.
+ * Downloads the CRDs of cert-manager, the Prometheus operator and OpenReports.
  *
  * @returns their directory
  */
@@ -33,7 +34,7 @@ export async function foreignResources(progress: Progress): Promise<string> {
   const asset: Asset = {
     kind: 'foreign-resources',
     key: contentKey([RECIPE, JSON.stringify(MODULES)]),
-    title: 'the resources of cert-manager and of the Prometheus operator',
+    title: 'the resources of cert-manager, the Prometheus operator and OpenReports',
     make: async (directory) => {
       const go = await goToolchain(progress);
       for (const { module, files } of MODULES) {

@@ -38,6 +38,9 @@
 {{- if .Values.admission.recordSessions }}
 {{- $args = append $args (printf "--session-config-map=%s" (include "runtime-enforcer.sessionsName" .)) }}
 {{- end }}
+{{- if (.Values.openReports).enabled }}
+{{- $args = append $args (printf "--open-reports-managed-by=%s" (.Values.openReports.managedBy | default "runtime-enforcer")) }}
+{{- end }}
 {{- with .Values.workloadKinds }}
 {{- $args = append $args (printf "--workload-kinds=%s" (toJson .)) }}
 {{- end }}

@@ -1,0 +1,111 @@
+import { isDeepStrictEqual } from 'node:util';
+import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
+import { toWorkloadReports, type ViolatedPolicy } from '@runtime-enforcer/api/status/workload-reports';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { ApiError, isNotFound } from '@runtime-enforcer/kube/api-error';
+import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
+import { createObjectStore } from '@runtime-enforcer/kube/object-store';
+import { createReflector } from '@runtime-enforcer/kube/reflector';
+import { objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
+import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
+
+const REPORTS: Resource = { group: 'openreports.io', version: 'v1alpha1', plural: 'reports' };
+const MANAGED_BY_LABEL = 'app.kubernetes.io/managed-by';
+const CONCURRENCY = 4;
+
+export interface ReportSettings {
+  /** The value of the reports' label `app.kubernetes.io/managed-by`. */
+  readonly managedBy: string;
+  readonly types: readonly WorkloadType[];
+}
+
+export interface ReportWriter {
+  /** Call it when the cache of policies is synced. Nothing is written until the cluster serves reports. */
+  start(): void;
+  stop(): Promise<void>;
+  /** A policy of the namespace has changed. */
+  enqueue(namespace: string): void;
+}
+
+/** Keeps an OpenReports Report for each workload with active violations. */
+export function createReportWriter(
+  options: ReportSettings & {
+    readonly client: ApiClient;
+    readonly log: Logger;
+    readonly intervalMs: number;
+    readonly policiesIn: (namespace: string) => readonly ViolatedPolicy[];
+  },
+): ReportWriter {
+  const { client, log, intervalMs, managedBy, types, policiesIn } = options;
+  const labels = { [PRODUCT_LABEL]: PRODUCT, [MANAGED_BY_LABEL]: managedBy };
+  const store = createObjectStore<KubeObject, 'namespace'>({
+    transform: withoutManagedFields,
+    indexes: { namespace: ({ metadata }) => [metadata.namespace ?? ''] },
+  });
+  const watch = createReflector({
+    client,
+    resource: REPORTS,
+    labelSelector: `${PRODUCT_LABEL}=${PRODUCT}`,
+    store,
+    onChange: ({ value }) => queue.add(value.metadata.namespace ?? ''),
+    onError: (err, waitMs) => log[isNotFound(err) ? 'debug' : 'warn']({ err, waitMs }, 'watching reports failed; will retry'),
+  });
+  const queue = createWorkQueue({
+    concurrency: CONCURRENCY,
+    minIntervalMs: intervalMs,
+    maxFailures: Infinity,
+    process: reconcile,
+    onFailure: (namespace, err, retryMs) =>
+      log[isNotFound(err) ? 'debug' : 'warn']({ err, namespace, retryMs }, 'writing reports failed; will retry'),
+  });
+
+  async function reconcile(namespace: string, signal: AbortSignal): Promise<undefined> {
+    const stored = new Map(store.byIndex('namespace', namespace).map((report) => [report.metadata.name, report]));
+    const pathOf = (name: string): string => objectPath({ resource: REPORTS, namespace, name });
+    const wanted = toWorkloadReports(namespace, policiesIn(namespace), types);
+    for (const name of new Set(stored.keys()).difference(new Set(wanted.map((report) => report.name)))) {
+      await client.request({ method: 'DELETE', path: pathOf(name), signal }).catch((error: unknown) => {
+        if (!isNotFound(error)) throw error;
+      });
+    }
+    for (const { name, ownerReferences, content } of wanted) {
+      const report = stored.get(name);
+      const isCurrent =
+        report?.metadata.labels?.[MANAGED_BY_LABEL] === managedBy &&
+        isDeepStrictEqual(report.metadata['ownerReferences'], ownerReferences) &&
+        Object.entries(content).every(([field, value]) => isDeepStrictEqual(report[field], value));
+      if (isCurrent) continue;
+      const metadata = { name, labels, ownerReferences };
+      try {
+        await client.request({
+          method: 'PATCH',
+          path: pathOf(name),
+          patchType: 'application/apply-patch+yaml',
+          query: { fieldManager: PRODUCT, force: true },
+          body: { apiVersion: `${REPORTS.group}/${REPORTS.version}`, kind: 'Report', metadata, ...content },
+          signal,
+        });
+      } catch (error) {
+        if (error instanceof ApiError && error.causes.includes('NamespaceTerminating')) return;
+        throw error;
+      }
+    }
+  }
+
+  let isStopped = false;
+  return {
+    start() {
+      watch.start();
+      void watch.synced.then(() => {
+        if (!isStopped) queue.start();
+      });
+    },
+    async stop() {
+      isStopped = true;
+      await Promise.all([watch.stop(), queue.stop()]);
+    },
+    enqueue: (namespace) => queue.add(namespace),
+  };
+}
