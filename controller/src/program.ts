@@ -95,7 +95,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     const { release, clusterDomain, ...lifetimes } = options.generatedCertificates;
     const generated = createGeneratedCertificates({
       client,
-      place: { release, namespace, clusterDomain },
+      names: { release, namespace, clusterDomain },
       ...lifetimes,
       directories: {
         webhook: options.webhook.certificates.directory,
@@ -176,7 +176,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     log,
   });
 
-  const { address, secure, certificates: place } = options.metrics;
+  const { address, secure, certificates: location } = options.metrics;
   if (address !== undefined) {
     const { registry } = metrics;
     const endpoint = createMetricsEndpoint({
@@ -184,7 +184,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
       metrics: { text: async () => await registry.metrics(), contentType: registry.contentType },
       ...(secure && {
         authorize: createMetricsAccess(client),
-        certificates: place === options.webhook.certificates ? certificates : await openStore(place),
+        certificates: location === options.webhook.certificates ? certificates : await openStore(location),
         onRefused: (err) => log.error({ err }, 'the certificate of the metrics server is invalid'),
       }),
     });

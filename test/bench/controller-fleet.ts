@@ -61,7 +61,7 @@ export async function withSettledFleet(
 ): Promise<void> {
   const plane = await startControlPlane();
   const children: ChildProcess[] = [];
-  let place: ControllerFixture | undefined;
+  let fixture: ControllerFixture | undefined;
   const policies = createObjectStore<Seen>({
     transform: (object) => {
       const { successfulNodes, violationCount, violations } = statusOf(object);
@@ -77,11 +77,11 @@ export async function withSettledFleet(
   });
   try {
     const [port = 0] = await freePorts(1);
-    place = await createControllerFixture(plane);
+    fixture = await createControllerFixture(plane);
     await prepare(plane, agents, port, children);
     watch.start();
     const start = async (intervalText: string): Promise<ControllerProcess> => {
-      const started = await place?.start({
+      const started = await fixture?.start({
         args: [
           `--wp-status-reconciler-agent-grpc-port=${port}`,
           `--wp-status-reconciler-update-interval=${intervalText}`,
@@ -121,7 +121,7 @@ export async function withSettledFleet(
   } finally {
     await watch.stop();
     for (const child of children) child.kill('SIGKILL');
-    await place?.stop();
+    await fixture?.stop();
     await plane.stop();
   }
 }

@@ -27,6 +27,12 @@ export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now
   const generation = Number(oldObject?.metadata['generation'] ?? 0) + 1;
   const change: SpecChange = { user: name, time: now.toISOString(), generation };
   const isChanged = !isDeepStrictEqual(object['spec'], oldObject?.['spec']);
-  annotations.set(CHANGED_BY_ANNOTATION, isChanged ? JSON.stringify(change) : previous[CHANGED_BY_ANNOTATION]);
-  return { allowed: true, patch: [{ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) }] };
+  annotations.set(
+    CHANGED_BY_ANNOTATION,
+    isChanged ? JSON.stringify(change) : previous[CHANGED_BY_ANNOTATION],
+  );
+  return {
+    allowed: true,
+    patch: [{ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) }],
+  };
 }

@@ -23,7 +23,11 @@ export function createSessionAdmission(store: Pick<SessionStore, 'record'> | und
   };
 }
 
-function targetsOf({ connectOptions, object, oldObject }: AdmissionRequest): Pick<ExecSession, 'container' | 'kind'>[] {
+function targetsOf({
+  connectOptions,
+  object,
+  oldObject,
+}: AdmissionRequest): Pick<ExecSession, 'container' | 'kind'>[] {
   if (connectOptions === undefined) {
     const added = debugContainers(object).difference(debugContainers(oldObject));
     return Array.from(added, (container) => ({ container, kind: 'debug' }));
@@ -35,5 +39,7 @@ function targetsOf({ connectOptions, object, oldObject }: AdmissionRequest): Pic
 
 function debugContainers(pod: KubeObject | undefined): ReadonlySet<string> {
   const containers = isJsonObject(pod?.['spec']) ? pod['spec']['ephemeralContainers'] : undefined;
-  return new Set((Array.isArray(containers) ? containers : []).filter(isJsonObject).map(({ name }) => String(name)));
+  return new Set(
+    (Array.isArray(containers) ? containers : []).filter(isJsonObject).map(({ name }) => String(name)),
+  );
 }

@@ -11,7 +11,7 @@ import {
   authoritySecret,
   type CertifiedPart,
   partCertificates,
-  type ReleasePlace,
+  type ReleaseNames,
   SECRETS,
 } from './part-certificate.ts';
 import { renewedCertificate } from './renewed-certificate.ts';
@@ -27,7 +27,7 @@ const FIRST_RETRY_MS = 1_000;
 
 export interface GeneratedCertificatesOptions {
   readonly client: ApiClient;
-  readonly place: ReleasePlace;
+  readonly names: ReleaseNames;
   readonly authorityLifetimeMs: number;
   readonly lifetimeMs: number;
   /** Directory for the certificates of this process. */
@@ -51,7 +51,7 @@ export interface GeneratedCertificates {
 export function createGeneratedCertificates(options: GeneratedCertificatesOptions): GeneratedCertificates {
   const {
     client,
-    place,
+    names,
     authorityLifetimeMs,
     lifetimeMs,
     directories,
@@ -67,10 +67,10 @@ export function createGeneratedCertificates(options: GeneratedCertificatesOption
   let lastError = '';
 
   async function renewAll(): Promise<void> {
-    const commonName = authoritySecret(place);
+    const commonName = authoritySecret(names);
     const { value: authority } = await updateSecret(
       client,
-      { place, name: commonName, signal },
+      { names, name: commonName, signal },
       async (fields) => {
         const record = await renewedAuthority(fields, {
           commonName,
@@ -81,11 +81,11 @@ export function createGeneratedCertificates(options: GeneratedCertificatesOption
       },
     );
     // A new authority must be trusted before a component presents one of its certificates.
-    await trustInWebhooks(client, place.release, authority.trusted, signal);
-    for (const { part, secret, dnsNames } of partCertificates(place)) {
+    await trustInWebhooks(client, names.release, authority.trusted, signal);
+    for (const { part, secret, dnsNames } of partCertificates(names)) {
       const { value: files, isWritten } = await updateSecret(
         client,
-        { place, name: secret, signal },
+        { names, name: secret, signal },
         async (fields) => {
           const renewed = await renewedCertificate(fields, { authority, dnsNames, lifetimeMs, now: now() });
           return { fields: renewed, value: renewed };
@@ -138,10 +138,10 @@ export function createGeneratedCertificates(options: GeneratedCertificatesOption
 /** Updates a Secret if its data differs. */
 async function updateSecret<Value>(
   client: ApiClient,
-  { place, name, signal }: { place: ReleasePlace; name: string; signal: AbortSignal },
+  { names, name, signal }: { names: ReleaseNames; name: string; signal: AbortSignal },
   wanted: (fields: SecretFields) => Promise<{ readonly fields: SecretFields; readonly value: Value }>,
 ): Promise<{ readonly value: Value; readonly isWritten: boolean }> {
-  const path = objectPath({ resource: SECRETS, namespace: place.namespace, name });
+  const path = objectPath({ resource: SECRETS, namespace: names.namespace, name });
   for (let attempt = 1; ; attempt++) {
     const secret = await readSecret(client, path, signal);
     const before = decoded(secret);

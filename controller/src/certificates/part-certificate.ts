@@ -7,7 +7,7 @@ const PARTS = ['agent', 'controller', 'webhook', 'debugger', 'otel-collector'] a
 export type CertifiedPart = (typeof PARTS)[number];
 
 /** The names that the chart gives to a release. */
-export interface ReleasePlace {
+export interface ReleaseNames {
   /** The name prefix of all its objects. */
   readonly release: string;
   readonly namespace: string;
@@ -23,20 +23,20 @@ export interface PartCertificate {
 }
 
 /** The secret of the authority itself. */
-export function authoritySecret({ release }: ReleasePlace): string {
+export function authoritySecret({ release }: ReleaseNames): string {
   return `${release}-ca`;
 }
 
 /** The certificates of all components, with the DNS names that their peers verify. */
-export function partCertificates(place: ReleasePlace): PartCertificate[] {
+export function partCertificates(names: ReleaseNames): PartCertificate[] {
   return PARTS.map((part) => ({
     part,
-    secret: `${place.release}-${part}-tls`,
-    dnsNames: dnsNames(part, place),
+    secret: `${names.release}-${part}-tls`,
+    dnsNames: dnsNames(part, names),
   }));
 }
 
-function dnsNames(part: CertifiedPart, { release, namespace, clusterDomain }: ReleasePlace): string[] {
+function dnsNames(part: CertifiedPart, { release, namespace, clusterDomain }: ReleaseNames): string[] {
   switch (part) {
     case 'agent':
     case 'controller':

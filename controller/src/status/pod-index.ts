@@ -119,7 +119,15 @@ function toIndexedPod({ metadata, spec, status }: KubeObject): IndexedPod | unde
     typeof image === 'string' && image.length <= MAX_IMAGE_CHARACTERS ? [[container, image] as const] : [],
   );
   // `slice` drops the spare capacity of the array.
-  return { uid, nodeName, namespace, policy, isFinished: isFinished(status), images: images.slice(), createdAt };
+  return {
+    uid,
+    nodeName,
+    namespace,
+    policy,
+    isFinished: isFinished(status),
+    images: images.slice(),
+    createdAt,
+  };
 }
 
 /** The pod of an agent. */

@@ -211,7 +211,9 @@ async function removeRequests(client: ApiClient, policy: KnownPolicy, signal: Ab
   if (policy.requests.length === 0) return;
   const { namespace, name, uid } = policy.object.metadata;
   const annotations = Object.fromEntries(
-    policy.requests.flatMap(({ annotation }) => [annotation, authorAnnotation(annotation)]).map((key) => [key, null]),
+    policy.requests
+      .flatMap(({ annotation }) => [annotation, authorAnnotation(annotation)])
+      .map((key) => [key, null]),
   );
   try {
     await client.request({

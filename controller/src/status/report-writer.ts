@@ -50,7 +50,8 @@ export function createReportWriter(
     labelSelector: `${PRODUCT_LABEL}=${PRODUCT}`,
     store,
     onChange: ({ value }) => queue.add(value.metadata.namespace ?? ''),
-    onError: (err, waitMs) => log[isNotFound(err) ? 'debug' : 'warn']({ err, waitMs }, 'watching reports failed; will retry'),
+    onError: (err, waitMs) =>
+      log[isNotFound(err) ? 'debug' : 'warn']({ err, waitMs }, 'watching reports failed; will retry'),
   });
   const queue = createWorkQueue({
     concurrency: CONCURRENCY,
@@ -58,11 +59,16 @@ export function createReportWriter(
     maxFailures: Infinity,
     process: reconcile,
     onFailure: (namespace, err, retryMs) =>
-      log[isNotFound(err) ? 'debug' : 'warn']({ err, namespace, retryMs }, 'writing reports failed; will retry'),
+      log[isNotFound(err) ? 'debug' : 'warn'](
+        { err, namespace, retryMs },
+        'writing reports failed; will retry',
+      ),
   });
 
   async function reconcile(namespace: string, signal: AbortSignal): Promise<undefined> {
-    const stored = new Map(store.byIndex('namespace', namespace).map((report) => [report.metadata.name, report]));
+    const stored = new Map(
+      store.byIndex('namespace', namespace).map((report) => [report.metadata.name, report]),
+    );
     const pathOf = (name: string): string => objectPath({ resource: REPORTS, namespace, name });
     const wanted = toWorkloadReports(namespace, policiesIn(namespace), types);
     for (const name of new Set(stored.keys()).difference(new Set(wanted.map((report) => report.name)))) {

@@ -69,7 +69,10 @@ export function createSessionStore(options: {
       return undefined;
     },
     onFailure(_, err, retryMs) {
-      log[hasFailed ? 'debug' : 'warn']({ err, retryMs, configMap: name }, 'storing sessions failed; will retry');
+      log[hasFailed ? 'debug' : 'warn'](
+        { err, retryMs, configMap: name },
+        'storing sessions failed; will retry',
+      );
       hasFailed = true;
     },
   });

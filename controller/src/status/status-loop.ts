@@ -100,9 +100,13 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
   });
   const context = { ...options, timings, fleet: () => fleet, pods, completeness, onRejected, onWatchError };
-  const policies = createPolicyReconciler({ ...context, onPolicyChange: (each) => reportWriter?.enqueue(each) });
+  const policies = createPolicyReconciler({
+    ...context,
+    onPolicyChange: (each) => reportWriter?.enqueue(each),
+  });
   const reportWriter: ReportWriter | undefined =
-    options.reports && createReportWriter({ ...options.reports, client, log, intervalMs, policiesIn: policies.violatedIn });
+    options.reports &&
+    createReportWriter({ ...options.reports, client, log, intervalMs, policiesIn: policies.violatedIn });
   const proposals = createProposalReconciler(context);
   const fleet: AgentFleet = createAgentFleet({
     client,

@@ -41,7 +41,9 @@ it('shows who acknowledged a violation', async () => {
   const acknowledged = { violation: record(0), reason: 'known', acknowledgedAt: TIME, acknowledgedBy: 'bob' };
   const run = clusterWith({ acknowledgedViolations: [acknowledged] });
   expect(await run('violations --acknowledged')).toMatch(/ACKNOWLEDGED BY .*\n.* known +bob /);
-  expect(JSON.parse(await run('violations --acknowledged -o json'))).toMatchObject([{ acknowledgedBy: 'bob' }]);
+  expect(JSON.parse(await run('violations --acknowledged -o json'))).toMatchObject([
+    { acknowledgedBy: 'bob' },
+  ]);
 });
 
 it('shows who changed a policy only for its current generation', async () => {

@@ -155,6 +155,18 @@ function newestFirst({ record: one }: ViolationRow, { record: other }: Violation
   return Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp) || other.id - one.id;
 }
 
-function plainRow({ namespace, policy, record, reason, acknowledgedBy }: ViolationRow): Readonly<Record<string, unknown>> {
-  return { namespace, policy, ...record, ...(reason !== undefined && { acknowledgedReason: reason }), ...(acknowledgedBy !== undefined && { acknowledgedBy }) };
+function plainRow({
+  namespace,
+  policy,
+  record,
+  reason,
+  acknowledgedBy,
+}: ViolationRow): Readonly<Record<string, unknown>> {
+  return {
+    namespace,
+    policy,
+    ...record,
+    ...(reason !== undefined && { acknowledgedReason: reason }),
+    ...(acknowledgedBy !== undefined && { acknowledgedBy }),
+  };
 }

@@ -171,8 +171,18 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     fieldsOf('ValidatingAdmissionPolicy', 'expression'),
     expect.arrayContaining([expect.stringContaining('group in ["platform",')]),
   ],
-  ['admission.recordSessions', { admission: { recordSessions: false } }, argsOf('controller', 'session-config-map'), []],
-  ['openReports.enabled', { openReports: { enabled: false } }, argsOf('controller', 'open-reports-managed-by'), []],
+  [
+    'admission.recordSessions',
+    { admission: { recordSessions: false } },
+    argsOf('controller', 'session-config-map'),
+    [],
+  ],
+  [
+    'openReports.enabled',
+    { openReports: { enabled: false } },
+    argsOf('controller', 'open-reports-managed-by'),
+    [],
+  ],
   [
     'openReports.managedBy',
     { openReports: { managedBy: 'kubewarden' } },

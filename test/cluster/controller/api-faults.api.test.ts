@@ -9,9 +9,9 @@ import { propose } from '../../harness/controller/proposals.ts';
 const MANY_REQUESTS = 100;
 
 const started = createFaultFixture();
-let place: FaultFixture;
+let fixture: FaultFixture;
 beforeAll(() => {
-  place = started();
+  fixture = started();
 });
 
 describe('an API server', () => {
@@ -21,43 +21,43 @@ describe('an API server', () => {
     ['does not answer', 'stall' as const],
     ['is cut off', 'cut' as const],
   ])('that %s is retried with backoff, and receives everything once after it recovers', async (_, fault) => {
-    const policy = await place.boundPolicy();
-    place.violate(policy, 1);
-    await place.isCounted(policy, 1);
-    const before = place.proxy.requests.length;
-    place.proxy.setFault(() => fault);
-    place.proxy.cutAll();
-    const name = place.fresh();
-    await propose(place.plane.admin.client, NAMESPACE, name, 'monitor');
+    const policy = await fixture.boundPolicy();
+    fixture.violate(policy, 1);
+    await fixture.isCounted(policy, 1);
+    const before = fixture.proxy.requests.length;
+    fixture.proxy.setFault(() => fault);
+    fixture.proxy.cutAll();
+    const name = fixture.fresh();
+    await propose(fixture.plane.admin.client, NAMESPACE, name, 'monitor');
     for (let occurrences = 2; occurrences <= 30; occurrences++) {
-      place.violate(policy, occurrences);
+      fixture.violate(policy, occurrences);
       await sleep(100);
     }
-    expect(place.proxy.requests.length - before).toBeLessThan(MANY_REQUESTS);
-    place.proxy.setFault(undefined);
-    place.proxy.cutAll();
-    await place.isCounted(policy, 30);
-    await place.isPromoted(name);
+    expect(fixture.proxy.requests.length - before).toBeLessThan(MANY_REQUESTS);
+    fixture.proxy.setFault(undefined);
+    fixture.proxy.cutAll();
+    await fixture.isCounted(policy, 30);
+    await fixture.isPromoted(name);
   });
 
   it('whose answers are lost counts nothing twice', async () => {
-    const policy = await place.boundPolicy();
+    const policy = await fixture.boundPolicy();
     // The controller may still be in the backoff of the previous test.
-    place.violate(policy, 1);
-    await place.isCounted(policy, 1);
+    fixture.violate(policy, 1);
+    await fixture.isCounted(policy, 1);
     let writes = 0;
-    place.proxy.setFault((request) =>
+    fixture.proxy.setFault((request) =>
       request.includes(`${policy}/status`) && ++writes % 2 === 1 ? 'lost answer' : undefined,
     );
     for (let occurrences = 2; occurrences <= 20; occurrences++) {
-      place.violate(policy, occurrences);
+      fixture.violate(policy, occurrences);
       await sleep(150);
     }
-    await place.isCounted(policy, 20);
+    await fixture.isCounted(policy, 20);
     expect(writes).toBeGreaterThan(1);
     await eventually('the entry is acknowledged', () =>
-      place.agent.violations.acknowledged === place.agent.violations.sequence ? true : undefined,
+      fixture.agent.violations.acknowledged === fixture.agent.violations.sequence ? true : undefined,
     );
-    expect((await place.statusNow(policy))?.violationCount).toBe(20);
+    expect((await fixture.statusNow(policy))?.violationCount).toBe(20);
   });
 });

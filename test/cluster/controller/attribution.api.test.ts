@@ -44,7 +44,8 @@ let agent: SimulatedAgent;
 const send = (user: string, method: 'POST' | 'PATCH', path: string, body?: object) =>
   directRequest(plane, { method, path, body, as: { user, groups: ['system:masters'] } });
 const read = async (path: string) => (await plane.admin.client.request({ path })) as KubeObject;
-const annotate = (user: string, annotations: object) => send(user, 'PATCH', POLICY, { metadata: { annotations } });
+const annotate = (user: string, annotations: object) =>
+  send(user, 'PATCH', POLICY, { metadata: { annotations } });
 const violationOf = async (path: string) =>
   statusOf(await read(POLICY)).violations.find(({ executablePath }) => executablePath === path);
 /** The pod's node does not exist, so the API server fails after admission. */
@@ -85,7 +86,10 @@ beforeAll(async () => {
   await plane.serviceAccount('shop', 'default');
   fixture = await createControllerFixture(plane);
   const objects = await chartObjects('controller');
-  await createAll(client, objects.filter(({ metadata }) => /-(sessions|open-reports)$/.test(metadata.name)));
+  await createAll(
+    client,
+    objects.filter(({ metadata }) => /-(sessions|open-reports)$/.test(metadata.name)),
+  );
   const [port = 0] = await freePorts(1);
   agent = await createSimulatedAgent({ authority: plane.credentials.authority, index: 0, port });
   await agent.start();
@@ -110,7 +114,12 @@ beforeAll(async () => {
   controller = await fixture.start({ args: [sessions, '--leader-elect'] });
   await controller.ready();
   await fixture.installWebhooks(controller);
-  const body = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'web' }, spec: { mode: 'monitor', defaultRules: {} } };
+  const body = {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'web' },
+    spec: { mode: 'monitor', defaultRules: {} },
+  };
   await eventually('the webhooks are active', async () => {
     await exec('ann');
     const created = await send('ann', 'POST', `${POLICIES}?dryRun=All`, body);
@@ -130,9 +139,15 @@ describe('a violation', () => {
     await expect.poll(() => violationOf('/bin/id')).toMatchObject({ matchedUsers: ['ann'] });
     const { uid } = (await read(POD)).metadata;
     await expect
-      .poll(async () => (await read(`/api/v1/namespaces/shop/events?fieldSelector=involvedObject.uid=${uid}`))['items'])
+      .poll(
+        async () =>
+          (await read(`/api/v1/namespaces/shop/events?fieldSelector=involvedObject.uid=${uid}`))['items'],
+      )
       .toMatchObject([
-        { reason: 'PolicyViolation', message: 'WorkloadPolicy web: /bin/id was denied in container app, likely run by ann' },
+        {
+          reason: 'PolicyViolation',
+          message: 'WorkloadPolicy web: /bin/id was denied in container app, likely run by ann',
+        },
       ]);
     expect(JSON.stringify(await read(SESSIONS))).not.toContain('/bin/id');
   });
@@ -148,7 +163,9 @@ describe('a violation', () => {
 
   it('names the user who added a debug container', async () => {
     const ephemeralContainers = [{ name: 'debugger', image: 'busybox' }];
-    expect((await send('bob', 'PATCH', `${POD}/ephemeralcontainers`, { spec: { ephemeralContainers } })).status).toBe(200);
+    expect(
+      (await send('bob', 'PATCH', `${POD}/ephemeralcontainers`, { spec: { ephemeralContainers } })).status,
+    ).toBe(200);
     let occurrences = 0;
     await expect
       .poll(() => {
@@ -162,11 +179,16 @@ describe('a violation', () => {
 describe('authors', () => {
   it('an acknowledgement names its real author', async () => {
     const id = (await violationOf('/bin/other'))?.id;
-    await annotate('bob', { [`${ACKNOWLEDGE_ANNOTATION_PREFIX}${id}`]: 'known', [`${ACKNOWLEDGED_BY_ANNOTATION_PREFIX}${id}`]: 'ann' });
+    await annotate('bob', {
+      [`${ACKNOWLEDGE_ANNOTATION_PREFIX}${id}`]: 'known',
+      [`${ACKNOWLEDGED_BY_ANNOTATION_PREFIX}${id}`]: 'ann',
+    });
     await expect
       .poll(async () => statusOf(await read(POLICY)).acknowledgedViolations)
       .toMatchObject([{ reason: 'known', acknowledgedBy: 'bob' }]);
-    await expect.poll(async () => Object.keys((await read(POLICY)).metadata.annotations ?? {})).toEqual([CHANGED_BY_ANNOTATION]);
+    await expect
+      .poll(async () => Object.keys((await read(POLICY)).metadata.annotations ?? {}))
+      .toEqual([CHANGED_BY_ANNOTATION]);
   });
 
   it('a policy names who last changed its spec, whatever a client sends', async () => {
@@ -197,11 +219,19 @@ describe('OpenReports', () => {
   it('has one report for the workload, with its active violations', async () => {
     await expect.poll(reports).toMatchObject([
       {
-        metadata: { labels: { 'app.kubernetes.io/managed-by': 'runtime-enforcer' }, ownerReferences: [{ name: 'web' }] },
+        metadata: {
+          labels: { 'app.kubernetes.io/managed-by': 'runtime-enforcer' },
+          ownerReferences: [{ name: 'web' }],
+        },
         scope: { apiVersion: 'apps/v1', kind: 'Deployment', namespace: 'shop', name: 'web' },
         summary: { fail: 2, warn: 1 },
         results: [
-          { policy: 'web', result: 'fail', message: '/bin/id was denied in container app', properties: { matchedUsers: 'ann' } },
+          {
+            policy: 'web',
+            result: 'fail',
+            message: '/bin/id was denied in container app',
+            properties: { matchedUsers: 'ann' },
+          },
           { result: 'fail', properties: { executable: '/bin/sh', matchedUsers: 'bob' } },
           { result: 'warn', properties: { executable: '/bin/own' } },
         ],

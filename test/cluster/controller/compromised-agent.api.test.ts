@@ -39,7 +39,7 @@ const CLUSTER_ROLES: Resource = { group: 'rbac.authorization.k8s.io', version: '
 const POD_SPEC = { containers: [{ name: 'app', image: 'app' }] };
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 /** A client with an agent's token. */
 let thief: ApiClient;
 let made = 0;
@@ -57,17 +57,17 @@ beforeAll(async () => {
   await post(PODS, { metadata: { name: 'vault-1' }, spec: POD_SPEC });
   await post(SECRETS, { metadata: { name: 'gold' } });
   await post(WORKLOAD_POLICIES, policy('guarded'));
-  place = await createControllerFixture(plane);
-  const controller = await place.start();
+  fixture = await createControllerFixture(plane);
+  const controller = await fixture.start();
   await controller.ready();
-  await place.installWebhooks(controller);
+  await fixture.installWebhooks(controller);
   await eventually('the webhooks are active', async () => {
     const outcome = await attempt(client, creation(proposal({ [PROMOTE_LABEL]: 'x' })));
     return outcome === 'done' ? undefined : true;
   });
 });
 afterAll(async () => {
-  await place.stop();
+  await fixture.stop();
   await plane.stop();
 });
 

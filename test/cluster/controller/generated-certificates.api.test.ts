@@ -29,13 +29,13 @@ const LIFETIMES = [
 const ROTATION_MS = 60_000;
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 let directory: string;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-generated-'));
   plane = await startControlPlane();
   await installCustomResources(plane.admin.client);
-  place = await createControllerFixture(plane);
+  fixture = await createControllerFixture(plane);
   const rendered = await renderChart({ values: { certificates: { mode: 'generated' } } });
   const objects = rendered.filter(({ template }) =>
     ['templates/certificates/generated.yaml', 'templates/controller/webhooks.yaml'].includes(template),
@@ -47,7 +47,7 @@ beforeAll(async () => {
   );
 });
 afterAll(async () => {
-  await place.stop();
+  await fixture.stop();
   await plane.stop();
   await rm(directory, { recursive: true });
 });
@@ -97,7 +97,7 @@ async function shownCertificate({ webhookPort }: ControllerProcess, ca: string):
 }
 
 const start = async (name: string, args: readonly string[] = []) =>
-  await place.start({
+  await fixture.start({
     args: [
       '--generated-certificates-release=runtime-enforcer',
       `--webhook-cert-path=${join(directory, name, 'webhook')}`,
@@ -126,7 +126,7 @@ describe('generated certificates', () => {
       ROTATION_MS,
     );
     expect(asked).toBeGreaterThan(10);
-    await place.stopAll();
+    await fixture.stopAll();
   });
 
   it('exist when the controller is ready, with one authority and the expected names', async () => {
@@ -150,7 +150,7 @@ describe('generated certificates', () => {
     expect(new Set(await caBundles())).toEqual(new Set([trusted]));
     const serials = await Promise.all([shownCertificate(one, trusted), shownCertificate(other, trusted)]);
     expect(new Set(serials).size).toBe(1);
-    await place.stopAll();
+    await fixture.stopAll();
   });
 
   it('are not created without their Secret, and the log names the remedy', async () => {
@@ -161,7 +161,7 @@ describe('generated certificates', () => {
       return text.includes('run helm upgrade') ? text : undefined;
     });
     expect(log).toContain('runtime-enforcer-webhook-tls is missing');
-    await place.stopAll();
+    await fixture.stopAll();
   });
 });
 

@@ -33,18 +33,18 @@ const LONG_LEASE = ['--leader-elect-lease-duration=10m', '--leader-elect-renew-d
 const WRITES = new Set(['create', 'update', 'patch', 'delete']);
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 let audit: AuditLog;
 beforeAll(async () => {
   audit = await createAuditLog();
   plane = await startControlPlane({ apiServerArguments: audit.apiServerArguments });
   await installCustomResources(plane.admin.client);
   await plane.serviceAccount(NAMESPACE, 'default');
-  place = await createControllerFixture(plane);
+  fixture = await createControllerFixture(plane);
   await createAll(plane.admin.client, rightsOfOther());
 });
 afterAll(async () => {
-  await place.stop();
+  await fixture.stop();
   await plane.stop();
   await audit.remove();
 });
@@ -89,13 +89,13 @@ const isPromoted = async (name: string): Promise<true> =>
 
 describe('two controllers', () => {
   // The next test must not wait for this lease.
-  afterEach(async () => await place.stopAll());
+  afterEach(async () => await fixture.stopAll());
 
   it('a suspended leader writes nothing after it resumes', async () => {
     const { client } = plane.admin;
-    const first = await place.start({ args: ELECTION });
+    const first = await fixture.start({ args: ELECTION });
     await ledBy('controller-0');
-    const second = await place.start({ account: OTHER_ACCOUNT, args: [...ELECTION, ...LONG_LEASE] });
+    const second = await fixture.start({ account: OTHER_ACCOUNT, args: [...ELECTION, ...LONG_LEASE] });
     await second.ready();
     // The first controller finds this work when it resumes.
     await propose(client, NAMESPACE, 'deploy-before', 'monitor');
@@ -133,13 +133,13 @@ describe('two controllers', () => {
 
   it('release the lease on shutdown, and take it over after a kill', async () => {
     const { client } = plane.admin;
-    const first = await place.start({ args: [...ELECTION, ...LONG_LEASE] });
+    const first = await fixture.start({ args: [...ELECTION, ...LONG_LEASE] });
     await ledBy('controller-2');
-    const second = await place.start({ args: ELECTION });
+    const second = await fixture.start({ args: ELECTION });
     await second.ready();
     await first.stop('SIGTERM');
     await ledBy('controller-3');
-    const third = await place.start({ args: ELECTION });
+    const third = await fixture.start({ args: ELECTION });
     await third.ready();
     await second.stop('SIGKILL');
     await propose(client, NAMESPACE, 'deploy-after-kill', 'protect');
@@ -154,7 +154,7 @@ describe('metrics', () => {
   let controller: ControllerProcess;
   beforeAll(async () => {
     // An invalid setting of the export does not stop the controller.
-    controller = await place.start({ args: ['--otlp-endpoint=no-port'] });
+    controller = await fixture.start({ args: ['--otlp-endpoint=no-port'] });
     await controller.ready();
   });
   afterAll(async () => await controller.stop());

@@ -9,95 +9,95 @@ import { NAMESPACE } from './one-agent.ts';
 import { objectOf, propose } from '../../harness/controller/proposals.ts';
 
 const started = createFaultFixture();
-let place: FaultFixture;
+let fixture: FaultFixture;
 beforeAll(() => {
-  place = started();
+  fixture = started();
 });
 
 const remove = async (resource: Resource, name: string) =>
-  await place.plane.admin.client.request({
+  await fixture.plane.admin.client.request({
     method: 'DELETE',
     path: objectPath({ resource, namespace: NAMESPACE, name }),
   });
 
 describe('an API server', () => {
   it('that restarts receives everything once', async () => {
-    const policy = await place.boundPolicy();
-    place.violate(policy, 1);
-    await place.isCounted(policy, 1);
-    const restarted = place.plane.restartApiServer(2_000);
+    const policy = await fixture.boundPolicy();
+    fixture.violate(policy, 1);
+    await fixture.isCounted(policy, 1);
+    const restarted = fixture.plane.restartApiServer(2_000);
     for (let occurrences = 2; occurrences <= 10; occurrences++) {
-      place.violate(policy, occurrences);
+      fixture.violate(policy, occurrences);
       await sleep(200);
     }
     await restarted;
-    const name = place.fresh();
-    await propose(place.plane.admin.client, NAMESPACE, name, 'monitor');
-    await place.isCounted(policy, 10);
-    await place.isPromoted(name);
+    const name = fixture.fresh();
+    await propose(fixture.plane.admin.client, NAMESPACE, name, 'monitor');
+    await fixture.isCounted(policy, 10);
+    await fixture.isPromoted(name);
   });
 
   it('that has compacted its history is listed again', async () => {
-    const deleted = await place.boundPolicy();
-    place.violate(deleted, 1);
-    await place.isCounted(deleted, 1);
-    place.proxy.setFault(() => 'cut');
-    place.proxy.cutAll();
+    const deleted = await fixture.boundPolicy();
+    fixture.violate(deleted, 1);
+    await fixture.isCounted(deleted, 1);
+    fixture.proxy.setFault(() => 'cut');
+    fixture.proxy.cutAll();
     await remove(WORKLOAD_POLICIES, deleted);
-    const [came, name] = [await place.boundPolicy(), place.fresh()];
-    place.violate(came, 3);
-    await propose(place.plane.admin.client, NAMESPACE, name, 'protect');
-    await place.plane.compact();
-    await place.plane.restartApiServer();
-    place.proxy.setFault(undefined);
-    await place.isCounted(came, 3);
-    await place.isPromoted(name);
+    const [came, name] = [await fixture.boundPolicy(), fixture.fresh()];
+    fixture.violate(came, 3);
+    await propose(fixture.plane.admin.client, NAMESPACE, name, 'protect');
+    await fixture.plane.compact();
+    await fixture.plane.restartApiServer();
+    fixture.proxy.setFault(undefined);
+    await fixture.isCounted(came, 3);
+    await fixture.isPromoted(name);
   });
 });
 
 describe('concurrent deletion', () => {
   it('of a policy does not block its reports', async () => {
-    const policy = await place.boundPolicy();
+    const policy = await fixture.boundPolicy();
     for (let occurrences = 1; occurrences <= 40; occurrences++) {
-      place.violate(policy, occurrences);
+      fixture.violate(policy, occurrences);
       if (occurrences % 10 === 0) await remove(WORKLOAD_POLICIES, policy);
-      if (occurrences % 10 === 5 && occurrences > 5) await place.createPolicy(policy);
+      if (occurrences % 10 === 5 && occurrences > 5) await fixture.createPolicy(policy);
       await sleep(30);
     }
-    await place.createPolicy(policy);
-    place.violate(policy, 41);
+    await fixture.createPolicy(policy);
+    fixture.violate(policy, 41);
     const status = await eventually('the last report is stored', async () => {
-      const current = await place.statusNow(policy);
+      const current = await fixture.statusNow(policy);
       return (current?.violationCount ?? 0) > 0 ? current : undefined;
     });
     expect(status.violationCount).toBeLessThanOrEqual(41);
     await eventually('no entry is pending', () =>
-      place.agent.violations.acknowledged === place.agent.violations.sequence ? true : undefined,
+      fixture.agent.violations.acknowledged === fixture.agent.violations.sequence ? true : undefined,
     );
   });
 
   it('of proposals leaves no partial promotion', async () => {
-    const names = Array.from({ length: 30 }, () => place.fresh());
+    const names = Array.from({ length: 30 }, () => fixture.fresh());
     for (const [at, name] of names.entries()) {
-      await propose(place.plane.admin.client, NAMESPACE, name, 'monitor');
+      await propose(fixture.plane.admin.client, NAMESPACE, name, 'monitor');
       await sleep(at % 6);
       await remove(WORKLOAD_POLICY_PROPOSALS, name).catch(() => undefined);
     }
-    const last = place.fresh();
-    await propose(place.plane.admin.client, NAMESPACE, last, 'monitor');
-    await place.isPromoted(last);
+    const last = fixture.fresh();
+    await propose(fixture.plane.admin.client, NAMESPACE, last, 'monitor');
+    await fixture.isPromoted(last);
     for (const name of names) {
-      const policy = await objectOf(place.plane.admin.client, WORKLOAD_POLICIES, NAMESPACE, name);
+      const policy = await objectOf(fixture.plane.admin.client, WORKLOAD_POLICIES, NAMESPACE, name);
       // The policy is complete or missing.
       if (policy !== undefined) expect(policy['spec']).toHaveProperty('rulesByContainer');
     }
   });
 
   it('of a namespace stops its promotions', async () => {
-    const { client } = place.plane.admin;
-    await place.plane.serviceAccount('ending', 'default');
+    const { client } = fixture.plane.admin;
+    await fixture.plane.serviceAccount('ending', 'default');
     await propose(client, 'ending', 'deploy-late');
-    await place.createPolicy('stays', 'ending');
+    await fixture.createPolicy('stays', 'ending');
     // Without a controller manager, the namespace keeps its contents.
     await client.request({ method: 'DELETE', path: objectPath({ resource: NAMESPACES, name: 'ending' }) });
     await client.request({
@@ -106,18 +106,18 @@ describe('concurrent deletion', () => {
       patchType: 'application/merge-patch+json',
       body: { metadata: { labels: { [PROMOTE_LABEL]: 'monitor' } } },
     });
-    const name = place.fresh();
+    const name = fixture.fresh();
     await propose(client, NAMESPACE, name, 'monitor');
-    await place.isPromoted(name);
+    await fixture.isPromoted(name);
     const creations = (): number =>
-      place.proxy.requests.filter(
+      fixture.proxy.requests.filter(
         (each) => each.startsWith('POST') && each.includes('/namespaces/ending/workloadpolicies'),
       ).length;
     const before = await eventually('the promotion is attempted', () => creations() || undefined);
     for (let count = 0; count < 10; count++) {
-      const later = place.fresh();
+      const later = fixture.fresh();
       await propose(client, NAMESPACE, later, 'monitor');
-      await place.isPromoted(later);
+      await fixture.isPromoted(later);
     }
     expect(creations() - before).toBeLessThanOrEqual(2);
     expect(await objectOf(client, WORKLOAD_POLICIES, 'ending', 'deploy-late')).toBeUndefined();
@@ -130,10 +130,10 @@ describe('a node whose clock', () => {
     ['years ahead', 30 * 365 * 86_400_000],
     ['half a minute behind', -30_000],
   ])('is %s has its violations stored without future timestamps', async (_, skewMs) => {
-    const policy = await place.boundPolicy();
-    place.violate(policy, 1, new Date(Date.now() + skewMs));
-    await place.isCounted(policy, 1);
-    const [record] = (await place.statusNow(policy))?.violations ?? [];
+    const policy = await fixture.boundPolicy();
+    fixture.violate(policy, 1, new Date(Date.now() + skewMs));
+    await fixture.isCounted(policy, 1);
+    const [record] = (await fixture.statusNow(policy))?.violations ?? [];
     expect(Date.parse(record?.lastObservedTimestamp ?? '')).toBeLessThanOrEqual(Date.now());
   });
 });

@@ -54,7 +54,7 @@ export async function startOneAgent(): Promise<OneAgent> {
   const { client } = plane.admin;
   await installCustomResources(client);
   await plane.serviceAccount(NAMESPACE, 'default');
-  const place = await createControllerFixture(plane);
+  const fixture = await createControllerFixture(plane);
   const [port = 0] = await freePorts(1);
   const agent = await createSimulatedAgent({ authority: plane.credentials.authority, index: 0, port });
   await agent.start();
@@ -64,7 +64,7 @@ export async function startOneAgent(): Promise<OneAgent> {
     port,
     agent,
     async startController(server) {
-      const controller = await place.start({
+      const controller = await fixture.start({
         ...(server !== undefined && { server }),
         args: [
           `--wp-status-reconciler-agent-grpc-port=${port}`,
@@ -105,7 +105,7 @@ export async function startOneAgent(): Promise<OneAgent> {
       });
     },
     async stop() {
-      await place.stop();
+      await fixture.stop();
       await agent.stop();
       await plane.stop();
     },

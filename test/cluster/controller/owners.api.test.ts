@@ -41,7 +41,7 @@ const PROPOSAL = { apiVersion: API_VERSION, kind: 'WorkloadPolicyProposal' };
 type Type = typeof POD;
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 let agent: LocalLearner;
 
 // The admission plugin is on in OpenShift. No garbage collector runs, so the dependents of a deleted owner stay.
@@ -56,10 +56,10 @@ beforeAll(async () => {
   for (const path of ['agent/rbac.yaml', 'controller/rbac.yaml', 'admission/auto-bind.yaml'])
     await createAll(client, await chartObjects(path, { workloadKinds: WORKLOAD_KINDS }));
   const kinds = JSON.stringify(WORKLOAD_KINDS);
-  place = await createControllerFixture(plane);
-  const controller = await place.start({ args: [`--workload-kinds=${kinds}`] });
+  fixture = await createControllerFixture(plane);
+  const controller = await fixture.start({ args: [`--workload-kinds=${kinds}`] });
   await controller.ready();
-  await place.installWebhooks(controller);
+  await fixture.installWebhooks(controller);
   await create(POLICY, 'probe', { mode: 'monitor' });
   await create(POD, 'probe', podTemplate('probe').spec, { labels: { [POLICY_LABEL]: 'probe' } });
   await eventually('the webhooks are active', async () => (await tryDeletion('probe')) === 403 || undefined);
@@ -69,7 +69,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await agent.learner.stop();
-  await place.stop();
+  await fixture.stop();
   await plane.stop();
 });
 

@@ -28,15 +28,15 @@ const NAMESPACE = 'shop';
 const PROMOTED_BUDGET_MS = 120_000;
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 beforeAll(async () => {
   plane = await startControlPlane();
   await installCustomResources(plane.admin.client);
   await plane.serviceAccount(NAMESPACE, 'default');
-  place = await createControllerFixture(plane);
+  fixture = await createControllerFixture(plane);
 });
 afterAll(async () => {
-  await place.stop();
+  await fixture.stop();
   await plane.stop();
 });
 
@@ -105,7 +105,7 @@ async function reasonsOf(name: string): Promise<string[]> {
 describe('one controller', () => {
   let controller: ControllerProcess;
   beforeAll(async () => {
-    controller = await place.start();
+    controller = await fixture.start();
     await controller.ready();
   });
   afterAll(async () => await controller.stop());
@@ -266,11 +266,11 @@ describe('controllers that are killed', () => {
           await sleep(chance() * 100);
         }
       })();
-      await killControllers(async () => await place.start(), chance);
+      await killControllers(async () => await fixture.start(), chance);
       load.isOver = true;
       await loading;
       console.log(`killed ${KILLS} times under ${names.length} promotions, seed ${SEED}`);
-      const last = await place.start();
+      const last = await fixture.start();
       await eventually(
         'all proposals are promoted',
         async () => {

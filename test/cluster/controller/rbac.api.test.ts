@@ -55,7 +55,7 @@ const WORKLOADS = {
 } as const;
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 let controller: ControllerProcess;
 let rights: RevocableRights;
 let audit: AuditLog;
@@ -66,10 +66,10 @@ beforeAll(async () => {
   const { client } = plane.admin;
   await installCustomResources(client);
   for (const name of [NAMESPACE, ENDING]) await plane.serviceAccount(name, 'default');
-  place = await createControllerFixture(plane);
-  controller = await place.start({ args: ['--wp-status-reconciler-update-interval=100ms'] });
+  fixture = await createControllerFixture(plane);
+  controller = await fixture.start({ args: ['--wp-status-reconciler-update-interval=100ms'] });
   await controller.ready();
-  await place.installWebhooks(controller);
+  await fixture.installWebhooks(controller);
   const roles = (await chartObjects('controller/rbac.yaml')).filter(
     ({ kind, metadata }) =>
       kind === 'Role' || (kind === 'ClusterRole' && metadata.name === CONTROLLER_ACCOUNT),
@@ -91,7 +91,7 @@ beforeAll(async () => {
   await createAll(client, await readerBinding());
 });
 afterAll(async () => {
-  await place.stop();
+  await fixture.stop();
   await plane.stop();
   await audit.remove();
 });
@@ -160,7 +160,7 @@ async function leaseHolder(): Promise<string> {
 /** Whether a new controller acquires the free lease. */
 async function isElected(): Promise<boolean> {
   const previous = await leaseHolder();
-  const candidate = await place.start({ args: ['--leader-elect'] });
+  const candidate = await fixture.start({ args: ['--leader-elect'] });
   try {
     return await succeeds(async () => !['', previous].includes(await leaseHolder()));
   } finally {
@@ -176,7 +176,7 @@ async function isElectedFirst(): Promise<boolean> {
 /** Whether a new controller syncs its caches and reconciles a policy. */
 async function isFollowed(): Promise<boolean> {
   await policy(fresh());
-  const started = await place.start({ args: ['--wp-status-reconciler-update-interval=100ms'] });
+  const started = await fixture.start({ args: ['--wp-status-reconciler-update-interval=100ms'] });
   try {
     return await succeeds(async () => {
       const { text } = await metricsOf(started);
@@ -231,7 +231,7 @@ async function isManaged(): Promise<boolean> {
       executables: {},
     },
   });
-  controller = await place.start();
+  controller = await fixture.start();
   const hasStatus = async () =>
     (await send('GET', `${clusterPolicies}/${name}`)).body['status'] !== undefined;
   const isCreated = await succeeds(async () => (await hasCopy()) && (await hasStatus()));

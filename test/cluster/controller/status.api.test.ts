@@ -36,7 +36,7 @@ const PATHS = 4;
 const AGENT_LIFE = Math.min(10, KILLS / 2);
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 let port: number;
 const agents: SimulatedAgent[] = [];
 
@@ -44,7 +44,7 @@ beforeAll(async () => {
   plane = await startControlPlane();
   await installCustomResources(plane.admin.client);
   await plane.serviceAccount(NAMESPACE, 'default');
-  place = await createControllerFixture(plane);
+  fixture = await createControllerFixture(plane);
   [port = 0] = await freePorts(1);
   const { client } = plane.admin;
   for (let index = 0; index < NODES; index++) {
@@ -72,7 +72,7 @@ beforeAll(async () => {
   }
 });
 afterAll(async () => {
-  await place.stop();
+  await fixture.stop();
   for (const agent of agents) await agent.stop();
   await plane.stop();
 });
@@ -103,7 +103,7 @@ async function statusNow(name: string): Promise<WorkloadPolicyStatus> {
 }
 
 async function startController(): Promise<ControllerProcess> {
-  return await place.start({
+  return await fixture.start({
     args: [
       `--wp-status-reconciler-agent-grpc-port=${port}`,
       '--wp-status-reconciler-update-interval=100ms',

@@ -36,7 +36,7 @@ type Who = keyof typeof ROLES;
 const EVERYBODY = Object.keys(ROLES) as Who[];
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 const clients = new Map<Who, ApiClient>();
 let objects = 0;
 
@@ -62,10 +62,10 @@ beforeAll(async () => {
       spec: { replicas: 0, selector, template },
     });
   }
-  place = await createControllerFixture(plane);
-  const controller = await place.start();
+  fixture = await createControllerFixture(plane);
+  const controller = await fixture.start();
   await controller.ready();
-  await place.installWebhooks(controller);
+  await fixture.installWebhooks(controller);
   await eventually('roles are aggregated and the webhooks are active', async () => {
     const isSeen = (await list('view', WORKLOAD_POLICIES)) === 'done';
     const label = await createProposal(NAMESPACE, { [PROMOTE_LABEL]: 'x' }).then(
@@ -76,7 +76,7 @@ beforeAll(async () => {
   });
 });
 afterAll(async () => {
-  await place.stop();
+  await fixture.stop();
   await plane.stop();
 });
 

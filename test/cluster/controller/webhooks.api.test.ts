@@ -36,7 +36,7 @@ const labelsFor = (label: string | undefined): Record<string, string> =>
   label === undefined ? {} : { [PROMOTE_LABEL]: label };
 
 let plane: ControlPlane;
-let place: ControllerFixture;
+let fixture: ControllerFixture;
 let controller: ControllerProcess;
 beforeAll(async () => {
   plane = await startControlPlane();
@@ -44,9 +44,9 @@ beforeAll(async () => {
   await installCustomResources(client);
   for (const name of [NAMESPACE, 'unchecked', 'ending']) await plane.serviceAccount(name, 'default');
   await createAll(client, roles());
-  place = await createControllerFixture(plane);
+  fixture = await createControllerFixture(plane);
   await holdLease();
-  controller = await place.start({ args: ['--leader-elect'] });
+  controller = await fixture.start({ args: ['--leader-elect'] });
   await controller.ready();
   await create(`/apis/apps/v1/namespaces/${NAMESPACE}/deployments`, deployment('web'));
   // Objects that exist before the webhooks are registered.
@@ -57,14 +57,14 @@ beforeAll(async () => {
     const made = await propose({ name: `case-${index}`, labels, allowed: before.allowed, owners });
     expect(made.status).toBe(201);
   }
-  await place.installWebhooks(controller);
+  await fixture.installWebhooks(controller);
   await eventually('the webhooks are active', async () => {
     const { status } = await propose({ name: 'probe', as: AGENT, labels: { [PROMOTE_LABEL]: 'x' } });
     return status === 422 ? true : undefined;
   });
 });
 afterAll(async () => {
-  await place.stop();
+  await fixture.stop();
   await plane.stop();
 });
 

@@ -395,7 +395,7 @@ describe('a generated certificate', () => {
     // Simulate the controller's start-up.
     const certificates = createGeneratedCertificates({
       client,
-      place,
+      names: place,
       authorityLifetimeMs: 300 * DAY_MS,
       lifetimeMs: 90 * DAY_MS,
       log: SILENT_LOG,

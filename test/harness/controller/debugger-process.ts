@@ -62,12 +62,12 @@ export async function debuggerRunner(
       now: new Date(),
       validForMs: VALID_FOR_MS,
     });
-    const place = join(directory, dnsName);
-    await mkdir(place, { recursive: true });
-    await writeFile(join(place, 'tls.crt'), issued.certificate);
-    await writeFile(join(place, 'tls.key'), issued.key);
-    await writeFile(join(place, 'ca.crt'), authority.certificate);
-    return place;
+    const location = join(directory, dnsName);
+    await mkdir(location, { recursive: true });
+    await writeFile(join(location, 'tls.crt'), issued.certificate);
+    await writeFile(join(location, 'tls.key'), issued.key);
+    await writeFile(join(location, 'ca.crt'), authority.certificate);
+    return location;
   }
 
   return {

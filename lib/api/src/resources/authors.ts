@@ -26,7 +26,10 @@ export function toUserName(name: string): string {
 }
 
 /** Who last changed the spec. Undefined if admission has not recorded the current generation. */
-export function lastChangeOf({ annotations, generation }: Pick<ObjectMeta, 'annotations' | 'generation'>): SpecChange | undefined {
+export function lastChangeOf({
+  annotations,
+  generation,
+}: Pick<ObjectMeta, 'annotations' | 'generation'>): SpecChange | undefined {
   try {
     const parsed = parseWith(specChange, JSON.parse(annotations.get(CHANGED_BY_ANNOTATION) ?? ''));
     if (!parsed.ok || parsed.value.generation !== generation) return undefined;

@@ -1,5 +1,10 @@
 import { conditions, type Condition } from './condition.ts';
-import { MAX_MESSAGE_CHARACTERS, MAX_STATUS_NODES, MAX_USER_CHARACTERS, MAX_VIOLATION_RECORDS } from './limits.ts';
+import {
+  MAX_MESSAGE_CHARACTERS,
+  MAX_STATUS_NODES,
+  MAX_USER_CHARACTERS,
+  MAX_VIOLATION_RECORDS,
+} from './limits.ts';
 import { mergePositions, type MergePosition } from './merge-position.ts';
 import { list, mapOf, mapped, object, oneOf, text, wholeNumber, type Check } from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';

@@ -16,10 +16,19 @@ const session = (user: string, minute = 0, more: Partial<ExecSession> = {}): Exe
 });
 
 describe('matchUsers', () => {
-  const match = (sessions: ExecSession[], minute: number, origin: 'exec' | 'probe' | 'entrypoint' = 'exec', createdAt = 0) =>
+  const match = (
+    sessions: ExecSession[],
+    minute: number,
+    origin: 'exec' | 'probe' | 'entrypoint' = 'exec',
+    createdAt = 0,
+  ) =>
     matchUsers(
       sessions,
-      { containerName: 'app', origin, lastObservedTimestamp: new Date(START + minute * MINUTE).toISOString() },
+      {
+        containerName: 'app',
+        origin,
+        lastObservedTimestamp: new Date(START + minute * MINUTE).toISOString(),
+      },
       createdAt,
     );
 
@@ -47,7 +56,9 @@ describe('matchUsers', () => {
   });
 
   it('names every user who fits, the most recent first', () => {
-    expect(match([session('ann'), session('bob', 1), session('ann', 0, { kind: 'interactive' })], 2)).toEqual(['bob', 'ann']);
+    expect(match([session('ann'), session('bob', 1), session('ann', 0, { kind: 'interactive' })], 2)).toEqual(
+      ['bob', 'ann'],
+    );
   });
 });
 
@@ -55,7 +66,9 @@ describe('addSessions', () => {
   it('joins repeats, and stores nothing for quick ones', () => {
     const stored = [session('ann')];
     expect(addSessions(stored, [session('ann', 0.2)], START)).toEqual(stored);
-    expect(addSessions(stored, [session('ann', 3)], START)).toEqual([session('ann', 0, { lastStart: START + 3 * MINUTE })]);
+    expect(addSessions(stored, [session('ann', 3)], START)).toEqual([
+      session('ann', 0, { lastStart: START + 3 * MINUTE }),
+    ]);
     expect(addSessions(stored, [session('ann', 10), session('bob')], START)).toHaveLength(3);
   });
 

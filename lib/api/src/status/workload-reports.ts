@@ -61,7 +61,11 @@ export function toWorkloadReports(
     const type = types.find((each) => each.kind === kind || `${each.kind}.${each.group}` === kind);
     const apiVersion = kind === 'Pod' ? 'v1' : type && `${type.group}/${type.version}`;
     // Agents report these names, so they may not be valid in the name of an object.
-    const readable = `${kind}-${name}`.toLowerCase().replaceAll(/[^a-z0-9]/g, '-').replace(/^-+/, '') || 'workload';
+    const readable =
+      `${kind}-${name}`
+        .toLowerCase()
+        .replaceAll(/[^a-z0-9]/g, '-')
+        .replace(/^-+/, '') || 'workload';
     return {
       name: `${readable.slice(0, NAME_CHARACTERS)}-${hash([key])}`,
       ownerReferences: Array.from(new Set(group.map(({ policy }) => policy)), (policy) => ({
