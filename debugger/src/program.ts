@@ -9,7 +9,7 @@ import type { DebuggerOptions } from './options.ts';
 import { reportJson, reportText } from './report.ts';
 
 /** Exit code of `--once` if there are differences. */
-export const EXIT_DIFFERENCES = 3;
+const EXIT_DIFFERENCES = 3;
 
 export interface DebuggerOutput {
   readonly write: (text: string) => void;

@@ -22,7 +22,7 @@ export type AgentsOrder =
   | { readonly kind: 'storm'; readonly perSecond: number; readonly seconds: number };
 
 /** Number of policies with pods. Each node runs one pod. */
-export const BOUND_POLICIES = 100;
+const BOUND_POLICIES = 100;
 
 /** The pod on a node, and its policy. */
 export function boundPodOf(index: number): { readonly policy: number; readonly name: string } {

@@ -50,7 +50,7 @@ export function currentInterface(): string[] {
   return [...new Set(entries)].toSorted();
 }
 
-export function pluginEntries({ options = [], subcommands = [] }: CommandSpec, path = 'plugin'): string[] {
+function pluginEntries({ options = [], subcommands = [] }: CommandSpec, path = 'plugin'): string[] {
   const names = options.flatMap(({ flags }) => flags.split(/[ ,]+/).filter((word) => word.startsWith('-')));
   return [
     `command ${path}`,
@@ -60,7 +60,7 @@ export function pluginEntries({ options = [], subcommands = [] }: CommandSpec, p
 }
 
 /** The fields of the resources, the values and the alerts of a chart. */
-export function chartEntries(chart: string): string[] {
+function chartEntries(chart: string): string[] {
   const read = (file: string): string => readFileSync(join(chart, file), 'utf8');
   const names = (prefix: string, schema: SchemaNode): string[] =>
     Array.from(fieldsOf(schema)).flatMap(([path, field]) => [

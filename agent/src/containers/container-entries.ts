@@ -20,8 +20,6 @@ export interface Entry extends Binding {
   readonly slot: Slot | undefined;
 }
 
-export type ContainerEntries = ReturnType<typeof createContainerEntries>;
-
 /** Writes the bindings of containers to the kernel. All changes are synchronous. */
 export function createContainerEntries(
   parts: Pick<LocatorParts, 'learning' | 'log' | 'countFailure'> & {

@@ -112,7 +112,7 @@ export interface NativeObject {
 /** Records of one ring buffer, end to end: record i is data.subarray(offsets[i], offsets[i + 1]). */
 export interface RecordBatch {
   readonly data: Uint8Array;
-  /** One more than there are records. */
+  /** Length: record count + 1. */
   readonly offsets: Uint32Array;
 }
 

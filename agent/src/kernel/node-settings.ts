@@ -5,8 +5,6 @@ import type { NativeMap } from './native.ts';
 /** A node-wide override of all policy modes: `monitor` denies nothing, `off` checks nothing. */
 export type Override = 'none' | 'monitor' | 'off';
 
-export const OVERRIDES = ['none', 'monitor', 'off'] as const satisfies readonly Override[];
-
 /** Must match bpf/cgroup.h. */
 export const CGROUP_LEVELS_MAX = 32;
 

@@ -53,7 +53,7 @@ export interface WriterTimings {
   readonly flushMs: number;
 }
 
-export const WRITER_TIMINGS: WriterTimings = {
+const WRITER_TIMINGS: WriterTimings = {
   debounceMs: 1_000,
   intervalMs: 5_000,
   writesPerSecond: 1,

@@ -1,11 +1,11 @@
 /** Bytes of a mux frame's header: connection id and payload length, both big-endian 32-bit. */
-export const MUX_HEADER_BYTES = 8;
+const MUX_HEADER_BYTES = 8;
 
 /** Largest payload of one mux frame: one whole ttrpc message with its header. */
 export const MUX_MAX_PAYLOAD_BYTES = 4_194_314;
 
 /** The Go reader has a buffer of this size for the first frame of a message, and fails on a larger frame. */
-export const MUX_FIRST_FRAME_BYTES = 4_096;
+const MUX_FIRST_FRAME_BYTES = 4_096;
 
 /** Logical connections of the NRI socket. */
 export const PLUGIN_CONNECTION_ID = 1;

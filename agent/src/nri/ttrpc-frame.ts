@@ -1,5 +1,5 @@
 /** Bytes of a ttrpc header: data length, stream id (both big-endian 32-bit), type, flags. */
-export const TTRPC_HEADER_BYTES = 10;
+const TTRPC_HEADER_BYTES = 10;
 
 /** Largest data of one ttrpc message. */
 export const TTRPC_MAX_DATA_BYTES = 4_194_304;

@@ -6,8 +6,8 @@ import type { AgentCounters } from '../base/metrics.ts';
 import { problemOf } from '../base/bounded-file.ts';
 
 /** Size at which a file is rotated, and the number of files including the current one. */
-export const MAX_FILE_BYTES = 10 * 1024 * 1024;
-export const MAX_FILES = 5;
+const MAX_FILE_BYTES = 10 * 1024 * 1024;
+const MAX_FILES = 5;
 /** Size of the write buffer. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 /** Size of one write. */

@@ -5,7 +5,6 @@ import type {
   V1DaemonSet,
   V1Deployment,
   V1Job,
-  V1Namespace,
   V1Node,
   V1ObjectMeta,
   V1OwnerReference,
@@ -49,7 +48,6 @@ interface NotAList {
 
 export type Pod = Stored<V1Pod>;
 export type Node = Stored<V1Node>;
-export type Namespace = Stored<V1Namespace>;
 export type Event = Stored<CoreV1Event>;
 export type PodTemplate = Unchecked<V1PodTemplateSpec>;
 export type PodSpec = Unchecked<V1PodSpec>;

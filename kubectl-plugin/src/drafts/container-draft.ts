@@ -102,7 +102,7 @@ function hasProgramsOnVolumes({ root, mounts }: ContainerView): boolean {
 }
 
 /** Such as `entrypoint, /start.sh:4 (changed at /start.sh:2)`. */
-export function describeSources({ sources, mount, change }: Start): string {
+function describeSources({ sources, mount, change }: Start): string {
   const verb = change?.fileState === 'Created' ? 'created' : 'changed';
   const note = mount ? ' (on a volume)' : change ? ` (${verb} at ${change.place})` : '';
   return `${sources.join('; ')}${note}`;

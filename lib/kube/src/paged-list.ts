@@ -47,7 +47,7 @@ export async function listAllPages(
 }
 
 /** The response to a list request is not a list. */
-export class MalformedListError extends Error {
+class MalformedListError extends Error {
   constructor(path: string) {
     super(`list of ${path}: the response is not a list with a resource version`);
     this.name = 'MalformedListError';

@@ -25,7 +25,7 @@ export class SilentWatchError extends Error {
 }
 
 /** A line of a watch that is not a valid event. */
-export class MalformedEventError extends Error {
+class MalformedEventError extends Error {
   constructor(path: string, reason: string) {
     super(`watch of ${path}: ${reason}`);
     this.name = 'MalformedEventError';

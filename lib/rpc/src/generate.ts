@@ -10,7 +10,7 @@ const LONG_TYPES: readonly string[] = ['int64', 'uint64', 'sint64', 'fixed64', '
 const TYPES: Readonly<Record<string, string>> = { string: 'string', bool: 'boolean', bytes: 'Uint8Array' };
 
 /** The texts of the generated files: the .proto files as a protobufjs descriptor, and the types of their messages. */
-export function generatedFiles(): ReadonlyMap<string, string> {
+function generatedFiles(): ReadonlyMap<string, string> {
   const root = new protobuf.Root();
   root.addJSON(protobuf.common.get('google/protobuf/timestamp.proto')?.nested ?? {});
   for (const source of SOURCES) protobuf.parse(readFileSync(source, 'utf8'), root);

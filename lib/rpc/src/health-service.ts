@@ -19,7 +19,7 @@ export interface HealthResponse {
 }
 
 export const HEALTH_SERVING = 1;
-export const HEALTH_NOT_SERVING = 2;
+const HEALTH_NOT_SERVING = 2;
 const HEALTH_SERVICE_UNKNOWN = 3;
 
 /** Unread responses of a watch; then it is closed. */

@@ -14,7 +14,7 @@ const OTHER_BYTES = 32;
 /** Longest `namespace/name`. */
 const MAX_KEY_CHARACTERS = 253 + 1 + 253;
 
-export function policyToWire(policy: ReportedPolicy): WirePolicyStatus {
+function policyToWire(policy: ReportedPolicy): WirePolicyStatus {
   return {
     state: STATES.indexOf(policy.state),
     mode: modeToWire(policy.mode),
@@ -33,7 +33,7 @@ export function policyBytesAtMost(key: string, policy: ReportedPolicy | undefine
   return OTHER_BYTES + Buffer.byteLength(key) + texts;
 }
 
-export function policyFromWire(wire: WirePolicyStatus): ReportedPolicy {
+function policyFromWire(wire: WirePolicyStatus): ReportedPolicy {
   return {
     state: nameOfNumber(STATES, wire.state),
     mode: modeFromWire(wire.mode),

@@ -242,13 +242,13 @@ describe('a cluster policy', () => {
   });
 
   it('does not satisfy require-policy', async () => {
-    const require = (value: string | null) =>
+    const requirePolicy = (value: string | null) =>
       send('PATCH', '/api/v1/namespaces/shop', { metadata: { labels: { [REQUIRE_POLICY_LABEL]: value } } });
-    await require('deny');
+    await requirePolicy('deny');
     await expect
       .poll(() => outcome(createPod('shop', {}, '?dryRun=All')))
       .toContain('must name a WorkloadPolicy');
-    await require(null);
+    await requirePolicy(null);
   });
 
   it('reports a namespace in which its policy is rejected, until the cause is removed', async () => {

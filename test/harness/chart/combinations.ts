@@ -24,7 +24,7 @@ const external = (more: object) => ({
 });
 
 /** Values for each collector strategy; external with and without Secrets. */
-export const TELEMETRY = {
+const TELEMETRY = {
   none: { collectorStrategy: 'none' },
   // Values of another strategy must not add a volume or mount.
   'none, secrets set': {

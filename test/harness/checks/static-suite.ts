@@ -32,6 +32,8 @@ async function checks(): Promise<Check[]> {
     { name: 'types (tsc)', argv: ['tsc', '--noEmit'] },
     { name: 'types of the page (tsc)', argv: ['tsc', '--project', 'kubectl-plugin/src/ui/page'] },
     { name: 'words', argv: ['node', 'test/harness/checks/word-check.ts'] },
+    { name: 'direction of imports', argv: ['node', 'test/harness/checks/import-direction.ts'] },
+    { name: 'unused files, exports and dependencies (knip)', argv: ['knip', '--no-progress'] },
     { name: 'lint (oxlint)', argv: ['oxlint'] },
     { name: 'formatting (oxfmt)', argv: ['oxfmt', '--check'], remedy: 'npm run format' },
     {

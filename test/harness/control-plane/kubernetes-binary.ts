@@ -9,7 +9,7 @@ import { goToolchain } from '../../../tools/host/go-toolchain.ts';
 /** The newest Kubernetes that the product is tested with. */
 export const NEWEST_KUBERNETES = '1.36.3';
 /** The default, because conda-forge has it. Building another version takes ten minutes. */
-export const PACKAGED_VERSION = '1.34.3';
+const PACKAGED_VERSION = '1.34.3';
 /** Names another Kubernetes to run the tests against. */
 export const KUBERNETES_VARIABLE = 'RUNTIME_ENFORCER_KUBERNETES';
 

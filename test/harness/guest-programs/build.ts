@@ -11,7 +11,7 @@ import { printProgress } from '../../../tools/host/progress.ts';
 
 const run = promisify(execFile);
 
-export const GUEST_PROGRAM_SOURCES = import.meta.dirname;
+const GUEST_PROGRAM_SOURCES = import.meta.dirname;
 
 /** The static programs that `make` builds here, by file name. */
 export const GUEST_PROGRAMS = [

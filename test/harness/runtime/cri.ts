@@ -2,7 +2,7 @@ import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js'
 import protobuf from 'protobufjs';
 import { CRI_PROTO } from './cri-proto.ts';
 
-export const CRI_ENDPOINT = 'unix:///run/containerd/containerd.sock';
+const CRI_ENDPOINT = 'unix:///run/containerd/containerd.sock';
 
 const SERVICE = 'runtime.v1.RuntimeService';
 const CALL_BUDGET_MS = 600_000;

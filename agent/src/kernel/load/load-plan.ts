@@ -9,7 +9,7 @@ import {
 
 /** In paths of up to 28 bytes. */
 export const DEFAULT_CAPACITY = 65_536;
-export const MAX_CAPACITY = 16_777_216;
+const MAX_CAPACITY = 16_777_216;
 /** Smallest capacity of any table. */
 const TABLE_ENTRIES_MIN = 64;
 /** Divisor of the capacity by key size: long paths are rare. */

@@ -49,7 +49,7 @@ export function entryLine({ key, sequence, value, previous }: LogEntry<unknown>)
   return `${JSON.stringify(line)}\n`;
 }
 
-export function baseLine(key: string, base: { readonly sequence: number; readonly value: unknown }): string {
+function baseLine(key: string, base: { readonly sequence: number; readonly value: unknown }): string {
   return `${JSON.stringify({ b: base.sequence, k: key, v: base.value } satisfies SegmentLine<unknown>)}\n`;
 }
 

@@ -20,7 +20,7 @@ import {
 } from './log-segment.ts';
 
 /** Size limit of all segments together, also during compaction. */
-export const MAX_LOG_BYTES = 128 * 1024 * 1024;
+const MAX_LOG_BYTES = 128 * 1024 * 1024;
 /** Shortest interval of `fdatasync`. */
 const SYNC_MS = 1_000;
 const RETRY_MS = 1_000;

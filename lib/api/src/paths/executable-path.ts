@@ -19,9 +19,9 @@ export const MAX_PATH_BYTES = 4095;
 /** Longest text form: an escaped byte takes four characters. */
 export const MAX_PATH_TEXT_CHARACTERS = 4 * MAX_PATH_BYTES;
 /** Display prefix of a file that exists only in memory. */
-export const MEMFD_PREFIX = '/memfd:';
+const MEMFD_PREFIX = '/memfd:';
 /** Display suffix of a file that has no name any more. */
-export const DELETED_SUFFIX = ' (deleted)';
+const DELETED_SUFFIX = ' (deleted)';
 
 const EXPECTED = 'an absolute path of 2 to 4,095 bytes, as the kernel resolves it';
 /** One or more components, each after a slash, none of them `.` or `..`. */

@@ -21,9 +21,9 @@ import {
 } from '../schema/validators.ts';
 
 export const MAX_EXCEPTIONS = 1000;
-export const MAX_PRIORITY = 1000;
-export const MAX_SELECTOR_TERMS = 64;
-export const MAX_SELECTOR_VALUES = 1000;
+const MAX_PRIORITY = 1000;
+const MAX_SELECTOR_TERMS = 64;
+const MAX_SELECTOR_VALUES = 1000;
 
 /** Rules for every container in the namespaces that it selects. Absent fields have their defaults. */
 export interface ClusterWorkloadPolicy {

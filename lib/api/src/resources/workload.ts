@@ -42,7 +42,7 @@ export interface WorkloadReference {
 export const REFERENCE_KIND = new RegExp(`^(${OWNER_KINDS.join('|')}|[A-Z][A-Za-z0-9]*([.][a-z0-9-]+){2,})$`);
 
 /** Marks a truncated workload name. */
-export const TRUNCATED_SUFFIX = '-trnc';
+const TRUNCATED_SUFFIX = '-trnc';
 
 /** Length of the random end that Kubernetes gives to a generated pod name. */
 const RANDOM_SUFFIX_CHARACTERS = 5;

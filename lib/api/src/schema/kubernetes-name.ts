@@ -2,7 +2,7 @@ import { fieldError, quote, type FieldError, type PathSegment } from './field-er
 import type { Check } from './validators.ts';
 
 /** Length limits of RFC 1123 names in Kubernetes. */
-export const MAX_SUBDOMAIN_CHARACTERS = 253;
+const MAX_SUBDOMAIN_CHARACTERS = 253;
 export const MAX_LABEL_CHARACTERS = 63;
 
 const LABEL = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/;

@@ -7,7 +7,7 @@ import { VIOLATION_REASONS } from '../resources/violation.ts';
 import { NODE_CODES } from '../resources/workload-policy-status.ts';
 
 /** Allow-list entries: mostly valid, with every kind of invalid entry. */
-export const pathText: fc.Arbitrary<string> = fc.oneof(
+const pathText: fc.Arbitrary<string> = fc.oneof(
   {
     weight: 12,
     arbitrary: fc
