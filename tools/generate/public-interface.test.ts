@@ -7,9 +7,18 @@ import { currentInterface, readReleases } from './public-interface.ts';
 
 const CURRENT = new Set(currentInterface());
 
+/** A chart value whose schema no longer lists choices still accepts each of them. */
+function isServed(entry: string): boolean {
+  if (CURRENT.has(entry)) return true;
+  const [, value] = /^(value .*?)=/.exec(entry) ?? [];
+  return (
+    value !== undefined && CURRENT.has(value) && ![...CURRENT].some((each) => each.startsWith(`${value}=`))
+  );
+}
+
 it.each(readReleases())('every name of release $version still exists', ({ entries }) => {
   expect(entries.length).toBeGreaterThan(0);
-  expect(entries.filter((entry) => !CURRENT.has(entry))).toEqual([]);
+  expect(entries.filter((entry) => !isServed(entry))).toEqual([]);
 });
 
 it('the releases have entries of every kind', () => {
