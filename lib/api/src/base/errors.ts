@@ -19,8 +19,9 @@ export function describeError(error: unknown): string {
   let each = error;
   for (let depth = 0; each !== undefined && depth < MAX_CAUSES; depth++) {
     const message = each instanceof Error ? each.message : describeValue(each);
-    // Many errors contain the message of their cause.
-    if (!messages.some((known) => known.includes(message))) messages.push(message);
+    // Many errors contain the message of their cause, or its first line.
+    const [firstLine = ''] = message.trimStart().split('\n', 1);
+    if (!messages.some((known) => known.includes(firstLine))) messages.push(message);
     each = each instanceof Error ? each.cause : undefined;
   }
   return messages.join(': ');
