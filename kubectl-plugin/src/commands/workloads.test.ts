@@ -102,7 +102,7 @@ it('keeps a formula as text in CSV', async () => {
   const cluster = createFakeCluster();
   const ownerReferences = [{ kind: '=HYPERLINK("x")', name: '@a;=1', controller: true }];
   cluster.put(PODS, { metadata: { name: 'odd', ownerReferences }, spec: { containers: [{ name: 'app' }] } });
-  expect((await cluster.run('workloads -o csv')).stdout.split('\r\n')).toEqual([
+  expect((await cluster.run('workloads -o csv')).stdout.split('\n')).toEqual([
     'NAMESPACE,KIND,NAME,PODS,STATE,POLICIES,VIOLATIONS,NEXT STEP,NOTE',
     `shop,"'=HYPERLINK(""x"")","'@a;=1",1,without a policy,,0,protect namespace shop,`,
     '',

@@ -4,7 +4,7 @@ import type { Column } from './table.ts';
 /** A spreadsheet evaluates such a cell, also after it has removed leading spaces. */
 const FORMULA = /^\s*[=+\-@＝＋－＠]/;
 
-/** Formats all columns as in RFC 4180. An apostrophe keeps a cell that looks like a formula as text. */
+/** Formats all columns, quoted as in RFC 4180. An apostrophe keeps a cell that looks like a formula as text. */
 export function formatCsv<Row>(
   rows: readonly Row[],
   columns: readonly Column<Row>[],
@@ -12,7 +12,7 @@ export function formatCsv<Row>(
 ): string {
   const lines = rows.map((row) => columns.map(({ cell }) => cell(row)));
   if (headers) lines.unshift(columns.map(({ title }) => title));
-  return lines.map((cells) => `${cells.map(toField).join(',')}\r\n`).join('');
+  return lines.map((cells) => `${cells.map(toField).join(',')}\n`).join('');
 }
 
 function toField(cell: string): string {

@@ -94,6 +94,7 @@ describe('the documented sessions', () => {
     await enforcer('policy monitor web');
     await enforcer('policy allow web --from-violations --dry-run');
     await enforcer('policy deny web app /usr/bin/ls');
+    await enforcer('policy set web app drift=Deny denied+=/usr/bin/dpkg --dry-run');
     await enforcer('policy diff web -f web.yaml', 3);
     await enforcer('export web');
     await enforcer('migrate --dry-run');

@@ -193,6 +193,7 @@ describe('under the cluster policy of the quick start', () => {
 });
 
 it('starts ordinary applications and a probe from a ConfigMap, also where a policy is required', async () => {
+  await shop().plugin('protect-namespace shop --mode protect');
   await shop().kubectl(`label namespace shop ${REQUIRE_POLICY_LABEL}=deny`);
   await shop().kubectl('create configmap health --from-literal=ready.sh=#!/bin/sh');
   const tools = {
@@ -205,7 +206,7 @@ it('starts ordinary applications and a probe from a ConfigMap, also where a poli
     'create -f -',
     pod('tools', tools, [{ name: 'health', configMap: { name: 'health', defaultMode: 0o755 } }]),
   );
-  expect(await shop().plugin('protect-namespace shop --mode protect')).toContain('/health/**');
+  expect(await shop().plugin('protect-namespace shop')).toContain('/health/**');
   for (const { name, image, port } of APPLICATIONS)
     await shop().kubectl('create -f -', pod(name, { image, readinessProbe: { tcpSocket: { port } } }));
   await shop().kubectl(`wait pod -l test=namespace --for condition=Ready ${STARTS}`);
