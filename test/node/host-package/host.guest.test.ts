@@ -127,13 +127,12 @@ function defineSecondBoot(): void {
   it('it can be removed when release fails, and prints how to end enforcement', async () => {
     await writePolicy(POLICIES, POLICY);
     await sh(`dpkg --install ${PACKAGES}/*.deb`);
-    const printed = await sh(
-      `rm /usr/lib/runtime-enforcer/node ${POLICIES}/web.yaml; dpkg --purge ${AGENT} 2>&1`,
-    );
+    const printed = await sh(`rm /usr/lib/runtime-enforcer/node; dpkg --remove ${AGENT} 2>&1`);
     await mustBeEnforced(pod);
     await sh(/until you run: (.*)/.exec(printed)?.[1] ?? assert.fail(printed));
     // The kernel frees an unpinned link asynchronously.
     await eventually('enforcement ends', () => mustRun(cri, pod, 'main', ['/usr/bin/id']).then(() => true));
+    await sh(`rm ${POLICIES}/web.yaml; dpkg --purge ${AGENT}`);
     await mustBePurged(pod);
   });
 
