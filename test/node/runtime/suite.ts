@@ -42,7 +42,7 @@ const BOOTS: readonly Boot[] = [
   {
     title: 'binding with the cgroupfs driver, on Linux 6.12',
     guest: { kernel: '6.12' },
-    suites: ['pods', 'binding'],
+    suites: ['pods', 'binding', 'all-pods', 'selection'],
     isByNameOnly: true,
   },
   {
@@ -85,7 +85,7 @@ const BOOTS: readonly Boot[] = [
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'agent lifecycle, late binding, gVisor, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
+      'agent lifecycle, late binding, policies for all pods, gVisor, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
     );
   const selected = selectSuites(process.env[ONLY_VARIABLE]);
   const payload = await agentPayload();
