@@ -125,7 +125,7 @@ async function documentsOf(file: string, shown: string): Promise<readonly Resour
   if (!namesKind && !/^\s*execs\s*:/m.test(text)) return [];
   const [error] = yaml.errors;
   const place = error === undefined ? shown : `${shown}:${error.line}:${error.column}`;
-  throw new PluginError(`${place}: ${error?.message ?? 'invalid YAML'}`);
+  throw new PluginError(`${place}: ${error?.message ?? 'invalid YAML'}`, error?.remedy);
 }
 
 async function casesOf(
