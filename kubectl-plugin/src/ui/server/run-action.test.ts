@@ -2,6 +2,7 @@ import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { describe, expect, it } from 'vitest';
+import { createNamespacePolicy } from '../../cluster/namespace-policy.ts';
 import { POLICIES, PROPOSALS } from '../../cluster/objects.ts';
 import { ROOT } from '../../cli/root-command.ts';
 import { parseAction, toCommands } from './actions.ts';
@@ -68,6 +69,19 @@ describe('an action', () => {
       '/app',
       '/bin/a b',
     ]);
+  });
+
+  it.each<[Action, string]>([
+    [{ kind: 'protectCluster', mode: 'monitor' }, 'kind: ClusterWorkloadPolicy'],
+    [{ kind: 'convertDefault', namespace: 'shop' }, 'allPods: true'],
+    [{ kind: 'removeDefault', namespace: 'shop' }, 'namespaceDefault: true'],
+  ])('previews and applies %j', async (action, line) => {
+    const { api, run } = createScene();
+    const policy = createNamespacePolicy('shop');
+    api.put(objectPath({ resource: POLICIES, ...policy.metadata }), policy);
+    const { diff, changes } = await run(parseAction(action));
+    expect(diff.filter(isChanged).map(({ text }) => text.trim())).toContain(line);
+    expect(await run(action, { kind: 'apply', changes })).toMatchObject({ error: [] });
   });
 
   it('does not promote a path that was learned after the preview', async () => {
