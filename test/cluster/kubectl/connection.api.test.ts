@@ -98,7 +98,7 @@ describe('with the custom resources', () => {
       expect((await shell.plugin('policy list', { env })).stdout).toContain('web');
       const denied = await shell.plugin('policy protect web', { env });
       expect(denied.stderr).toMatch(
-        /^Error from server \(Forbidden\): workloadpolicies.* cannot update resource/,
+        /^warning: protect mode denies [^]*\nError from server \(Forbidden\): workloadpolicies.* cannot update resource/,
       );
       expect(denied.stderr).toContain('kubectl auth can-i');
       expect(denied.code).toBe(1);
@@ -485,7 +485,7 @@ describe('with the custom resources', () => {
     const { stdout, stderr } = await shell.plugin('policy list -v=6', { env: { FORCE_COLOR: '' } });
     // kubectl 1.34 adds a log line of its own.
     expect(stderr.replaceAll(/^I\d{4} .*\n/gm, '')).toMatch(
-      /^GET \/apis\/runtimeenforcer.*\/workloadpolicies \(\d+ ms\)\n$/,
+      /^GET \/apis\/runtimeenforcer.*\/workloadpolicies \(\d+ ms\)\n(GET \S+ \(\d+ ms\)\n)+$/,
     );
     expect(stdout).not.toContain('\u001b');
     expect(await cluster.get(WORKLOAD_POLICIES, 'web')).toBeDefined();
