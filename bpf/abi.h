@@ -249,7 +249,7 @@ enum event_kind {
 };
 
 enum event_flag {
-	EVENT_HOST_FILE = 1,	     /* see is_host_file in decide.h */
+	EVENT_HOST_FILE = 1,	     /* see is_host_file in exec.h */
 	EVENT_READ_ONLY_VOLUME = 64, /* see volume.h */
 };
 

@@ -33,6 +33,15 @@ struct pattern_scratch {
 	char text[PATTERN_START_MIN + PATTERN_ROOM + 512];
 };
 
+/*
+ * The verifier reads code again for each known value of a variable. It does not know a value that has passed
+ * through a map, so values are parked here before long stretches of code.
+ */
+struct parked {
+	volatile __u64 value;
+	volatile __u32 other_namespace;
+};
+
 struct scratch {
 	__u64 claimed;
 	struct dentry *dentry; /* position of the walk; scalars for the verifier */
@@ -40,7 +49,10 @@ struct scratch {
 	struct mount *file_mount;
 	__u32 start;	 /* of the path built so far */
 	__u32 shortened; /* kubelet's dated directory was left out */
-	struct pattern_scratch pattern;
+	union {
+		struct parked parked;
+		struct pattern_scratch pattern;
+	};
 	char text[PATH_START_MIN + PATH_ROOM + 4096 + 256];
 };
 
@@ -87,6 +99,12 @@ static __always_inline struct scratch *scratch_by_id(__u32 id)
 	return bpf_map_lookup_elem(&spare_scratches, &id);
 }
 
+static __always_inline __u64 hide_value(struct scratch *scratch, __u64 value)
+{
+	scratch->parked.value = value;
+	return scratch->parked.value;
+}
+
 static __always_inline bool try_claim(struct scratch *scratch)
 {
 	return scratch && __sync_val_compare_and_swap(&scratch->claimed, 0, 1) == 0;
@@ -119,7 +137,8 @@ static __always_inline struct scratch *scratch_claim(__u32 slot, __u32 *id)
 	struct scratch *first = scratch_by_id(0);
 
 	*id = 0;
-	if (try_claim(first))
+	/* try_claim, written out: its result would cost four instructions */
+	if (first && !__sync_val_compare_and_swap(&first->claimed, 0, 1))
 		return first;
 	*id = claim_other_scratch(slot);
 	return *id ? scratch_by_id(*id) : 0;

@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
-import { decodeSlots, encodeSlot } from '@runtime-enforcer/agent/containers/slot-entry';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
-import type { PolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
 import type { KernelProgram, Native } from '@runtime-enforcer/agent/kernel/native';
 import { DEFAULT_PIN_ROOT, pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
@@ -13,13 +13,7 @@ import { withExecutables, type ExecutableRules } from '@runtime-enforcer/api/res
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { STORM, createPlace, type ContainerPlace } from '../harness/host-agent/container-place.ts';
 import { parseStorm, type Storm, costPerExec } from './exec-cost.ts';
-import {
-  WORKLOAD_CONTAINER,
-  WORKLOAD_NAMESPACE,
-  PATHS_PER_POLICY,
-  policyOf,
-  workloadPaths,
-} from '../harness/host-agent/workload.ts';
+import { PATHS_PER_POLICY, policyOf, workloadPaths } from '../harness/host-agent/workload.ts';
 
 /** A path of three components, and one of eight. */
 export const PATHS = {
@@ -52,6 +46,14 @@ export async function applyRules(
   allowed: readonly string[],
   changes: Partial<ExecutableRules>,
 ): Promise<void> {
+  await apply(kernel.table, policyWithRules(name, allowed, changes));
+}
+
+function policyWithRules(
+  name: string,
+  allowed: readonly string[],
+  changes: Partial<ExecutableRules>,
+): WorkloadPolicy {
   const policy = policyOf(name, allowed, 'protect');
   const rulesByContainer = new Map(
     Array.from(policy.spec.rulesByContainer, ([container, rules]) => [
@@ -59,8 +61,12 @@ export async function applyRules(
       withExecutables(rules, changes),
     ]),
   );
-  const { message } = await kernel.table.apply({ ...policy, spec: { ...policy.spec, rulesByContainer } });
-  if (message !== undefined) throw new Error(`policy ${name}: ${message}`);
+  return { ...policy, spec: { ...policy.spec, rulesByContainer } };
+}
+
+async function apply(table: OpenKernelSide['table'], policy: WorkloadPolicy): Promise<void> {
+  const { message } = await table.apply(policy);
+  if (message !== undefined) throw new Error(`policy ${policy.metadata.name}: ${message}`);
 }
 
 /** Makes the kernel add up the instructions of each program. */
@@ -100,31 +106,20 @@ export async function boundPlace(
   return place;
 }
 
-/** Binds a bound container to these loaded policies instead. */
-export async function bindPolicies(
-  { enforcer, table }: OpenKernelSide,
-  { container }: ContainerPlace,
-  names: readonly string[],
+/** Loads the namespace's or the cluster's policy for all pods, and binds the running containers to it. */
+export async function applyToAllPods(
+  { table, binder }: OpenKernelSide,
+  level: 'namespace' | 'cluster',
+  changes: Partial<ExecutableRules>,
 ): Promise<void> {
-  const policies = [];
-  for (const name of names) {
-    const answer = await (table as PolicyTable).acquire(
-      toPolicyKey({ namespace: WORKLOAD_NAMESPACE, name }),
-      WORKLOAD_CONTAINER,
-    );
-    if (answer.kind !== 'enforced') throw new Error(`policy ${name} is ${answer.kind}`);
-    policies.push({ policyId: answer.use.policyId, generation: 1 });
-  }
-  const { maps } = enforcer;
-  const slots = [...decodeSlots(await maps.containers.entries(), maps).values()];
-  const bound = slots.find(({ initPid, cgroupId }) => initPid === container.pid && cgroupId !== 0n);
-  const unused = slots.filter(({ initPid }) => initPid === 0).slice(-2);
-  if (bound === undefined) throw new Error(`${container.id} is not bound`);
-  const further = policies.slice(1).map((policy, index) => ({ ...policy, slot: unused[index]?.slot ?? 0 }));
-  for (const { key, container: value, extension } of encodeSlot({ ...bound, further })) {
-    maps.containerExtensions.update(key, extension);
-    maps.containers.update(key, value);
-  }
+  const { metadata, spec } = policyWithRules(level, [STORM, PATHS[3]], changes);
+  const policy = {
+    metadata: { ...metadata, labels: new Map(level === 'cluster' ? [[CLUSTER_POLICY_LABEL, level]] : []) },
+    spec: { ...spec, binding: { autoBind: false, allPods: true } },
+  };
+  await apply(table, policy);
+  binder.implicit.update(toPolicyKey(metadata), policy);
+  await binder.policyChanged(toPolicyKey(metadata));
 }
 
 /** Starts a program inside the container. */

@@ -16,7 +16,7 @@ import {
   applyPatterns,
   PATTERNS,
   applyRules,
-  bindPolicies,
+  applyToAllPods,
   costOfEmptyProgram,
   SERVICE,
 } from './checked-exec.ts';
@@ -90,27 +90,26 @@ async function measureOthers(native: Native, kernel: OpenKernelSide, denied: Sto
   await measureFurtherPolicies(kernel, programs);
 }
 
-/** A container with an allow-list and `drift: Deny`, or with image files, under one and two further policies. */
+/** A container with its own policy, under the namespace's, and then under the cluster's too. */
 async function measureFurtherPolicies(
   kernel: OpenKernelSide,
   programs: readonly KernelProgram[],
 ): Promise<void> {
-  const image = { drift: 'Deny', imageFiles: 'All' } as const;
-  const place = await enforcedPlace(kernel, 'first', 'protect');
-  for (const [name, first, further] of [
-    ['image_files', image, image],
-    ['listed_and_image_files', {}, image],
-    ['listed', {}, {}],
-    ['listed_and_denied', {}, { ...image, denied: [UNLISTED as ExecutablePath] }],
-  ] as const) {
-    await applyRules(kernel, 'first', [STORM, PATHS[3]], first);
-    for (const [index, policy] of ['second', 'third'].entries()) {
-      await applyRules(kernel, policy, [STORM, PATHS[3]], further);
-      await bindPolicies(kernel, place, ['first', 'second', 'third'].slice(0, index + 2));
-      report(
-        `exec.policies_${index + 2}.${name}`,
-        await costPerExec(programs, stormIn(place, PATHS[3]), 'ran'),
-      );
+  const image = { imageFiles: 'All' } as const;
+  const place = await enforcedPlace(kernel, 'own', 'protect');
+  for (const levels of [['namespace'], ['namespace', 'cluster']] as const) {
+    for (const [name, own, further] of [
+      ['image_files', image, image],
+      ['listed_and_image_files', {}, image],
+      ['listed', {}, {}],
+      ['listed_and_denied', {}, { ...image, denied: [UNLISTED as ExecutablePath] }],
+    ] as const) {
+      await applyRules(kernel, 'own', [STORM, PATHS[3]], own);
+      for (const level of levels) await applyToAllPods(kernel, level, further);
+      if (kernel.binder.container(place.container.id)?.allPodsPolicies?.length !== levels.length)
+        throw new Error(`the container is not bound to the policies of: ${levels.join(', ')}`);
+      const cost = await costPerExec(programs, stormIn(place, PATHS[3]), 'ran');
+      report(`exec.policies_${levels.length + 1}.${name}`, cost);
     }
   }
   await place.end();

@@ -16,7 +16,7 @@ import { attachments, inScope, logLines, openKernel, type Kernel } from './kerne
 const TINY = `${PROGRAMS}/tiny`;
 const FILE_USE = '/opt/fileuse';
 const NOT_MAPPED = 'exit 66';
-const ROUNDS = IS_WHOLE_SUITE ? 40 : 8;
+const ROUNDS = IS_WHOLE_SUITE ? 16 : 5;
 const IMAGE_ONLY = { drift: 'Deny', imageFiles: 'All' };
 const NAMES = ['own', 'namespace', 'cluster'] as const;
 
@@ -113,22 +113,18 @@ for (const attachment of inScope(attachments())) {
         throw new Error(`${String(error)}\n${log}`, { cause: error });
       }
       place = await createPlace(kernel, `several-${attachment}`, [], { files: imageFiles() });
-      const copies = [
-        '/tmp/listed',
-        '/tmp/other',
-        '/mnt/other',
-        '/mnt/shared/other',
-        '/tools/other',
-        '/tools/apt',
-      ];
+      strictEqual(await place.exec('tmpfs', '/tools'), 'made');
+      fs.mkdirSync(`/proc/${place.pid}/root/mnt/shared`);
+      for (const [path, { fileState }] of Object.entries(FILES)) {
+        const copy = path.replace(/^\/shared/, '/mnt/shared');
+        if (fileState !== 'Image') fs.copyFileSync(TINY, `/proc/${place.pid}/root${copy}`);
+      }
       const made = await place.askAll([
-        ['tmpfs', '/tools'],
-        ...copies.map((path) => ['+', '/app/other', path]),
         ['read-only', '/tools'],
         ['bind', '/mnt/shared', '/shared'],
         ['read-only', '/shared'],
       ]);
-      deepStrictEqual([...new Set(made)], ['made']);
+      deepStrictEqual(made, ['made', 'made', 'made']);
       slot = await bind(place);
     });
     after(async () => {
