@@ -162,21 +162,6 @@ enforcedSuite('under "only the image"', (suite) => {
     else assert.deepEqual([missing, warnings.match(/^warning: (?!allowing).*/gm)], [[], null]);
   }
 
-  for (const scenario of SCENARIOS) {
-    const { application, violations, advice } = scenario;
-    const { name } = application;
-    it(`${name} serves ${violations ? 'after the printed remedy' : 'as it is'}, and its draft is right`, async () => {
-      await load(await callOperator('protect', name));
-      if (violations) await load(await callOperator('remedy', name, await violate(application, violations)));
-      await checkDraft(scenario, await serve(application, name));
-    });
-    if (advice === undefined) continue;
-    it(`${name} needs no remedy with ${JSON.stringify(advice)}`, async () => {
-      await load(await callOperator('protect', `${name}-advised`));
-      await serve(application, `${name}-advised`, advice);
-    });
-  }
-
   it('valkey serves on an empty and on a filled volume, and its draft covers both', async () => {
     const traces: (readonly string[])[] = [];
     for (const owner of [0, VALKEY_USER]) {
@@ -192,4 +177,19 @@ enforcedSuite('under "only the image"', (suite) => {
     );
     await checkDraft({ application: valkey }, [...new Set(traces.flat())]);
   });
+
+  for (const scenario of SCENARIOS) {
+    const { application, violations, advice } = scenario;
+    const { name } = application;
+    it(`${name} serves ${violations ? 'after the printed remedy' : 'as it is'}, and its draft is right`, async () => {
+      await load(await callOperator('protect', name));
+      if (violations) await load(await callOperator('remedy', name, await violate(application, violations)));
+      await checkDraft(scenario, await serve(application, name));
+    });
+    if (advice === undefined) continue;
+    it(`${name} needs no remedy with ${JSON.stringify(advice)}`, async () => {
+      await load(await callOperator('protect', `${name}-advised`));
+      await serve(application, `${name}-advised`, advice);
+    });
+  }
 });

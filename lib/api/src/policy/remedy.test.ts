@@ -7,7 +7,7 @@ import { SWITCHES } from '../resources/rule-settings.ts';
 import { VIOLATION_REASONS } from '../resources/violation.ts';
 import { policyWith } from '../testing/rules-example.ts';
 import { asViolation, decideRecorded, type RecordedExec } from './recorded-exec.ts';
-import { describeRemedy, findRemedy } from './remedy.ts';
+import { findAdvice, describeRemedy, findRemedy } from './remedy.ts';
 import { allowEntries, writtenRules } from './rule-changes.ts';
 
 const UUID = '123e4567-e89b-12d3-a456-426614174000';
@@ -106,4 +106,13 @@ describe('findRemedy', () => {
     );
     expect(changes).toBeGreaterThan(100);
   });
+});
+
+it.each([
+  ['/tmp/_MEI000000013isfQ5/libz.so.1', 'Created', '--onedir'],
+  ['/root/.cache/JNA/temp/jna12723418048459900993.tmp', 'Created', 'jna.boot.library.path'],
+  ['/tmp/libnetty_transport_native_epoll_x86_6413026180029846939663.so', 'Created', 'java.library.path'],
+  ['/app/server', 'Modified', 'when you build the image'],
+] as const)('knows how to change the application that loads %s', (executablePath, fileState, advice) => {
+  expect(findAdvice({ containerName: 'app', executablePath, fileState })).toContain(advice);
 });

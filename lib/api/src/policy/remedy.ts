@@ -38,6 +38,24 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
     matches: named(/^\/memfd:doublemapper\b/),
     advice: '.NET needs no memory file with the environment variable DOTNET_EnableWriteXorExecute=0',
   },
+  {
+    matches: named(/\/_MEI\w+\//),
+    advice: 'PyInstaller unpacks nothing if you build with --onedir',
+  },
+  {
+    matches: named(/\/jna-?\d+\.tmp\b/),
+    advice:
+      'JNA unpacks nothing if libjnidispatch.so is in the image, in the directory of -Djna.boot.library.path',
+  },
+  {
+    matches: named(/\/libnetty_\w+\d{6}\.so\b/),
+    advice:
+      'netty unpacks nothing if its native library is in the image, in a directory of -Djava.library.path',
+  },
+  {
+    matches: ({ fileState }) => fileState === 'Modified' || fileState === 'Metadata',
+    advice: 'if the entrypoint runs chmod, chown or setcap on it, do that when you build the image instead',
+  },
 ];
 
 /** The narrowest change of a policy that lets a violation pass at the next start, also under a new generated name. */
