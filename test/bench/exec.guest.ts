@@ -96,23 +96,26 @@ async function measureFurtherPolicies(
   programs: readonly KernelProgram[],
 ): Promise<void> {
   const image = { imageFiles: 'All' } as const;
-  const place = await enforcedPlace(kernel, 'own', 'protect');
   for (const levels of [['namespace'], ['namespace', 'cluster']] as const) {
+    // Started under its policies: a container that is bound again costs one more lookup.
+    for (const level of levels) await applyToAllPods(kernel, level, {});
+    const policy = `own-${levels.length}`;
+    const place = await enforcedPlace(kernel, policy, 'protect');
     for (const [name, own, further] of [
       ['image_files', image, image],
       ['listed_and_image_files', {}, image],
       ['listed', {}, {}],
       ['listed_and_denied', {}, { ...image, denied: [UNLISTED as ExecutablePath] }],
     ] as const) {
-      await applyRules(kernel, 'own', [STORM, PATHS[3]], own);
+      await applyRules(kernel, policy, [STORM, PATHS[3]], own);
       for (const level of levels) await applyToAllPods(kernel, level, further);
       if (kernel.binder.container(place.container.id)?.allPodsPolicies?.length !== levels.length)
         throw new Error(`the container is not bound to the policies of: ${levels.join(', ')}`);
       const cost = await costPerExec(programs, stormIn(place, PATHS[3]), 'ran');
       report(`exec.policies_${levels.length + 1}.${name}`, cost);
     }
+    await place.end();
   }
-  await place.end();
 }
 
 async function main(): Promise<void> {
