@@ -8,7 +8,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
 import type { KernelProgram, Native } from '@runtime-enforcer/agent/kernel/native';
 import { DEFAULT_PIN_ROOT, pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
-import type { OpenKernelSide } from '@runtime-enforcer/agent/node/kernel-side';
+import type { OpenKernelHandles } from '@runtime-enforcer/agent/node/kernel-side';
 import { withExecutables, type ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { STORM, createPlace, type ContainerPlace } from '../harness/host-agent/container-place.ts';
@@ -33,7 +33,7 @@ export const PATTERNS = {
 
 /** Replaces the measured paths of a policy with patterns. */
 export async function applyPatterns(
-  kernel: OpenKernelSide,
+  kernel: OpenKernelHandles,
   name: string,
   patterns: readonly string[],
 ): Promise<void> {
@@ -41,7 +41,7 @@ export async function applyPatterns(
 }
 
 export async function applyRules(
-  kernel: OpenKernelSide,
+  kernel: OpenKernelHandles,
   name: string,
   allowed: readonly string[],
   changes: Partial<ExecutableRules>,
@@ -64,7 +64,7 @@ function policyWithRules(
   return { ...policy, spec: { ...policy.spec, rulesByContainer } };
 }
 
-async function apply(table: OpenKernelSide['table'], policy: WorkloadPolicy): Promise<void> {
+async function apply(table: OpenKernelHandles['table'], policy: WorkloadPolicy): Promise<void> {
   const { message } = await table.apply(policy);
   if (message !== undefined) throw new Error(`policy ${policy.metadata.name}: ${message}`);
 }
@@ -75,14 +75,14 @@ export function countInstructions(): void {
 }
 
 /** The programs that are attached now. */
-export function attachedPrograms(native: Native, { enforcer }: OpenKernelSide): KernelProgram[] {
+export function attachedPrograms(native: Native, { enforcer }: OpenKernelHandles): KernelProgram[] {
   const pins = pinDirectory(DEFAULT_PIN_ROOT, ABI_VERSION);
   return enforcer.attachment.programs.map((name) => native.pinnedProgram(pins.program(name)));
 }
 
 /** Loads a policy of 50 paths, including the measured ones, and starts a container bound to it. */
 export async function enforcedPlace(
-  kernel: OpenKernelSide,
+  kernel: OpenKernelHandles,
   name: string,
   mode: 'monitor' | 'protect',
 ): Promise<ContainerPlace> {
@@ -95,7 +95,7 @@ export async function enforcedPlace(
 
 /** Starts a container and binds it as the runtime's call would. */
 export async function boundPlace(
-  kernel: OpenKernelSide,
+  kernel: OpenKernelHandles,
   name: string,
   policy: string | undefined,
   expected: 'enforced' | 'learning',
@@ -108,7 +108,7 @@ export async function boundPlace(
 
 /** Loads the namespace's or the cluster's policy for all pods, and binds the running containers to it. */
 export async function applyToAllPods(
-  { table, binder }: OpenKernelSide,
+  { table, binder }: OpenKernelHandles,
   level: 'namespace' | 'cluster',
   changes: Partial<ExecutableRules>,
 ): Promise<void> {

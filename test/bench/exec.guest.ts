@@ -2,7 +2,7 @@ import { release } from 'node:os';
 import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
 import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
 import type { KernelProgram, Native } from '@runtime-enforcer/agent/kernel/native';
-import type { OpenKernelSide } from '@runtime-enforcer/agent/node/kernel-side';
+import type { OpenKernelHandles } from '@runtime-enforcer/agent/node/kernel-side';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import {
   attachedPrograms,
@@ -59,7 +59,7 @@ async function measureAttachment(native: Native, attachment: 'auto' | 'fmod_ret'
 }
 
 /** What else the default attachment does at an exec. */
-async function measureOthers(native: Native, kernel: OpenKernelSide, denied: Storm): Promise<void> {
+async function measureOthers(native: Native, kernel: OpenKernelHandles, denied: Storm): Promise<void> {
   const programs = attachedPrograms(native, kernel);
   report('exec.untracked', await costPerExec(programs, stormOnHost(SERVICE), 'ran'));
   report('exec.untracked.session', await costPerExec(programs, stormOnHost(SESSION_SERVICE), 'ran'));
@@ -92,7 +92,7 @@ async function measureOthers(native: Native, kernel: OpenKernelSide, denied: Sto
 
 /** A container with its own policy, under the namespace's, and then under the cluster's too. */
 async function measureFurtherPolicies(
-  kernel: OpenKernelSide,
+  kernel: OpenKernelHandles,
   programs: readonly KernelProgram[],
 ): Promise<void> {
   const image = { imageFiles: 'All' } as const;

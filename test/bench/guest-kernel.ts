@@ -1,10 +1,10 @@
 import type { RunOptions } from '@runtime-enforcer/agent/options/run-options';
-import { probeSupportedNode, type OpenKernelSide } from '@runtime-enforcer/agent/node/kernel-side';
+import { probeSupportedNode, type OpenKernelHandles } from '@runtime-enforcer/agent/node/kernel-side';
 
 /** Opens the kernel side as the agent does at startup. */
 export async function openKernel(
   choice: Pick<RunOptions, 'attachment'> & Partial<Pick<RunOptions, 'capacity'>>,
-): Promise<OpenKernelSide> {
+): Promise<OpenKernelHandles> {
   const complain = (fields: object, message: string): void =>
     console.error(
       message,

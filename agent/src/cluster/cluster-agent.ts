@@ -13,7 +13,7 @@ import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-
 import { createClusterLearner } from '../learning/cluster-learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import type { AgentStatus } from '../node/agent-status.ts';
-import type { KernelSide } from '../node/kernel-side.ts';
+import type { KernelHandles } from '../node/kernel-side.ts';
 import { createNodeAgent } from '../node/node-agent.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 import type { ObserverSources } from '../server/observer-server.ts';
@@ -49,7 +49,7 @@ export function createClusterAgent(parts: {
   options: RunOptions;
   cluster: ClusterOptions;
   client: ApiClient;
-  kernel: KernelSide;
+  kernel: KernelHandles;
   violations: KeptLog<NodeViolation>;
   onViolation: (violation: NodeViolation, occurrences: number) => void;
   health: HealthSubjects;

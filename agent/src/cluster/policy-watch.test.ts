@@ -73,7 +73,7 @@ it('loads existing, new and changed policies, and removes deleted ones', async (
 
 it('looks up policies in the cache, and reports them as not known before it is synced', async () => {
   api.put('web', policySpec('/bin/a'));
-  await kernel.table.refuse('shop/inherited', 'loaded by the previous agent');
+  await kernel.table.reject('shop/inherited', 'loaded by the previous agent');
   const existence = () => ['web', 'inherited', 'other'].map((name) => watch.existence(`shop/${name}`));
   expect(existence()).toEqual(['not known', 'exists', 'not known']);
   watch.start();
@@ -194,7 +194,7 @@ it('reports a slow policy as overdue without delaying the others', async () => {
 
 it('starts without an API server and keeps trying', async () => {
   api.broken = 503;
-  await kernel.table.refuse('shop/inherited', 'loaded by the previous agent');
+  await kernel.table.reject('shop/inherited', 'loaded by the previous agent');
   watch.start();
   await watch.failed;
   expect(kernel.completed).toBe(false);
@@ -216,7 +216,7 @@ it('repairs differences between the cache and the table', async () => {
   await watch.loaded;
   expect(watch.compare()).toBe(0);
   await kernel.table.remove('shop/web');
-  await kernel.table.refuse('shop/stray', 'not in the API server');
+  await kernel.table.reject('shop/stray', 'not in the API server');
   expect(watch.compare()).toBe(2);
   await expect.poll(() => stateOf('web')?.state).toBe('ready');
   await expect.poll(() => stateOf('stray')).toBeUndefined();

@@ -113,7 +113,7 @@ export function createPolicyWatch(parts: {
     }
     const { generation, reading } = object;
     if (!reading.ok) {
-      await applier.refuse(key, reading.problem, { generation });
+      await applier.reject(key, reading.problem, { generation });
       return;
     }
     accepted.set(key, reading.policy);

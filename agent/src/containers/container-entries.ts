@@ -66,7 +66,7 @@ export function createContainerEntries(
     const content = contentOf(found, binding);
     const kept = !isDamaged && content && before?.slot && isSameContent(before.slot, content);
     const slot = kept === true ? before.slot : content && slots.bind(content);
-    const rules = binding.rules.map((rule) => ({ ...rule, use: table.again(rule.use) }));
+    const rules = binding.rules.map((rule) => ({ ...rule, use: table.retain(rule.use) }));
     const entry = remember(found, { ...binding, rules }, slot);
     if (before?.slot !== undefined && kept !== true)
       for (const listener of listeners) listener(before.container);

@@ -2,7 +2,7 @@ import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { ContainerState } from '../base/bound-container.ts';
-import type { PolicyUse } from '../policies/policy-table.ts';
+import type { RuleReference } from '../policies/policy-table.ts';
 
 export interface SelectedPolicy {
   readonly role: PolicyRole;
@@ -11,7 +11,7 @@ export interface SelectedPolicy {
 
 /** A policy that the kernel enforces on a container. */
 export interface Rule extends SelectedPolicy {
-  readonly use: PolicyUse;
+  readonly use: RuleReference;
 }
 
 /** A policy that applies to a container, and whether it is loaded. */

@@ -7,7 +7,7 @@ import { createAllowLists } from '../policies/allow-list.ts';
 import { createAllowedTables } from '../policies/allowed-tables.ts';
 import { createPathInterner } from '../policies/path-interner.ts';
 import { entryCount, examplePath, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
-import { createPolicyTable, type PolicyUse } from '../policies/policy-table.ts';
+import { createPolicyTable, type RuleReference } from '../policies/policy-table.ts';
 import { loadNative } from './addon.ts';
 import { createGracePeriod } from './grace-period.ts';
 import { EXAMPLE_FACTS, exampleLog, openExampleMaps } from '../testing/kernel-maps-example.ts';
@@ -41,7 +41,10 @@ describe('removal from the BPF maps waits for a grace period', () => {
   const countFailure = (place: string): void => void failures.push(place);
   const makeTable = () =>
     createPolicyTable({ native: { waitForReaders }, maps: opened.maps, log: exampleLog().log, countFailure });
-  const acquire = async (table: Awaited<ReturnType<typeof makeTable>>, name: string): Promise<PolicyUse> => {
+  const acquire = async (
+    table: Awaited<ReturnType<typeof makeTable>>,
+    name: string,
+  ): Promise<RuleReference> => {
     const answer = await table.acquire(name, 'app');
     if (answer.kind !== 'enforced') throw new Error(`expected 'enforced', got ${answer.kind}`);
     return answer.use;

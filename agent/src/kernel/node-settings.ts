@@ -36,7 +36,7 @@ export interface NodeSettings {
 export function createNodeSettings(map: NativeMap): NodeSettings {
   const read = (): DataView => viewOf(map.lookup(KEY) ?? new Uint8Array(SETTINGS_LAYOUT.size));
   const write = (view: DataView): void => map.update(KEY, new Uint8Array(view.buffer, view.byteOffset));
-  /** A map that was never written holds zeros, and level 0 to 0 would be the root: nothing is bound there. */
+  /** All zeros means that no level is bound. */
   const levelsIn = (view: DataView): { shallowest: number; deepest: number } | undefined => {
     const shallowest = view.getUint32(OFFSETS.shallowest_level, true);
     const deepest = view.getUint32(OFFSETS.deepest_level, true);

@@ -25,7 +25,7 @@ import { probeNode, type NodeReport } from '../kernel/load/probe.ts';
 import { createPolicyTable, type LoadedPolicies } from '../policies/policy-table.ts';
 
 /** The BPF program and the components that manage its maps. */
-export interface KernelSide {
+export interface KernelHandles {
   readonly enforcer: KernelEnforcer;
   readonly table: LoadedPolicies;
   readonly binder: ContainerBinder;
@@ -33,7 +33,7 @@ export interface KernelSide {
   readonly tree: Pick<CgroupTree, 'root'>;
 }
 
-export interface OpenKernelSide extends KernelSide {
+export interface OpenKernelHandles extends KernelHandles {
   /** `release` removes enforcement from the node. Otherwise the pinned program stays attached. */
   close(options: { readonly release: boolean }): Promise<void>;
 }
@@ -50,7 +50,7 @@ export interface SupportedNode {
   /** Rejects with an {@link OwnerBusyError} if another agent owns the node. */
   ownNow(): Promise<Pick<Ownership, 'release'>>;
   /** Loads the BPF program; requires ownership. After a NativeError the previous program stays attached. */
-  open(): Promise<OpenKernelSide>;
+  open(): Promise<OpenKernelHandles>;
 }
 
 interface KernelSideParts {
@@ -80,7 +80,7 @@ async function open(
   native: Native,
   report: NodeReport,
   { options, log, failures: countFailure }: KernelSideParts,
-): Promise<OpenKernelSide> {
+): Promise<OpenKernelHandles> {
   const { attachment } = report;
   if ('problem' in attachment) throw new CommandError(attachment.problem);
   const tree = openCgroupTree(native);

@@ -17,7 +17,7 @@ import type { ViolationTracker } from '../violations/violation-tracker.ts';
 import type { AgentStatus } from './agent-status.ts';
 import { createContainerWatch, type PodSource } from './container-watch.ts';
 import { createEnforcementWatch } from './enforcement-watch.ts';
-import type { KernelSide } from './kernel-side.ts';
+import type { KernelHandles } from './kernel-side.ts';
 import { createOversizedPods } from './oversized-list.ts';
 import { createPeriodicReading } from './periodic-reading.ts';
 import { createPolicyApplier, type PolicyApplier } from './policy-applier.ts';
@@ -46,7 +46,7 @@ export interface NodeAgent {
 
 export interface NodeAgentParts {
   readonly options: RunOptions;
-  readonly kernel: KernelSide;
+  readonly kernel: KernelHandles;
   readonly tracker: ViolationTracker;
   readonly learner: Learner | undefined;
   /** The latest valid version of a policy. */

@@ -12,7 +12,7 @@ export interface PolicyApplier {
   /** Resolves when the policy is in force or has failed. `origin` holds log fields that identify its source. */
   apply(policy: WorkloadPolicy, origin: object): Promise<void>;
   /** Marks an invalid policy as failed. Its previous version stays in force. */
-  refuse(key: string, message: string, origin: object): Promise<void>;
+  reject(key: string, message: string, origin: object): Promise<void>;
   /** Running containers whose pod names the policy keep their last allow-list. */
   remove(key: string): Promise<void>;
 }
@@ -97,9 +97,9 @@ export function createPolicyApplier(parts: {
           log.warn({ policy: key, ...origin, problem }, 'an allowed path may name no file');
       });
     },
-    refuse: (key, message, origin) =>
+    reject: (key, message, origin) =>
       catchErrors(key, async () => {
-        const { message: problem } = await table.refuse(key, message);
+        const { message: problem } = await table.reject(key, message);
         counters.add('policies_failed');
         log.error({ policy: key, ...origin, problem }, 'policy failed');
       }),

@@ -2,7 +2,12 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
 import { exampleLog, openExampleMaps } from '../testing/kernel-maps-example.ts';
 import { entryCount, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
-import { createPolicyTable, type PolicyAnswer, type PolicyTable, type PolicyUse } from './policy-table.ts';
+import {
+  createPolicyTable,
+  type PolicyAnswer,
+  type PolicyTable,
+  type RuleReference,
+} from './policy-table.ts';
 
 const native = loadNative();
 const CAPACITY = 64;
@@ -31,11 +36,11 @@ function policyOf(namespace: string, name: string, paths: readonly string[]) {
   const policy = examplePolicy(name, { app: paths });
   return { ...policy, metadata: { ...policy.metadata, namespace } };
 }
-function used(answer: PolicyAnswer): PolicyUse {
+function used(answer: PolicyAnswer): RuleReference {
   if (answer.kind !== 'enforced') throw new Error(`expected 'enforced', got ${JSON.stringify(answer)}`);
   return answer.use;
 }
-function allows({ policyId }: PolicyUse, path: string): boolean {
+function allows({ policyId }: RuleReference, path: string): boolean {
   const word = wordOf(opened.maps, policyId);
   return word !== undefined && isListed(opened.maps, word.list, Buffer.from(path));
 }
@@ -76,7 +81,7 @@ describe('a namespace that fills the tables with policies', () => {
     await table.apply(policyOf('shop', 'web', many('web', 10)));
     const web = used(await table.acquire('shop/web', 'app'));
     await flood('greedy');
-    const held: PolicyUse[] = [];
+    const held: RuleReference[] = [];
     for (let i = 0; i < 20; i++) {
       const answer = await table.acquire(`greedy/p${i}`, 'app');
       if (answer.kind === 'enforced') held.push(answer.use);

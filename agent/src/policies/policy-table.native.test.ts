@@ -239,12 +239,12 @@ describe('policy table', () => {
 
   it('reports a rejected policy as failed, with the reason', async () => {
     const message = 'spec.mode: "blok" is not known; expected one of monitor, protect';
-    expect(await table.refuse('shop/web', message)).toMatchObject({ state: 'failed', message, paths: 0 });
+    expect(await table.reject('shop/web', message)).toMatchObject({ state: 'failed', message, paths: 0 });
     expect(await table.acquire('shop/web', 'app')).toEqual({ kind: 'failed', message });
     expect(table.state('shop/web')).toMatchObject({ state: 'failed', message });
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
     expect(table.state('shop/web')?.state).toBe('ready');
-    await table.refuse('shop/web', message);
+    await table.reject('shop/web', message);
     const use = used(await table.acquire('shop/web', 'app'));
     expect(allows(use.policyId, '/bin/a')).toBe(true);
     expect(await table.acquire('shop/web', 'other')).toEqual({ kind: 'unrestricted' });
@@ -255,7 +255,7 @@ describe('policy table', () => {
     });
     await table.remove('shop/web');
     expect(table.state('shop/web')?.state).toBe('retained');
-    await table.refuse('shop/web', message);
+    await table.reject('shop/web', message);
     expect(await table.acquire('shop/web', 'app')).toMatchObject({ kind: 'failed' });
     use.release();
     expect(table.state('shop/web')?.state).toBe('failed');

@@ -36,7 +36,7 @@ export interface PolicyTable {
    */
   apply(policy: WorkloadPolicy): Promise<PolicyState>;
   /** Marks a policy as `failed`. Its previous version stays in force. */
-  refuse(namespacedName: string, message: string): Promise<PolicyState>;
+  reject(namespacedName: string, message: string): Promise<PolicyState>;
   /** A policy in use is `retained` until its containers end. Call {@link ContainerBinder.policyChanged} afterwards. */
   remove(namespacedName: string): Promise<void>;
   /** Declares that all policies are known. Until then, new containers can bind to inherited policies. */
@@ -49,9 +49,9 @@ export interface PolicyTable {
    * Adopts the policy ID that the previous agent gave a container. Returns undefined if the ID is unknown or belongs
    * to another rule, or if the policy does not name the container.
    */
-  inherit(namespacedName: string, containerName: string, policyId: number): PolicyUse | undefined;
+  inherit(namespacedName: string, containerName: string, policyId: number): RuleReference | undefined;
   /** Duplicates a reference. Each copy needs its own release. */
-  again(use: PolicyUse): PolicyUse;
+  retain(use: RuleReference): RuleReference;
   /** Removes the previous agent's policies that no container inherited. */
   dropInherited(): Promise<void>;
   /** Call periodically: adjusts the monitor windows if the wall clock was set. Throws a NativeError. */
@@ -62,11 +62,11 @@ export interface PolicyTable {
 
 export type LoadedPolicies = Pick<
   PolicyTable,
-  'apply' | 'refuse' | 'remove' | 'complete' | 'state' | 'states' | 'followClock'
+  'apply' | 'reject' | 'remove' | 'complete' | 'state' | 'states' | 'followClock'
 >;
 
 /** A container's reference to a rule. It keeps the policy ID valid in the kernel. */
-export interface PolicyUse {
+export interface RuleReference {
   readonly policyId: number;
   /** Whether the policy names the container. */
   readonly listed: boolean;
@@ -79,7 +79,7 @@ export interface PolicyUse {
 }
 
 export type PolicyAnswer =
-  | { readonly kind: 'enforced'; readonly use: PolicyUse; readonly mode: PolicyMode }
+  | { readonly kind: 'enforced'; readonly use: RuleReference; readonly mode: PolicyMode }
   /** The policy does not name the container and allows unlisted containers. */
   | { readonly kind: 'unrestricted' }
   | { readonly kind: 'unknown' }
@@ -152,16 +152,16 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       void entries.serialized(entry, () => reconcile(entry, isInUse(entry)));
   };
 
-  const repeats = new WeakMap<PolicyUse, () => PolicyUse>();
+  const repeats = new WeakMap<RuleReference, () => RuleReference>();
   const useOf = (
     entry: PolicyEntry,
     rule: PolicyRule,
     containerName: string,
     policyId: number,
-  ): PolicyUse => {
+  ): RuleReference => {
     let held = true;
     rule.users++;
-    const use: PolicyUse = {
+    const use: RuleReference = {
       policyId,
       listed: rule.container !== UNLISTED,
       get checksImage() {
@@ -210,7 +210,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
         return state;
       });
     },
-    refuse(namespacedName, message) {
+    reject(namespacedName, message) {
       const entry = entries.ensure(namespacedName, 'monitor');
       return entries.serialized(entry, () => Promise.resolve(entries.reject(entry, new Error(message))));
     },
@@ -268,9 +268,9 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       inheritance.claimed(policyId, adopted);
       return useOf(entry, adopted, containerName, policyId);
     },
-    again(use) {
+    retain(use) {
       const repeat = repeats.get(use);
-      if (repeat === undefined) throw new TypeError('the PolicyUse belongs to another table');
+      if (repeat === undefined) throw new TypeError('the RuleReference belongs to another table');
       return repeat();
     },
     async dropInherited() {

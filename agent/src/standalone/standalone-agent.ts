@@ -5,7 +5,7 @@ import type { RunOptions } from '../options/run-options.ts';
 import { createFileLearner } from '../learning/learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import type { AgentStatus } from '../node/agent-status.ts';
-import type { KernelSide } from '../node/kernel-side.ts';
+import type { KernelHandles } from '../node/kernel-side.ts';
 import { createNodeAgent } from '../node/node-agent.ts';
 import type { LineFile } from '../violations/line-file.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
@@ -32,7 +32,7 @@ export interface StandaloneAgent {
 /** Creates an agent with policies from a directory. */
 export function createStandaloneAgent(parts: {
   options: RunOptions;
-  kernel: KernelSide;
+  kernel: KernelHandles;
   /** The violations that the previous agent wrote. */
   recovered: readonly NodeViolation[];
   file: LineFile | undefined;

@@ -23,7 +23,7 @@ import { pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
 import { createRunningEnforcer } from '@runtime-enforcer/agent/kernel/load/running-enforcer';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createPolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
-import type { SupportedNode, OpenKernelSide } from '@runtime-enforcer/agent/node/kernel-side';
+import type { SupportedNode, OpenKernelHandles } from '@runtime-enforcer/agent/node/kernel-side';
 import { replayRecords } from './record-replay.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 
@@ -53,7 +53,7 @@ export function probeSupportedNode(parts: KernelSideParts): SupportedNode {
   };
 }
 
-async function open(native: Native, { options, log, failures }: KernelSideParts): Promise<OpenKernelSide> {
+async function open(native: Native, { options, log, failures }: KernelSideParts): Promise<OpenKernelHandles> {
   const countFailure: CountFailure = failures;
   const { enforcerObject } = builtFiles();
   const tree = openCgroupTree(native);
