@@ -79,8 +79,8 @@ describe('values.schema.json', () => {
     for (const path of paths) expect(judge(withUnknownKey(path)), path.join('.')).toBe(path[0] === 'global');
   });
 
-  it('restricts the keys of every object except global values and lists that the API server validates', () => {
-    expect([...openObjects(schema)]).toEqual(['/properties/global', '/$defs/objects/items']);
+  it('restricts the keys of every object except global values, and what the collector or the API server validates', () => {
+    expect([...openObjects(schema)]).toEqual(['/properties/global', '/properties/telemetry/properties/defaultCollector/properties/exporters/additionalProperties', '/$defs/objects/items']);
   });
 
   it('is enforced by helm', async () => {
