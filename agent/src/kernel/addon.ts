@@ -18,17 +18,10 @@ const BUILT_ADDON = new URL('../../native/build/enforcer_native.node', import.me
 /** A C++ object as JavaScript holds it: opaque, and checked by its type tag on every use. */
 type Handle = object;
 
-interface MapDescription {
-  readonly handle: Handle;
-  readonly name: string;
-  readonly type: number;
-  readonly keySize: number;
-  readonly valueSize: number;
-  readonly valueBytes: number;
-  readonly maxEntries: number;
-  readonly flags: number;
-  readonly id: number;
-}
+type MapDescription = { readonly handle: Handle } & Pick<
+  NativeMap,
+  'name' | 'type' | 'keySize' | 'valueSize' | 'valueBytes' | 'maxEntries' | 'flags' | 'id'
+>;
 
 type ProgramDescription = Omit<KernelProgram, 'info'> & ProgramInfo;
 

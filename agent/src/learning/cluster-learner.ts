@@ -1,10 +1,9 @@
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { learnedOrigin } from '@runtime-enforcer/api/learning/hook-command';
 import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { isDnsLabel, objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
-import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type LabelSelector, matchesLabels } from '@runtime-enforcer/kube/label-selector';

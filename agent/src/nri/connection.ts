@@ -1,10 +1,8 @@
 import type { Socket } from 'node:net';
 import { toError } from '@runtime-enforcer/api/base/errors';
 import { createMuxDecoder, encodeMuxFrames } from './mux.ts';
-import { createTtrpcClient } from './ttrpc-client.ts';
-import type { TtrpcClient } from './ttrpc-client.ts';
-import { createTtrpcServer } from './ttrpc-server.ts';
-import type { TtrpcCall } from './ttrpc-server.ts';
+import { createTtrpcClient, type TtrpcClient } from './ttrpc-client.ts';
+import { createTtrpcServer, type TtrpcCall } from './ttrpc-server.ts';
 
 /** Reading pauses above this backlog of replies. Outgoing calls never pause it, because both ends could deadlock. */
 const REPLY_BACKLOG_MAX_BYTES = 1_048_576;

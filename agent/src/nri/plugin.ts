@@ -4,8 +4,7 @@ import { toError } from '@runtime-enforcer/api/base/errors';
 import type { NriCounters } from '../base/nri-counters.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { NriHandlers } from './handlers.ts';
-import { startNriSession } from './session.ts';
-import type { NriSession } from './session.ts';
+import { startNriSession, type NriSession } from './session.ts';
 import { connectNriSocket } from './socket.ts';
 
 /** Reconnect backoff. Jitter shortens each delay by up to half. */

@@ -2,8 +2,7 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { urgently } from '../base/event-loop.ts';
 import { createNriConnection } from './connection.ts';
-import { nriMethodLabel } from '../base/nri-counters.ts';
-import type { NriCounters } from '../base/nri-counters.ts';
+import { nriMethodLabel, type NriCounters } from '../base/nri-counters.ts';
 import {
   acceptRequestTimeout,
   answerBudget,
@@ -29,8 +28,7 @@ import {
 } from './messages.ts';
 import type { NriContainer, NriPodSandbox, PodAndContainerMessage } from './messages.ts';
 import { PLUGIN_CONNECTION_ID, RUNTIME_CONNECTION_ID } from './mux.ts';
-import { createSynchronizeCollector } from './synchronize.ts';
-import type { RuntimeState } from './synchronize.ts';
+import { createSynchronizeCollector, type RuntimeState } from './synchronize.ts';
 import type { TtrpcCall } from './ttrpc-server.ts';
 import { TtrpcCode, TtrpcStatusError } from './ttrpc-status.ts';
 

@@ -1,5 +1,4 @@
-import { createConnection } from 'node:net';
-import type { Socket } from 'node:net';
+import { createConnection, type Socket } from 'node:net';
 
 /** The size of `sun_path` without the terminating zero. */
 const SOCKET_PATH_MAX_BYTES = 107;

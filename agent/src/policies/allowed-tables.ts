@@ -1,3 +1,4 @@
+import { toError } from '@runtime-enforcer/api/base/errors';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { AllowedFlag, LIST_ID_BYTES } from '../kernel/gen/abi.ts';
 import type { AllowedTable } from '../kernel/maps.ts';
@@ -135,7 +136,7 @@ function batched(
       await run(batch.map(({ list }) => list));
       for (const { resolve } of batch) resolve();
     } catch (error) {
-      if (undo === undefined) for (const { reject } of batch) reject(asError(error));
+      if (undo === undefined) for (const { reject } of batch) reject(toError(error));
       else retries.push(...batch);
     }
   };
@@ -146,7 +147,7 @@ function batched(
     } catch (error) {
       // If the rollback fails, the entries are unreachable and are removed at the next start.
       await undo?.([list]).catch(() => undefined);
-      reject(asError(error));
+      reject(toError(error));
     }
   };
   const runRetries = async (): Promise<void> => {
@@ -243,8 +244,4 @@ function keysByTable(
     for (const { text, value } of toPatternEntries(patterns)) append(id, text, value);
   }
   return perTable.filter(({ count }) => count > 0);
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }

@@ -80,7 +80,11 @@ describe('values.schema.json', () => {
   });
 
   it('restricts the keys of every object except global values, and what the collector or the API server validates', () => {
-    expect([...openObjects(schema)]).toEqual(['/properties/global', '/properties/telemetry/properties/defaultCollector/properties/exporters/additionalProperties', '/$defs/objects/items']);
+    expect([...openObjects(schema)]).toEqual([
+      '/properties/global',
+      '/properties/telemetry/properties/defaultCollector/properties/exporters/additionalProperties',
+      '/$defs/objects/items',
+    ]);
   });
 
   it('is enforced by helm', async () => {

@@ -1,13 +1,22 @@
 import { rulesOf } from './binding.ts';
 import { POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
 import { executablePath } from '../resources/rule-settings.ts';
-import type { ExecutablePath } from '../paths/executable-path.ts';
 import { formatFieldPath, type Parsed } from '../schema/field-error.ts';
-import { FILE_FACT_FIELDS, type FileFacts } from '../resources/file-state.ts';
+import { FILE_FACT_FIELDS } from '../resources/file-state.ts';
 import { API_VERSION } from '../resources/api-names.ts';
 import { dnsLabel } from '../schema/kubernetes-name.ts';
 import { type Decision, decidePath, isCovered } from './matcher.ts';
-import { list, mapped, object, oneOf, parseWith, text, type Check, flag } from '../schema/validators.ts';
+import {
+  list,
+  mapped,
+  object,
+  oneOf,
+  parseWith,
+  text,
+  type Check,
+  type ValueOf,
+  flag,
+} from '../schema/validators.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
 export const POLICY_TEST_KIND = 'PolicyTest';
@@ -15,14 +24,7 @@ export const POLICY_TEST_KIND = 'PolicyTest';
 /** `deny`: not on the allow-list, so denied in protect mode and reported in monitor mode. */
 export type ExpectedAnswer = 'allow' | 'deny';
 
-export interface ExpectedExec extends FileFacts {
-  readonly container: string;
-  readonly path: ExecutablePath;
-  readonly expect: ExpectedAnswer;
-  readonly mountNamespace: 'own' | 'other';
-  /** The path names a host file. */
-  readonly foreignRoot?: boolean;
-}
+export type ExpectedExec = ValueOf<typeof expectedExec>;
 
 /** Execs and their expected decisions. */
 export interface PolicyTest {
@@ -38,13 +40,14 @@ export interface PolicyTest {
 const MAX_EXECS = 10_000;
 const name = text({ max: 253 });
 
-const expectedExec: Check<ExpectedExec> = mapped(
+/** `foreignRoot`: the path names a host file. */
+const expectedExec = mapped(
   object(
     { container: dnsLabel, path: executablePath, expect: oneOf(['allow', 'deny']) },
     { mountNamespace: oneOf(['own', 'other']), foreignRoot: flag, ...FILE_FACT_FIELDS },
   ),
   (exec) => ({
-    ...(exec.readOnlyVolume === true && { fileState: 'Volume' }),
+    ...(exec.readOnlyVolume === true && { fileState: 'Volume' as const }),
     ...exec,
     mountNamespace: exec.mountNamespace ?? 'own',
   }),

@@ -1,43 +1,18 @@
-import { conditions, type Condition } from './condition.ts';
+import { conditions } from './condition.ts';
 import { MAX_MESSAGE_CHARACTERS } from './limits.ts';
-import { POLICY_PHASES, type PolicyPhase } from './workload-policy-status.ts';
+import { POLICY_PHASES } from './workload-policy-status.ts';
 import { dnsLabel } from '../schema/kubernetes-name.ts';
-import { list, mapped, object, oneOf, text, wholeNumber, type Check } from '../schema/validators.ts';
+import { list, object, oneOf, text, wholeNumber, type ValueOf, withDefaults } from '../schema/validators.ts';
 
 /** Entries of each list of namespaces in a status. */
 export const MAX_STATUS_NAMESPACES = 20;
 
 /** The sum over the managed policies of a cluster policy. The four states add up to `selectedNamespaces`. */
-export interface ClusterPolicyStatus {
-  readonly observedGeneration?: number;
-  readonly phase?: PolicyPhase;
-  readonly selectedNamespaces: number;
-  readonly readyNamespaces: number;
-  readonly transitioningNamespaces: number;
-  readonly failedNamespaces: number;
-  readonly overriddenNamespaces: number;
-  /** Failed namespaces, then overridden ones, each sorted by name. */
-  readonly namespacesWithIssues: readonly NamespaceIssue[];
-  readonly violationCount: number;
-  readonly activeViolationCount: number;
-  /** The namespaces with the most active violations. */
-  readonly topNamespaces: readonly NamespaceViolations[];
-  readonly conditions: readonly Condition[];
-}
+export type ClusterPolicyStatus = ValueOf<typeof clusterPolicyStatus>;
+export type NamespaceIssue = ValueOf<typeof issue>;
+export type NamespaceViolations = ValueOf<typeof violations>;
 
-export interface NamespaceIssue {
-  readonly namespace: string;
-  readonly code: 'Failed' | 'Overridden';
-  readonly message: string;
-}
-
-export interface NamespaceViolations {
-  readonly namespace: string;
-  readonly activeViolationCount: number;
-  readonly violationCount: number;
-}
-
-export const NO_CLUSTER_STATUS: ClusterPolicyStatus = {
+export const NO_CLUSTER_STATUS = {
   selectedNamespaces: 0,
   readyNamespaces: 0,
   transitioningNamespaces: 0,
@@ -52,7 +27,7 @@ export const NO_CLUSTER_STATUS: ClusterPolicyStatus = {
 
 const count = wholeNumber({ min: 0 });
 const counts = { violationCount: count, activeViolationCount: count };
-const issue: Check<NamespaceIssue> = object(
+const issue = object(
   {
     namespace: dnsLabel,
     code: oneOf(['Failed', 'Overridden']),
@@ -61,7 +36,9 @@ const issue: Check<NamespaceIssue> = object(
   {},
 );
 
-export const clusterPolicyStatus: Check<ClusterPolicyStatus> = mapped(
+const violations = object({ namespace: dnsLabel, ...counts }, {});
+
+export const clusterPolicyStatus = withDefaults(
   object(
     {},
     {
@@ -72,11 +49,13 @@ export const clusterPolicyStatus: Check<ClusterPolicyStatus> = mapped(
       transitioningNamespaces: count,
       failedNamespaces: count,
       overriddenNamespaces: count,
+      /** Failed namespaces, then overridden ones, each sorted by name. */
       namespacesWithIssues: list(issue, { max: MAX_STATUS_NAMESPACES }),
       ...counts,
-      topNamespaces: list(object({ namespace: dnsLabel, ...counts }, {}), { max: MAX_STATUS_NAMESPACES }),
+      /** The namespaces with the most active violations. */
+      topNamespaces: list(violations, { max: MAX_STATUS_NAMESPACES }),
       conditions,
     },
   ),
-  (status) => ({ ...NO_CLUSTER_STATUS, ...status }),
+  NO_CLUSTER_STATUS,
 );

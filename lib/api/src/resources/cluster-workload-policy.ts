@@ -1,10 +1,9 @@
 import { API_VERSION, CLUSTER_WORKLOAD_POLICY_KIND } from './api-names.ts';
 import { clusterPolicyStatus, type ClusterPolicyStatus } from './cluster-policy-status.ts';
-import { executables, POLICY_MODES, type PolicyMode } from './container-rules.ts';
+import { executables, POLICY_MODES } from './container-rules.ts';
 import { MAX_MESSAGE_CHARACTERS } from './limits.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
 import type { PlainObject } from './plain-object.ts';
-import type { Settings } from './rule-settings.ts';
 import type { Parsed } from '../schema/field-error.ts';
 import { dnsLabel, MAX_LABEL_CHARACTERS } from '../schema/kubernetes-name.ts';
 import {
@@ -18,6 +17,8 @@ import {
   text,
   wholeNumber,
   type Check,
+  type ValueOf,
+  withDefaults,
 } from '../schema/validators.ts';
 
 export const MAX_EXCEPTIONS = 1000;
@@ -32,35 +33,14 @@ export interface ClusterWorkloadPolicy {
   readonly status?: ClusterPolicyStatus;
 }
 
-export interface ClusterWorkloadPolicySpec {
-  readonly mode: PolicyMode;
-  readonly namespaceSelector: NamespaceSelector;
-  /** Of several policies that select a namespace, the highest applies, then the first by name. */
-  readonly priority: number;
-  readonly executables: Settings;
-  readonly exceptions: readonly PolicyException[];
-}
+export type ClusterWorkloadPolicySpec = ValueOf<typeof spec>;
 
 /** A Kubernetes metav1.LabelSelector. An empty one selects everything. */
-export interface NamespaceSelector {
-  readonly matchLabels?: Readonly<Record<string, string>>;
-  readonly matchExpressions?: readonly SelectorExpression[];
-}
-
-export interface SelectorExpression {
-  readonly key: string;
-  readonly operator: 'In' | 'NotIn' | 'Exists' | 'DoesNotExist';
-  readonly values?: readonly string[];
-}
+export type NamespaceSelector = ValueOf<typeof namespaceSelector>;
+export type SelectorExpression = ValueOf<typeof expressionFields>;
 
 /** Adds to the rules of one namespace, or of the containers with one name in it. */
-export interface PolicyException {
-  readonly namespace: string;
-  readonly container?: string;
-  readonly reason?: string;
-  readonly mode?: PolicyMode;
-  readonly executables?: Settings;
-}
+export type PolicyException = ValueOf<typeof exception>;
 
 const labelKey = text({
   max: 317,
@@ -90,7 +70,7 @@ const expression: Check<SelectorExpression> = (input, at, findings) => {
   });
 };
 
-const namespaceSelector: Check<NamespaceSelector> = object(
+const namespaceSelector = object(
   {},
   {
     matchLabels: mapped(mapOf(labelKey, labelValue, { max: MAX_SELECTOR_TERMS }), (labels) =>
@@ -100,7 +80,7 @@ const namespaceSelector: Check<NamespaceSelector> = object(
   },
 );
 
-const exception: Check<PolicyException> = object(
+const exception = object(
   { namespace: dnsLabel },
   {
     container: dnsLabel,
@@ -110,16 +90,17 @@ const exception: Check<PolicyException> = object(
   },
 );
 
-const spec: Check<ClusterWorkloadPolicySpec> = mapped(
+const spec = withDefaults(
   object(
     { mode: oneOf(POLICY_MODES), executables },
     {
       namespaceSelector,
+      /** Of several policies that select a namespace, the highest applies, then the first by name. */
       priority: wholeNumber({ min: -MAX_PRIORITY, max: MAX_PRIORITY }),
       exceptions: list(exception, { max: MAX_EXCEPTIONS }),
     },
   ),
-  (given) => ({ namespaceSelector: {}, priority: 0, exceptions: [], ...given }),
+  { namespaceSelector: {}, priority: 0, exceptions: [] },
 );
 
 const clusterWorkloadPolicy: Check<ClusterWorkloadPolicy> = mapped(

@@ -1,20 +1,12 @@
 import { MAX_CONDITIONS, MAX_MESSAGE_CHARACTERS } from './limits.ts';
-import { list, object, oneOf, text, wholeNumber, type Check } from '../schema/validators.ts';
+import { list, object, oneOf, text, wholeNumber, type Check, type ValueOf } from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
 
 /** A Kubernetes metav1.Condition. */
-export interface Condition {
-  readonly type: string;
-  readonly status: ConditionStatus;
-  readonly reason: string;
-  readonly message: string;
-  readonly lastTransitionTime: string;
-  readonly observedGeneration?: number;
-}
+export type Condition = ValueOf<typeof condition>;
+export type ConditionStatus = Condition['status'];
 
-export type ConditionStatus = 'True' | 'False' | 'Unknown';
-
-const condition: Check<Condition> = object(
+const condition = object(
   {
     type: text({
       max: 316,

@@ -1,17 +1,13 @@
 import { MAX_INCARNATION_CHARACTERS, MAX_MERGE_POSITIONS } from './limits.ts';
-import { list, object, text, wholeNumber, type Check } from '../schema/validators.ts';
+import { list, object, text, wholeNumber, type Check, type ValueOf } from '../schema/validators.ts';
 
 /** Incarnations kept per node: during a handover, both agents are read. */
 const MAX_INCARNATIONS = 2;
 
 /** The last entry of an agent's log that a status counts. Written together with the counts. */
-export interface MergePosition {
-  readonly nodeName: string;
-  readonly incarnation: string;
-  readonly sequence: number;
-}
+export type MergePosition = ValueOf<typeof position>;
 
-const position: Check<MergePosition> = object(
+const position = object(
   {
     nodeName: text({ max: 253 }),
     incarnation: text({ max: MAX_INCARNATION_CHARACTERS }),

@@ -10,6 +10,7 @@ import {
   text,
   wholeNumber,
   type Check,
+  type ValueOf,
 } from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
 
@@ -28,14 +29,7 @@ export interface ObjectMeta {
 }
 
 /** An agent writes kind and name only; admission completes the rest. */
-export interface OwnerReference {
-  readonly kind: string;
-  readonly name: string;
-  readonly apiVersion?: string;
-  readonly uid?: string;
-  readonly controller?: boolean;
-  readonly blockOwnerDeletion?: boolean;
-}
+export type OwnerReference = ValueOf<typeof ownerReference>;
 
 /** The API server's limit for all annotations of an object together. */
 const MAX_VALUE_CHARACTERS = 262_144;
@@ -46,7 +40,7 @@ const textMap = mapOf(text({ max: 317 }), text({ max: MAX_VALUE_CHARACTERS }), {
 /** Fields that the product neither reads nor writes. */
 const ignored: Check<never> = () => null;
 
-const ownerReference: Check<OwnerReference> = object(
+const ownerReference = object(
   { kind: short, name: short },
   { apiVersion: short, uid: short, controller: flag, blockOwnerDeletion: flag },
 );

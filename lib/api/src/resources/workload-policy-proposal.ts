@@ -1,8 +1,7 @@
-import { conditions, type Condition } from './condition.ts';
+import { conditions } from './condition.ts';
 import { rulesByContainer, type RulesByContainer } from './container-rules.ts';
 import { executablePath } from './rule-settings.ts';
-import { EXEC_ORIGINS, type ExecOrigin } from './exec-origin.ts';
-import type { ExecutablePath } from '../paths/executable-path.ts';
+import { EXEC_ORIGINS } from './exec-origin.ts';
 import type { Parsed } from '../schema/field-error.ts';
 import { API_VERSION, WORKLOAD_POLICY_PROPOSAL_KIND } from './api-names.ts';
 import { dnsLabel } from '../schema/kubernetes-name.ts';
@@ -15,7 +14,7 @@ import {
   MAX_IMAGE_CHARACTERS,
   MAX_OBSERVED_IMAGES,
 } from './limits.ts';
-import { mergePositions, type MergePosition } from './merge-position.ts';
+import { mergePositions } from './merge-position.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
 import {
   list,
@@ -27,6 +26,8 @@ import {
   wholeNumber,
   type Check,
   flag,
+  type ValueOf,
+  withDefaults,
 } from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
 
@@ -37,57 +38,30 @@ export interface WorkloadPolicyProposal {
   readonly status?: WorkloadPolicyProposalStatus;
 }
 
-export interface WorkloadPolicyProposalStatus {
-  /** The evidence for each learned path; one per container and path. */
-  readonly observations: readonly Observation[];
-  /** The latest report for each container that has exec probes or lifecycle hooks. */
-  readonly hookCommands?: readonly {
-    readonly containerName: string;
-    readonly commands: readonly HookCommand[];
-  }[];
-  readonly conditions: readonly Condition[];
-  /** The counted position in each agent's observations. */
-  readonly mergedFrom: readonly MergePosition[];
-}
-
-export interface Observation {
-  readonly containerName: string;
-  readonly executablePath: ExecutablePath;
-  readonly count: number;
-  readonly firstSeen: string;
-  readonly lastSeen: string;
-  readonly origins: readonly ExecOrigin[];
-  /** The pods, and nodes, that were seen first: at most 10 names. */
-  readonly pods: readonly string[];
-  readonly nodes: readonly string[];
-  /** The latest images of the container in which it ran. */
-  readonly images?: readonly string[];
-  /** It ran as the first process of a container whose start was observed. */
-  readonly firstProcess?: boolean;
-  /** It is a host file. Its path starts with `/proc/1/root`, and it is in no allow-list. */
-  readonly foreignRoot?: boolean;
-}
+export type WorkloadPolicyProposalStatus = ValueOf<typeof proposalStatus>;
+export type Observation = ValueOf<typeof observation>;
 
 /** A program that a probe or lifecycle hook starts. */
-export interface HookCommand {
-  /** As the pod names it. */
-  readonly command: string;
-  /** The file in the container; absent if the agent could not resolve the command. */
-  readonly executablePath?: string;
-}
+export type HookCommand = ValueOf<typeof hookCommand>;
 
 const hookText = text({ max: MAX_HOOK_COMMAND_CHARACTERS });
 
-export const hookCommandList: Check<HookCommand[]> = list(
-  object({ command: hookText }, { executablePath: hookText }),
+const hookCommand = object(
   {
-    max: MAX_HOOK_COMMANDS,
+    /** As the pod names it. */
+    command: hookText,
+  },
+  {
+    /** The file in the container; absent if the agent could not resolve the command. */
+    executablePath: hookText,
   },
 );
 
+export const hookCommandList = list(hookCommand, { max: MAX_HOOK_COMMANDS });
+
 const names = list(text({ max: 253 }), { max: MAX_OBSERVED_NAMES, key: (name) => name });
 
-export const observation: Check<Observation> = mapped(
+export const observation = withDefaults(
   object(
     {
       containerName: dnsLabel,
@@ -98,42 +72,39 @@ export const observation: Check<Observation> = mapped(
     },
     {
       origins: list(oneOf(EXEC_ORIGINS), { max: EXEC_ORIGINS.length, key: (origin) => origin }),
+      /** The pods, and nodes, that were seen first: at most 10 names. */
       pods: names,
       nodes: names,
+      /** The latest images of the container in which it ran. */
       images: list(text({ max: MAX_IMAGE_CHARACTERS }), { max: MAX_OBSERVED_IMAGES }),
+      /** It ran as the first process of a container whose start was observed. */
       firstProcess: flag,
+      /** It is a host file. Its path starts with `/proc/1/root`, and it is in no allow-list. */
       foreignRoot: flag,
     },
   ),
-  (given) => ({
-    ...given,
-    origins: given.origins ?? [],
-    pods: given.pods ?? [],
-    nodes: given.nodes ?? [],
-  }),
+  { origins: [], pods: [], nodes: [] },
 );
 
-export const proposalStatus: Check<WorkloadPolicyProposalStatus> = mapped(
+export const proposalStatus = withDefaults(
   object(
     {},
     {
+      /** The evidence for each learned path; one per container and path. */
       observations: list(observation, {
         max: MAX_LEARNED_PATHS,
         key: ({ containerName, executablePath: path }) => `${containerName} ${path}`,
       }),
+      /** The latest report for each container that has exec probes or lifecycle hooks. */
       hookCommands: list(object({ containerName: dnsLabel, commands: hookCommandList }, {}), {
         max: MAX_CONTAINERS,
       }),
       conditions,
+      /** The counted position in each agent's observations. */
       mergedFrom: mergePositions,
     },
   ),
-  (given) => ({
-    ...given,
-    observations: given.observations ?? [],
-    conditions: given.conditions ?? [],
-    mergedFrom: given.mergedFrom ?? [],
-  }),
+  { observations: [], conditions: [], mergedFrom: [] },
 );
 
 const workloadPolicyProposal: Check<WorkloadPolicyProposal> = mapped(

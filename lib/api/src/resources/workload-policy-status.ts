@@ -1,80 +1,55 @@
-import { conditions, type Condition } from './condition.ts';
+import { conditions } from './condition.ts';
 import {
   MAX_MESSAGE_CHARACTERS,
   MAX_STATUS_NODES,
   MAX_USER_CHARACTERS,
   MAX_VIOLATION_RECORDS,
 } from './limits.ts';
-import { mergePositions, type MergePosition } from './merge-position.ts';
-import { list, mapOf, mapped, object, oneOf, text, wholeNumber, type Check } from '../schema/validators.ts';
+import { mergePositions } from './merge-position.ts';
+import {
+  list,
+  mapOf,
+  object,
+  oneOf,
+  text,
+  wholeNumber,
+  type ValueOf,
+  withDefaults,
+} from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
-import { violationRecord, type ViolationRecord } from './violation.ts';
+import { violationRecord } from './violation.ts';
 
 /** The rollout state and violations of a policy. Absent fields have their defaults. */
-export interface WorkloadPolicyStatus {
-  readonly observedGeneration?: number;
-  readonly phase?: PolicyPhase;
-  readonly totalNodes: number;
-  readonly successfulNodes: number;
-  readonly failedNodes: number;
-  readonly transitioningNodes: number;
-  /** By node name; at most 20, the last of which may be the marker `...`. */
-  readonly nodesWithIssues: ReadonlyMap<string, NodeIssue>;
-  /** Sorted by node name; at most 20, the last of which may be the marker `...`. */
-  readonly nodesTransitioning: readonly TransitioningNode[];
-  /** All occurrences ever reported, including those of removed records. */
-  readonly violationCount: number;
-  readonly activeViolationCount: number;
-  /** Newest first. */
-  readonly violations: readonly ViolationRecord[];
-  /** Newest acknowledgement first. */
-  readonly acknowledgedViolations: readonly AcknowledgedViolation[];
-  readonly conditions: readonly Condition[];
-  /** The counted position in each agent's violation log. */
-  readonly mergedFrom: readonly MergePosition[];
-}
-
+export type WorkloadPolicyStatus = ValueOf<typeof workloadPolicyStatus>;
 export type PolicyPhase = (typeof POLICY_PHASES)[number];
 export type NodeCode = (typeof NODE_CODES)[number];
-
-export interface NodeIssue {
-  readonly code: NodeCode;
-  readonly message?: string;
-  /** When the node entered the code. */
-  readonly since?: string;
-}
-
-export interface TransitioningNode extends NodeIssue {
-  readonly nodeName: string;
-}
-
-export interface AcknowledgedViolation {
-  readonly violation: ViolationRecord;
-  readonly reason: string;
-  readonly acknowledgedAt: string;
-  /** Absent if no controller answered at admission. */
-  readonly acknowledgedBy?: string;
-}
+export type NodeIssue = ValueOf<typeof nodeIssue>;
+export type TransitioningNode = ValueOf<typeof transitioningNode>;
+export type AcknowledgedViolation = ValueOf<typeof acknowledgedViolation>;
 
 export const POLICY_PHASES = ['Ready', 'Failed', 'Transitioning'] as const;
 export const NODE_CODES = ['', 'Ready', 'Missing', 'Failed', 'Transitioning'] as const;
 
 const count = wholeNumber({ min: 0 });
 const nodeName = text({ max: 253 });
+/** `since`: when the node entered the code. */
 const issue = { message: text({ max: MAX_MESSAGE_CHARACTERS }), since: timestamp };
 
-const nodeIssue: Check<NodeIssue> = object({ code: oneOf(NODE_CODES) }, issue);
-const transitioningNode: Check<TransitioningNode> = object({ nodeName, code: oneOf(NODE_CODES) }, issue);
-const acknowledgedViolation: Check<AcknowledgedViolation> = object(
+const nodeIssue = object({ code: oneOf(NODE_CODES) }, issue);
+const transitioningNode = object({ nodeName, code: oneOf(NODE_CODES) }, issue);
+const acknowledgedViolation = object(
   {
     violation: violationRecord,
     reason: text({ max: MAX_MESSAGE_CHARACTERS }),
     acknowledgedAt: timestamp,
   },
-  { acknowledgedBy: text({ max: MAX_USER_CHARACTERS }) },
+  {
+    /** Absent if no controller answered at admission. */
+    acknowledgedBy: text({ max: MAX_USER_CHARACTERS }),
+  },
 );
 
-export const workloadPolicyStatus: Check<WorkloadPolicyStatus> = mapped(
+export const workloadPolicyStatus = withDefaults(
   object(
     {},
     {
@@ -84,29 +59,34 @@ export const workloadPolicyStatus: Check<WorkloadPolicyStatus> = mapped(
       successfulNodes: count,
       failedNodes: count,
       transitioningNodes: count,
+      /** By node name; at most 20, the last of which may be the marker `...`. */
       nodesWithIssues: mapOf(nodeName, nodeIssue, { max: MAX_STATUS_NODES }),
+      /** Sorted by node name; at most 20, the last of which may be the marker `...`. */
       nodesTransitioning: list(transitioningNode, { max: MAX_STATUS_NODES }),
+      /** All occurrences ever reported, including those of removed records. */
       violationCount: count,
       activeViolationCount: count,
+      /** Newest first. */
       violations: list(violationRecord, { max: MAX_VIOLATION_RECORDS, key: ({ id }) => String(id) }),
+      /** Newest acknowledgement first. */
       acknowledgedViolations: list(acknowledgedViolation, { max: MAX_VIOLATION_RECORDS }),
       conditions,
+      /** The counted position in each agent's violation log. */
       mergedFrom: mergePositions,
     },
   ),
-  (status) => ({
-    ...status,
-    totalNodes: status.totalNodes ?? 0,
-    successfulNodes: status.successfulNodes ?? 0,
-    failedNodes: status.failedNodes ?? 0,
-    transitioningNodes: status.transitioningNodes ?? 0,
-    nodesWithIssues: status.nodesWithIssues ?? new Map(),
-    nodesTransitioning: status.nodesTransitioning ?? [],
-    violationCount: status.violationCount ?? 0,
-    activeViolationCount: status.activeViolationCount ?? 0,
-    violations: status.violations ?? [],
-    acknowledgedViolations: status.acknowledgedViolations ?? [],
-    conditions: status.conditions ?? [],
-    mergedFrom: status.mergedFrom ?? [],
-  }),
+  {
+    totalNodes: 0,
+    successfulNodes: 0,
+    failedNodes: 0,
+    transitioningNodes: 0,
+    nodesWithIssues: new Map(),
+    nodesTransitioning: [],
+    violationCount: 0,
+    activeViolationCount: 0,
+    violations: [],
+    acknowledgedViolations: [],
+    conditions: [],
+    mergedFrom: [],
+  },
 );

@@ -1,20 +1,23 @@
-import {
-  rulesByContainer,
-  type RulesByContainer,
-  POLICY_MODES,
-  type PolicyMode,
-  containerRules,
-  type ContainerRules,
-} from './container-rules.ts';
+import { rulesByContainer, POLICY_MODES, containerRules } from './container-rules.ts';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from './api-names.ts';
 import { MAX_LABEL_CHARACTERS } from '../schema/kubernetes-name.ts';
 import { checkRuleLimits } from './rule-limits.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
 import type { Parsed } from '../schema/field-error.ts';
-import { flag, mapped, object, oneOf, parseWith, type Check, text } from '../schema/validators.ts';
+import {
+  flag,
+  mapped,
+  object,
+  oneOf,
+  parseWith,
+  type Check,
+  text,
+  type ValueOf,
+  withDefaults,
+} from '../schema/validators.ts';
 import { timestamp } from '../schema/timestamp.ts';
 import { workloadPolicyStatus, type WorkloadPolicyStatus } from './workload-policy-status.ts';
-import { OWNER_KINDS, REFERENCE_KIND, type WorkloadReference } from './workload.ts';
+import { OWNER_KINDS, REFERENCE_KIND } from './workload.ts';
 
 /** The allow-lists for the pods that name this policy. Absent fields have their defaults. */
 export interface WorkloadPolicy {
@@ -23,27 +26,7 @@ export interface WorkloadPolicy {
   readonly status?: WorkloadPolicyStatus;
 }
 
-export interface WorkloadPolicySpec {
-  readonly mode: PolicyMode;
-  /** The rules of containers that `rulesByContainer` does not name. */
-  readonly defaultRules?: ContainerRules;
-  /** The action for such containers if there are no `defaultRules`. */
-  readonly unlistedContainers: UnlistedContainers;
-  /** Until this time (RFC 3339), pods with the mode label are only monitored. */
-  readonly allowPodMonitorUntil?: string;
-  readonly binding: {
-    readonly autoBind: boolean;
-    /** The target of `autoBind`. Absent: the workload that the policy is named after. */
-    readonly workload?: WorkloadReference;
-    /** The policy applies to the containers of its namespace that no other policy restricts. */
-    readonly namespaceDefault?: boolean;
-    /** The policy applies to every pod of its namespace, in addition to the pod's own. */
-    readonly allPods?: boolean;
-  };
-  /** As written. `rulesOf` and `mergedRules` resolve `extendsDefault`. */
-  readonly rulesByContainer: RulesByContainer;
-}
-
+export type WorkloadPolicySpec = ValueOf<typeof specFields>;
 export type UnlistedContainers = (typeof UNLISTED_CONTAINERS)[number];
 
 export const UNLISTED_CONTAINERS = ['allow', 'deny'] as const;
@@ -57,31 +40,39 @@ const workloadKind = text({
   expected: `one of ${OWNER_KINDS.join(', ')}, or KIND.GROUP`,
 });
 
-const specFields: Check<WorkloadPolicySpec> = mapped(
+const binding = object(
+  {},
+  {
+    autoBind: flag,
+    /** The policy applies to the containers of its namespace that no other policy restricts. */
+    namespaceDefault: flag,
+    /** The policy applies to every pod of its namespace, in addition to the pod's own. */
+    allPods: flag,
+    /** The target of `autoBind`. Absent: the workload that the policy is named after. */
+    workload: object({ kind: workloadKind, name: text({ max: 253 }) }, {}),
+  },
+);
+
+const specFields = withDefaults(
   object(
     { mode: oneOf(POLICY_MODES) },
     {
+      /** The action for such containers if there are no `defaultRules`. */
       unlistedContainers: oneOf(UNLISTED_CONTAINERS),
+      /** The rules of containers that `rulesByContainer` does not name. */
       defaultRules: containerRules,
+      /** Until this time (RFC 3339), pods with the mode label are only monitored. */
       allowPodMonitorUntil: timestamp,
-      binding: object(
-        {},
-        {
-          autoBind: flag,
-          namespaceDefault: flag,
-          allPods: flag,
-          workload: object({ kind: workloadKind, name: text({ max: 253 }) }, {}),
-        },
-      ),
+      binding: withDefaults(binding, { autoBind: false }),
+      /** As written. `rulesOf` and `mergedRules` resolve `extendsDefault`. */
       rulesByContainer,
     },
   ),
-  (given) => ({
-    ...given,
-    unlistedContainers: given.unlistedContainers ?? DEFAULT_UNLISTED_CONTAINERS,
-    binding: { autoBind: false, ...given.binding },
-    rulesByContainer: given.rulesByContainer ?? new Map(),
-  }),
+  {
+    unlistedContainers: DEFAULT_UNLISTED_CONTAINERS,
+    binding: { autoBind: false },
+    rulesByContainer: new Map(),
+  },
 );
 
 const spec: Check<WorkloadPolicySpec> = (input, at, findings) => {

@@ -13,7 +13,9 @@ export interface Findings {
 export type Check<T> = (input: unknown, at: PathSegment[], findings: Findings) => T | null;
 
 type Fields = Readonly<Record<string, Check<unknown>>>;
-type ValueOf<C> = C extends Check<infer T> ? T : never;
+
+/** What a check yields. */
+export type ValueOf<C> = C extends Check<infer T> ? (T extends (infer E)[] ? readonly E[] : T) : never;
 
 /** What an object check yields: required fields always, optional ones where the input has them. */
 export type ObjectOf<R extends Fields, O extends Fields> = { readonly [K in keyof R]: ValueOf<R[K]> } & {
@@ -182,6 +184,14 @@ export function object<R extends Fields, O extends Fields>(required: R, optional
     }
     return findings.errors.length === errorsBefore ? (result as ObjectOf<R, O>) : null;
   };
+}
+
+/** Fills in the optional fields that the input lacks. All results share the defaults. */
+export function withDefaults<T extends object, K extends keyof T>(
+  check: Check<T>,
+  defaults: { readonly [F in K]-?: NoInfer<T[F]> },
+): Check<T & Required<Pick<T, K>>> {
+  return mapped(check, (given) => ({ ...given, ...defaults, ...given }));
 }
 
 /** Converts the result of a check. */
