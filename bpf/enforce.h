@@ -56,7 +56,8 @@ static __always_inline __u32 violation(struct exec *exec, struct found *found, s
 
 /*
  * The outcome if a policy lets the exec pass. Otherwise UNDECIDED, and `reason` is that of the violation.
- * `path_reason` is the result of build_path.
+ * `path_reason` is the result of build_path. Without `scratch`, the lookup is a call, which is slower to run
+ * and faster to verify.
  */
 static __always_inline __u32 check_path(struct exec *exec, struct found *found, __u64 policy,
 					struct scratch *scratch, __u32 scratch_id, __u32 path_reason,
@@ -78,7 +79,8 @@ static __always_inline __u32 check_path(struct exec *exec, struct found *found, 
 	if (!policy) {
 		*reason = REASON_NO_POLICY;
 	} else if (!path_reason && !exec->other_namespace) {
-		if (is_allowed_path(scratch, scratch_id, policy) &&
+		if ((scratch ? is_allowed_path(scratch, scratch_id, policy)
+			     : has_entry(scratch_id, policy, 0)) &&
 		    (!has_flag(policy, POLICY_DENIES_DRIFT) || is_unchanged(exec->bprm, found->container) ||
 		     state_of(exec->bprm, found->container) < FILE_CREATED))
 			return OUTCOME_ALLOWED;
@@ -132,14 +134,14 @@ static __always_inline __u32 check_with_path(struct exec *exec, struct found *fo
 			outcome = hide_value(scratch, outcome);
 			binding->policy = hide_value(scratch, binding->policy);
 		}
-		is_first = false;
 
 		__u32 reason = REASON_NONE;
-		__u32 own =
-		    check_path(exec, found, binding->policy, scratch, scratch_id, path_reason, &reason);
+		__u32 own = check_path(exec, found, binding->policy, is_first ? scratch : 0, scratch_id,
+				       path_reason, &reason);
 
+		is_first = false;
 		if (own == UNDECIDED)
-			own = violation(exec, found, binding, scratch_id, reason);
+			own = violation(exec, found, binding, scratch_id, hide_value(scratch, reason));
 		if (own == OUTCOME_DENIED || (outcome != OUTCOME_DENIED && outcome != OUTCOME_MONITORED))
 			outcome = own;
 	}
