@@ -9,7 +9,8 @@ import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { LOGIN } from './registry-server.ts';
 import { useWorkstation } from './workstation.ts';
 
-const BLOCKS = documentBlocks(await readFile(join(REPOSITORY, 'docs/guides/policies-in-ci.md'), 'utf8'));
+const PAGE = await readFile(join(REPOSITORY, 'docs/guides/policies-in-ci.md'), 'utf8');
+const BLOCKS = documentBlocks(PAGE);
 const [DEPLOYMENT = '', GITHUB = '', GITLAB = ''] = BLOCKS.filter(({ language }) => language === 'yaml').map(
   ({ text }) => text,
 );
@@ -65,7 +66,8 @@ it('checks the output of Helm and kustomize', async () => {
   await write('chart/Chart.yaml', 'apiVersion: v2\nname: shop\nversion: 1.0.0');
   await write('chart/templates/deployment.yaml', await readFile(join(home, 'deployment.yaml')));
   await write('kustomization.yaml', 'namespace: shop\nresources: [deployment.yaml, policy.yaml]');
-  const commands = BLOCKS.filter(({ language }) => language === 'sh').flatMap(typedCommands);
+  const section = PAGE.split(/^## /m).find((text) => text.startsWith('Helm and kustomize')) ?? '';
+  const commands = documentBlocks(section).flatMap(typedCommands);
   expect(commands).toHaveLength(2);
   for (const command of commands) expect(await run(command)).toContain('12 passed, 0 failed, 0 warnings');
 });
