@@ -90,7 +90,7 @@ async function readFacts(client: ApiClient, namespace: string | undefined): Prom
       if (isMissingKind(error)) return [];
       throw error;
     });
-    return objects.filter(({ metadata }) => metadata['deletionTimestamp'] === undefined);
+    return objects.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   };
   const [oldPolicies, oldProposals, policies, proposals, pods, ...workloads] = await Promise.all([
     listOld(POLICIES),

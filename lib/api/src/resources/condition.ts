@@ -4,7 +4,6 @@ import { timestamp } from '../schema/timestamp.ts';
 
 /** A Kubernetes metav1.Condition. */
 export type Condition = ValueOf<typeof condition>;
-export type ConditionStatus = Condition['status'];
 
 const condition = object(
   {
