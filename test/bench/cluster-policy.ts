@@ -95,6 +95,16 @@ async function measure(figure: Report, stops: (() => Promise<void>)[]): Promise<
   });
   figure('mode_change_s', changed, 's');
 
+  // A thousand statuses take longer than QUIET_MS to change once more. A controller that never stops fails here.
+  await eventually(
+    'the controller has stopped writing',
+    async () => {
+      const start = await writes(plane);
+      await sleep(3_000);
+      return (await writes(plane)) === start || undefined;
+    },
+    BUDGET_MS,
+  );
   const before = await writes(plane);
   await sleep(IDLE_SECONDS * 1_000);
   figure('idle_writes_per_minute', ((await writes(plane)) - before) * (60 / IDLE_SECONDS), '1/min');
