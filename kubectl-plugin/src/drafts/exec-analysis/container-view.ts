@@ -1,3 +1,4 @@
+import { expandReferences, handlerCommandsOf } from '@runtime-enforcer/api/resources/handler-commands';
 import { type Container, listOf, textOf, textsOf } from '../../base/kube-types.ts';
 import type { Image, ImageReader } from '../../image/image-reader.ts';
 import type { ContainerSource } from './container-source.ts';
@@ -48,7 +49,10 @@ export function createContainerView(
   return {
     ...mountVolumes(image, source, volumeImages, expand),
     variables,
-    commands: new Map([['entrypoint', entrypoint], ...readHandlers(container)]),
+    commands: new Map<string, readonly string[]>([
+      ['entrypoint', entrypoint],
+      ...handlerCommandsOf(container),
+    ]),
   };
 }
 
@@ -58,19 +62,6 @@ export function isOnVolume({ mounts }: ContainerView, path: string): boolean {
 
 function wordsOf(list: Container['command']): readonly string[] {
   return listOf(list).map(String);
-}
-
-/** The kubelet expands nothing in hooks. In probes it uses only `value` of `env`, as it is written. */
-function readHandlers(container: Container): readonly (readonly [string, readonly string[]])[] {
-  const literal = new Map(listOf(container.env).map(({ name, value }) => [textOf(name), textOf(value)]));
-  const probes = (['startupProbe', 'readinessProbe', 'livenessProbe'] as const).map((field) => {
-    const words = wordsOf(container[field]?.exec?.command);
-    return [field, words.map((word) => expandReferences(word, (name) => literal.get(name)))] as const;
-  });
-  const hooks = (['postStart', 'preStop'] as const).map(
-    (field) => [field, wordsOf(container.lifecycle?.[field]?.exec?.command)] as const,
-  );
-  return [...probes, ...hooks].filter(([, words]) => words.length > 0);
 }
 
 /** Values of Secrets stay unknown, so that no output can contain them. */
@@ -94,11 +85,4 @@ function readEnvironment({ container, configMaps }: ContainerSource) {
     );
   }
   return { environment, expand, hasUnknownNames };
-}
-
-/** Kubernetes replaces `$(NAME)` if the pod defines the variable, and `$$` by `$`. */
-function expandReferences(text: string, lookUp: (name: string) => string | undefined): string {
-  return text.replaceAll(/\$\$|\$\(([\w.-]+)\)/g, (whole, name?: string) =>
-    name === undefined ? '$' : (lookUp(name) ?? whole),
-  );
 }

@@ -1,0 +1,59 @@
+import { isObject } from '../schema/validators.ts';
+
+const PROBES = ['startupProbe', 'readinessProbe', 'livenessProbe'] as const;
+const HOOKS = ['postStart', 'preStop'] as const;
+/** Linux starts no program with a longer argument. Repeated references could otherwise exhaust the memory. */
+const MAX_EXPANDED_CHARACTERS = 131_072;
+
+/** The field of a container, or of its `lifecycle`, that has a probe or hook. */
+export type HandlerName = (typeof PROBES)[number] | (typeof HOOKS)[number];
+
+/**
+ * The arguments with which the kubelet starts the exec probes and hooks of an untrusted container. It expands nothing
+ * in hooks. In probes it uses only `value` of `env`, as it is written.
+ */
+export function handlerCommandsOf(container: unknown): ReadonlyMap<HandlerName, readonly string[]> {
+  const values = new Map(
+    itemsOf(fieldOf(container, 'env')).map((each) => [
+      textOf(fieldOf(each, 'name')),
+      textOf(fieldOf(each, 'value')),
+    ]),
+  );
+  let left = MAX_EXPANDED_CHARACTERS;
+  const lookUp = (name: string) =>
+    (left -= values.get(name)?.length ?? 0) < 0 ? undefined : values.get(name);
+  const commands = [
+    ...PROBES.map((name) => {
+      const words = wordsOf(fieldOf(container, name));
+      return [name, words.map((word) => expandReferences(word, lookUp))] as const;
+    }),
+    ...HOOKS.map((name) => [name, wordsOf(fieldOf(fieldOf(container, 'lifecycle'), name))] as const),
+  ];
+  return new Map<HandlerName, readonly string[]>(commands.filter(([, words]) => words.length > 0));
+}
+
+/** Kubernetes replaces `$(NAME)` if the pod defines the variable, and `$$` by `$`. */
+export function expandReferences(text: string, lookUp: (name: string) => string | undefined): string {
+  return text.replaceAll(/\$\$|\$\(([\w.-]+)\)/g, (whole, name?: string) =>
+    name === undefined ? '$' : (lookUp(name) ?? whole),
+  );
+}
+
+function wordsOf(handler: unknown): readonly string[] {
+  return itemsOf(fieldOf(fieldOf(handler, 'exec'), 'command')).map(textOf);
+}
+
+function fieldOf(json: unknown, name: string): unknown {
+  return isObject(json) ? json[name] : undefined;
+}
+
+function itemsOf(json: unknown): readonly unknown[] {
+  return Array.isArray(json) ? json.filter((item) => item !== null) : [];
+}
+
+/** YAML reads an unquoted `true` or `5` as another type. */
+function textOf(json: unknown): string {
+  return typeof json === 'string' || typeof json === 'number' || typeof json === 'boolean'
+    ? String(json)
+    : '';
+}
