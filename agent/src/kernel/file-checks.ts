@@ -17,6 +17,9 @@ const HOOKS_BY_CHECK: Readonly<Record<FlagSetting, readonly FileHook[]>> = {
   denied: ['interpreter'],
   drift: ['interpreter', 'open'],
   imageFiles: [],
+  allowedInScripts: [],
+  unlistedCommands: [],
+  violationArguments: [],
   libraries: ['mmap', 'mprotect'],
   memoryFiles: ['mmap', 'mprotect'],
 };

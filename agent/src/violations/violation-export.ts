@@ -13,6 +13,7 @@ const VIOLATION_EVENT = 'policy_violation';
  */
 export function toViolationEvent(violation: NodeViolation, occurrences: number): ExportedEvent {
   const { podUid, pid, uid, parentName, image, overflow } = violation;
+  const { arguments: _, ...facts } = toExecFacts(violation);
   return {
     name: VIOLATION_EVENT,
     severity: 'WARN',
@@ -24,7 +25,7 @@ export function toViolationEvent(violation: NodeViolation, occurrences: number):
       ...(parentName !== undefined && { 'process.parent.name': parentName }),
       'container.id': violation.containerId,
       ...(image !== undefined && { 'container.image.name': image }),
-      ...toExecFacts(violation),
+      ...facts,
       ...(overflow === true && { overflow }),
       count: occurrences,
     },

@@ -3,6 +3,7 @@ import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { describeRemedy, findAdvice, findRemedy } from '@runtime-enforcer/api/policy/remedy';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { SWITCH_NAMES, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -116,7 +117,8 @@ export function remedyCommand(
   const options = LISTING_OPTIONS.get(Object.keys(settings).join());
   const operands = entries.flatMap(([name, value]): readonly string[] => {
     if (typeof value === 'string') return [`${name}=${value}`];
-    return options === undefined ? value.map((entry) => `${name}+=${entry}`) : value;
+    const texts = value.map((entry) => (typeof entry === 'string' ? entry : formatCommand(entry)));
+    return options === undefined ? texts.map((entry) => `${name}+=${entry}`) : texts;
   });
   const words = [
     'policy',

@@ -307,7 +307,8 @@ function violationToWire(reported: ReportedViolation): WireViolationRecord {
     containerId: wireText(reported.containerId ?? ''),
     image: wireText(reported.image ?? ''),
     overflow: reported.overflow ?? false,
-    ...(toExecFacts(reported) satisfies Pick<WireViolationRecord, keyof ExecFacts>),
+    arguments: [],
+    ...(toExecFacts(reported) satisfies Partial<Pick<WireViolationRecord, keyof ExecFacts>>),
   };
 }
 

@@ -52,6 +52,9 @@ export const PolicyFlag = Object.freeze({
   POLICY_DENIES_MEMORY_FILES: 128,
   POLICY_HAS_DENIED: 256,
   POLICY_ALLOWS_READ_ONLY_VOLUMES: 512,
+  POLICY_HAS_RESTRICTED_PROGRAMS: 1024,
+  POLICY_DENIES_UNLISTED_COMMANDS: 2048,
+  POLICY_RECORDS_ARGUMENTS: 4096,
 } as const);
 export type PolicyFlag = (typeof PolicyFlag)[keyof typeof PolicyFlag];
 

@@ -61,6 +61,65 @@ properties:
     items:
       type: string
       maxLength: 960
+  allowedInScripts:
+    type: array
+    description: >-
+      Paths and patterns of at most 240 bytes that start only as the container's first program, from another
+      program of this list, or with a command of allowedCommands. This overrides allowed, allowedPatterns and
+      imageFiles.
+    maxItems: 1000
+    x-kubernetes-list-type: set
+    items:
+      type: string
+      maxLength: 960
+  allowedCommands:
+    type: array
+    description: >-
+      Commands that may start a program of allowedInScripts, or any allowed program although unlistedCommands is
+      Deny. A command does not allow a path.
+    maxItems: 100
+    x-kubernetes-list-type: atomic
+    items:
+      type: object
+      required:
+        - command
+      properties:
+        command:
+          type: array
+          description: >-
+            The program and its arguments as in the pod's spec, compared byte for byte. At most 1,023 bytes, with
+            one more for each argument; 506 before Linux 5.11.
+          minItems: 1
+          maxItems: 32
+          x-kubernetes-list-type: atomic
+          items:
+            type: string
+            maxLength: 1023
+        startedBy:
+          type: string
+          description: >-
+            Runtime stands for probes, hooks and kubectl exec. Anyone adds the programs of the container. Missing
+            means Runtime.
+          enum:
+            - Runtime
+            - Anyone
+        moreArguments:
+          type: boolean
+          description: Whether further arguments may follow. Such a command has at most 4 arguments.
+  unlistedCommands:
+    type: string
+    description: >-
+      Deny lets probes, hooks and kubectl exec start only the commands of allowedCommands. Missing means Allow.
+    enum:
+      - Allow
+      - Deny
+  violationArguments:
+    type: string
+    description: >-
+      Record adds the arguments of an exec to its violation. They can hold secrets. Missing means Omit.
+    enum:
+      - Omit
+      - Record
   readOnlyVolumes:
     type: string
     description: >-
@@ -222,6 +281,30 @@ properties:
       - NoPolicy
       - Changed
       - Denied
+      - Caller
+      - Command
+  caller:
+    type: string
+    description: >-
+      The path of the program that made the call. FirstProgram and Runtime stand for the container runtime, when it
+      starts the container and when it runs a probe, a hook or kubectl exec.
+    maxLength: 16396
+  callerChanged:
+    type: boolean
+    description: The file of the caller was changed in the container, so allowedInScripts did not count for it.
+  arguments:
+    type: array
+    description: >-
+      The program's name and arguments in the latest occurrence, escaped like a path, if violationArguments is
+      Record. The workload controls these values.
+    maxItems: 32
+    x-kubernetes-list-type: atomic
+    items:
+      type: string
+      maxLength: 4092
+  argumentsTruncated:
+    type: boolean
+    description: The exec had more arguments, or the last one was longer.
   readOnlyVolume:
     type: boolean
     description: >-

@@ -38,6 +38,30 @@ export const FIELD_VERSIONS = {
     {
       kind: 'WorkloadPolicy',
       plural: 'workloadpolicies',
+      path: 'spec.rulesByContainer.*.executables.allowedInScripts',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
+      path: 'spec.rulesByContainer.*.executables.allowedCommands',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
+      path: 'spec.rulesByContainer.*.executables.unlistedCommands',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
+      path: 'spec.rulesByContainer.*.executables.violationArguments',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
       path: 'spec.rulesByContainer.*.executables.readOnlyVolumes',
       since: '0.2.0',
     },
@@ -93,6 +117,30 @@ export const FIELD_VERSIONS = {
     {
       kind: 'WorkloadPolicy',
       plural: 'workloadpolicies',
+      path: 'spec.defaultRules.executables.allowedInScripts',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
+      path: 'spec.defaultRules.executables.allowedCommands',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
+      path: 'spec.defaultRules.executables.unlistedCommands',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
+      path: 'spec.defaultRules.executables.violationArguments',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
       path: 'spec.defaultRules.executables.readOnlyVolumes',
       since: '0.2.0',
     },
@@ -112,6 +160,30 @@ export const FIELD_VERSIONS = {
       kind: 'WorkloadPolicyProposal',
       plural: 'workloadpolicyproposals',
       path: 'spec.rulesByContainer.*.executables.denied',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicyProposal',
+      plural: 'workloadpolicyproposals',
+      path: 'spec.rulesByContainer.*.executables.allowedInScripts',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicyProposal',
+      plural: 'workloadpolicyproposals',
+      path: 'spec.rulesByContainer.*.executables.allowedCommands',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicyProposal',
+      plural: 'workloadpolicyproposals',
+      path: 'spec.rulesByContainer.*.executables.unlistedCommands',
+      since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicyProposal',
+      plural: 'workloadpolicyproposals',
+      path: 'spec.rulesByContainer.*.executables.violationArguments',
       since: '0.2.0',
     },
     {

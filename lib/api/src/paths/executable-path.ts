@@ -204,7 +204,6 @@ function decode(text: string): Uint8Array | Refusal {
       bytes.push(0x5c);
     } else if (token.startsWith('\\')) {
       const byte = Number.parseInt(token.slice(2), 16);
-      if (byte === 0) return { message: 'the path holds a NUL byte' };
       if (byte >= 0x20 && byte < 0x7f) {
         const character = String.fromCharCode(byte);
         return {

@@ -66,8 +66,10 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
   // Where nothing is denied any more, only what is not even reported is a further loss.
   const isOpened = (forbids: (settings: Settings | undefined) => boolean): boolean =>
     isLost(forbids) && (losses.length === 0 || strength(after, forbids) === 0);
-  const switches = SWITCH_NAMES.filter((name) =>
-    isOpened((settings) => isEnabled(settings, name) === (SWITCHES[name].effect === 'restricts')),
+  const switches = SWITCH_NAMES.filter(
+    (name) =>
+      SWITCHES[name].effect !== 'reports' &&
+      isOpened((settings) => isEnabled(settings, name) === (SWITCHES[name].effect === 'restricts')),
   );
   const deniedSets = new Map(
     [...before, ...after].map(({ settings }) => [settings, new Set(entriesOf(settings, 'denied'))]),

@@ -151,9 +151,10 @@ describe('decide', () => {
   });
 
   it('consults every setting of the table', () => {
-    const strict = policyOf(rules([], { drift: 'Deny', denied: ['/b'] }));
+    const strict = policyOf(rules([], { drift: 'Deny', denied: ['/b'], unlistedCommands: 'Deny' }));
     const places: Partial<ExecAttempt>[] = [
       {},
+      { caller: 'Runtime' },
       { kind: 'memfd' },
       { mountNamespace: 'other' },
       { foreignRoot: true },
@@ -164,7 +165,8 @@ describe('decide', () => {
       for (const fileState of FILE_STATES)
         for (const loadedAs of FILE_USES)
           decide(strict, attempt('/a', { ...place, fileState, loadedAs }), undefined, steps);
-    expect(steps.map(({ setting }) => setting).sort()).toEqual(Object.keys(SETTINGS).sort());
+    const deciding = Object.entries(SETTINGS).filter(([, { effect }]) => effect !== 'reports');
+    expect(steps.map(({ setting }) => setting).sort()).toEqual(deciding.map(([name]) => name).sort());
   });
 
   it('allows exactly the paths of the list', () => {

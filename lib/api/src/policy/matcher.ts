@@ -1,12 +1,16 @@
 import { containerMode, rulesOf } from './binding.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
+import { commandBytes, type AllowedCommand } from '../resources/allowed-command.ts';
+import { FIRST_PROGRAM, RUNTIME, type ExecCaller } from '../resources/exec-origin.ts';
 import {
   entriesOf,
+  hasConditions,
   isEnabled,
   isPattern,
   type ListEntry,
   type ListName,
   type SettingName,
+  type Settings,
   type SwitchName,
 } from '../resources/rule-settings.ts';
 import { isListed, lookedUpInVolume } from '../paths/dated-directory.ts';
@@ -14,6 +18,7 @@ import {
   executablePathBytes,
   executablePathFromBytes,
   MAX_PATH_BYTES,
+  parseExecutablePath,
   type ExecutableKind,
   type ExecutablePath,
 } from '../paths/executable-path.ts';
@@ -22,8 +27,18 @@ import { findPattern } from '../paths/path-pattern.ts';
 import type { ViolationAction, ViolationReason } from '../resources/violation.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
+/** Who starts a program, and how. Only conditions depend on it. */
+export interface CallFacts {
+  /** Absent: a program that is not restricted. */
+  readonly caller?: ExecCaller | undefined;
+  /** The caller's file was changed or created in the container. */
+  readonly callerChanged?: boolean | undefined;
+  /** The argument vector. Absent: one that fits no entry of `allowedCommands`. */
+  readonly command?: readonly string[] | undefined;
+}
+
 /** An exec in a container that is bound to a policy. By default, a regular file is an unchanged program of the image. */
-export interface ExecAttempt extends FileFacts {
+export interface ExecAttempt extends FileFacts, CallFacts {
   readonly container: string;
   /** As the kernel resolves it; empty when it could not. */
   readonly path: Uint8Array;
@@ -76,7 +91,7 @@ export function decide(
 ): Decision {
   const rules = rulesOf(policy, attempt.container)?.executables;
   if (rules === undefined && policy.unlistedContainers === 'allow') return { outcome: 'unrestricted' };
-  const result = match(createReader(rules, attempt, steps), attempt, maxPathBytes);
+  const result = match(createReader(rules, attempt, steps, maxPathBytes), attempt, maxPathBytes);
   if (result === 'allowed' || result === 'unchecked') return { outcome: result };
   const action = attempt.loadedAs === 'Script' ? 'monitor' : containerMode(policy, attempt.container);
   const reason = rules === undefined && result === 'Unlisted' ? 'UnlistedContainer' : result;
@@ -87,7 +102,15 @@ export function decide(
 export function toAttempt(
   container: string,
   path: ExecutablePath | undefined,
-  { mountNamespace = 'own', foreignRoot = false, kind = 'file', ...facts }: AttemptFacts = {},
+  {
+    mountNamespace = 'own',
+    foreignRoot = false,
+    kind = 'file',
+    caller,
+    callerChanged,
+    command,
+    ...facts
+  }: AttemptFacts = {},
 ): ExecAttempt {
   const bytes = path === undefined ? new Uint8Array() : executablePathBytes(lookedUpInVolume(path).path);
   return {
@@ -98,6 +121,9 @@ export function toAttempt(
     ...toFileFacts(facts),
     mountNamespace,
     foreignRoot,
+    caller,
+    callerChanged,
+    command,
   };
 }
 
@@ -124,12 +150,16 @@ interface Reader {
   isOn(setting: SwitchName): boolean;
   has(setting: ListName): boolean;
   lists(setting: ListName): boolean;
+  hasConditions(): boolean;
+  isCallerRestricted(): boolean;
+  listsCommand(): boolean;
 }
 
 function createReader(
   rules: ExecutableRules | undefined,
   attempt: ExecAttempt,
   steps: MatcherStep[],
+  maxPathBytes: number,
 ): Reader {
   const take = (step: MatcherStep): boolean => {
     if (!steps.some(({ setting }) => setting === step.setting)) steps.push(step);
@@ -143,11 +173,39 @@ function createReader(
       const isMatch = entry !== undefined && setting !== 'allowed' && isPattern(entry);
       return take({ setting, holds: entry !== undefined, ...(isMatch && { pattern: entry }) });
     },
+    hasConditions: () => hasConditions(rules),
+    isCallerRestricted: () => isRestrictedCaller(rules, attempt),
+    listsCommand: () =>
+      take({
+        setting: 'allowedCommands',
+        holds: (rules?.allowedCommands ?? []).some(
+          // An entry has two more bytes, and lies in the tables of the paths.
+          (entry) => fitsCommand(entry, attempt) && commandBytes(entry.command) + 2 <= maxPathBytes,
+        ),
+      }),
   };
 }
 
+/** Whether the caller is a program of `allowedInScripts`, which may start the others. */
+function isRestrictedCaller(
+  rules: Settings | undefined,
+  { caller = '', callerChanged = false }: CallFacts,
+): boolean {
+  const path = parseExecutablePath(caller);
+  if (!path.ok || (callerChanged && isEnabled(rules, 'drift'))) return false;
+  return findEntry(rules, 'allowedInScripts', toAttempt('', path.value)) !== undefined;
+}
+
+function fitsCommand(entry: AllowedCommand, { caller, command = [] }: CallFacts): boolean {
+  return (
+    (caller === RUNTIME || entry.startedBy === 'Anyone') &&
+    (entry.moreArguments === true || command.length === entry.command.length) &&
+    entry.command.every((argument, index) => argument === command[index])
+  );
+}
+
 function findEntry(
-  rules: ExecutableRules | undefined,
+  rules: Settings | undefined,
   setting: ListName,
   { path, shortened = false }: ExecAttempt,
 ): ListEntry | undefined {
@@ -171,19 +229,35 @@ function match(
   const mayBeDenied =
     rules.has('denied') && kind !== 'memfd' && (loadedAs === 'Program' || loadedAs === 'Interpreter');
   if (mayBeDenied && pathProblem === undefined && rules.lists('denied')) return 'Denied';
+  const isConditional = loadedAs === 'Program' && rules.hasConditions();
   // Without its path, a file could be a denied one.
   if (!mayBeDenied || pathProblem === undefined) {
     if (mountNamespace === 'other' && rules.isOn('otherMountNamespaces')) return 'unchecked';
     if (foreignRoot && rules.isOn('foreignRoot')) return 'unchecked';
-    if (isExempt(rules, attempt)) return 'allowed';
+    if (!isConditional && isExempt(rules, attempt)) return 'allowed';
   }
   if (mountNamespace === 'other') return 'OtherMountNamespace';
   if (kind !== 'file') return REASON_BY_KIND[kind];
   if (foreignRoot) return 'ForeignMount';
   if (pathProblem !== undefined) return pathProblem;
+  if (isConditional) {
+    const objection = findObjection(rules, attempt);
+    if (objection !== undefined) return objection;
+    if (isExempt(rules, attempt)) return 'allowed';
+  }
   if (isChanged(fileState) && (loadedAs === 'Library' || rules.isOn('drift'))) return 'Changed';
-  if (rules.lists('allowed') || rules.lists('allowedPatterns')) return 'allowed';
+  if (rules.lists('allowed') || rules.lists('allowedPatterns') || rules.lists('allowedInScripts'))
+    return 'allowed';
   return isChanged(fileState) && rules.isOn('imageFiles') ? 'Changed' : 'Unlisted';
+}
+
+/** The condition that is against the exec, if any. */
+function findObjection(rules: Reader, { caller }: CallFacts): 'Caller' | 'Command' | undefined {
+  const isRestricted = rules.lists('allowedInScripts');
+  if (caller === FIRST_PROGRAM) return undefined;
+  if (caller === RUNTIME)
+    return (isRestricted || rules.isOn('unlistedCommands')) && !rules.listsCommand() ? 'Command' : undefined;
+  return isRestricted && !rules.isCallerRestricted() && !rules.listsCommand() ? 'Caller' : undefined;
 }
 
 /** Whether the file may run without being on the allow-list. */

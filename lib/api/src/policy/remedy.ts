@@ -1,5 +1,6 @@
 import { generatedPattern } from '../paths/generated-name.ts';
 import { findPattern, type PathPattern } from '../paths/path-pattern.ts';
+import { formatCommand } from '../resources/allowed-command.ts';
 import { extendRules, withExecutables } from '../resources/container-rules.ts';
 import { isChanged } from '../resources/file-state.ts';
 import {
@@ -122,7 +123,13 @@ function findDenied(settings: Settings | undefined, exec: RecordedExec): string 
 /** What a change sets, such as `allowedLibraries: /tmp/jna*.tmp`. */
 function formatSettings(settings: Settings): string {
   return Object.entries(settings)
-    .map(([name, value]) => `${name}: ${[value].flat().join(', ')}`)
+    .map(
+      ([name, value]) =>
+        `${name}: ${[value]
+          .flat()
+          .map((each) => (typeof each === 'string' ? each : formatCommand(each)))
+          .join(', ')}`,
+    )
     .join(', ');
 }
 
@@ -130,7 +137,7 @@ function formatSettings(settings: Settings): string {
 export function describeOpenings(settings: Settings): string[] {
   const libraries = settings.allowedLibraries?.filter((entry) => entry.includes('*')) ?? [];
   const weakened = SWITCH_NAMES.filter(
-    (name) => settings[name] === SWITCHES[name][SWITCHES[name].effect === 'permits' ? 'on' : 'off'],
+    (name) => settings[name] === SWITCHES[name][SWITCHES[name].effect === 'restricts' ? 'off' : 'on'],
   );
   return [
     ...(settings.allowedPatterns ?? []).map((pattern) => `any file that matches ${pattern} may run`),

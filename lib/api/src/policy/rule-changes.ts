@@ -178,12 +178,14 @@ export function denyEntries(
         changed.push(name === 'foreignRoot' ? HOST_FILES : `${name}: ${value}`);
         return [];
       }
+      if (name === 'allowedCommands') return [[name, value]];
       const list = name as ListName;
       const toKey = (each: ListEntry) =>
         list === 'allowed' ? lookedUpInVolume(each as ExecutablePath).path : each;
       const keys = new Set(entriesOf(unwanted, list).map(toKey));
-      const { removed = [], left = [] } = Object.groupBy<string, ListEntry>(value, (each) =>
-        keys.has(toKey(each)) ? 'removed' : 'left',
+      const { removed = [], left = [] } = Object.groupBy<string, ListEntry>(
+        entriesOf(executables, list),
+        (each) => (keys.has(toKey(each)) ? 'removed' : 'left'),
       );
       changed.push(...removed.map((each) => describeEntry(list, each)));
       // Unused fields are removed, because earlier agents reject them.

@@ -2,6 +2,12 @@
 
 export const MAX_CONTAINERS = 64;
 export const MAX_PATHS_PER_CONTAINER = 1000;
+export const MAX_COMMANDS_PER_CONTAINER = 100;
+/** Arguments of a command or a violation, including the program, and of a command with `moreArguments`. */
+export const MAX_COMMAND_ARGUMENTS = 32;
+export const MAX_PREFIX_ARGUMENTS = 4;
+/** Their size, each with its NUL. */
+export const MAX_COMMAND_BYTES = 1023;
 /** The lists of all entries that extend `defaultRules`, each with its copy: what one object could hold written out. */
 export const MAX_MERGED_CHARACTERS = 1536 * 1024;
 /** Paths that learning collects in one proposal, all containers together. */

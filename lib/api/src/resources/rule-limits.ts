@@ -2,7 +2,8 @@ import { findExcessShape } from '../paths/path-pattern.ts';
 import type { PathSegment } from '../schema/field-error.ts';
 import { report, type Findings } from '../schema/validators.ts';
 import { extendRules, type ContainerRules, type RulesByContainer } from './container-rules.ts';
-import { MAX_MERGED_CHARACTERS, MAX_PATHS_PER_CONTAINER } from './limits.ts';
+import { commandBytes } from './allowed-command.ts';
+import { MAX_COMMANDS_PER_CONTAINER, MAX_MERGED_CHARACTERS, MAX_PATHS_PER_CONTAINER } from './limits.ts';
 import { describeExcessShape, entriesOf, LIST_NAMES, toListEntries } from './rule-settings.ts';
 
 /** Reports the first limit that is exceeded only by several lists together, or after an entry extends `defaultRules`. */
@@ -30,6 +31,14 @@ export function checkRuleLimits(
         });
       }
     }
+    const commands = entry.extendsDefault === true ? (rules.executables.allowedCommands ?? []) : [];
+    characters += commands.reduce((sum, { command }) => sum + commandBytes(command), 0);
+    if (commands.length > MAX_COMMANDS_PER_CONTAINER) {
+      return void report(findings, [...place, 'allowedCommands'], {
+        message: `with those of defaultRules, the list has ${commands.length} entries`,
+        expected: `at most ${MAX_COMMANDS_PER_CONTAINER}`,
+      });
+    }
     if (characters > MAX_MERGED_CHARACTERS) {
       return void report(findings, place, {
         message: 'the entries that extend defaultRules are too large with their copies of it',
@@ -37,16 +46,19 @@ export function checkRuleLimits(
         remedy: 'shorten defaultRules',
       });
     }
-    const excess =
-      rules !== entry || entry.executables.denied !== undefined ? shapeProblem(rules) : undefined;
+    const excess = rules !== entry || hasRestrictingList(entry) ? shapeProblem(rules) : undefined;
     if (excess !== undefined) return void report(findings, place, excess);
   }
+}
+
+function hasRestrictingList({ executables }: ContainerRules): boolean {
+  return executables.denied !== undefined || executables.allowedInScripts !== undefined;
 }
 
 /** The kernel knows a directory by its length and last bytes, so the patterns of different lists can share one. */
 function shapeProblem({ executables }: ContainerRules) {
   const lists = LIST_NAMES.map((name) => toListEntries({ [name]: executables[name] }).patterns);
-  const groups = executables.denied === undefined ? lists : [lists.flat()];
+  const groups = hasRestrictingList({ executables }) ? [lists.flat()] : lists;
   const excess = groups.map((patterns) => findExcessShape(patterns)).find((each) => each !== undefined);
   return excess && describeExcessShape(excess.slice(excess.indexOf('/')));
 }

@@ -7,7 +7,8 @@ import {
 } from '../paths/path-pattern.ts';
 import { fieldError, quote, type Parsed, type PathSegment } from '../schema/field-error.ts';
 import { list, mapped, oneOf, report, type Check } from '../schema/validators.ts';
-import { MAX_PATHS_PER_CONTAINER } from './limits.ts';
+import { allowedCommand, toCommandEntries, uniqueCommands } from './allowed-command.ts';
+import { MAX_COMMANDS_PER_CONTAINER, MAX_PATHS_PER_CONTAINER } from './limits.ts';
 
 /** Below every limit of a pattern, with room for the mark of the entry in the BPF maps. */
 const MAX_MARKED_BYTES = 240;
@@ -18,8 +19,8 @@ export const executablePath: Check<ExecutablePath> = pathText(parseExecutablePat
 
 interface Setting {
   readonly check: Check<unknown>;
-  /** Whether switching it on, or adding an entry, lets more or less run. */
-  readonly effect: 'permits' | 'restricts';
+  /** Whether switching it on, or adding an entry, lets more or less run, or only adds to reports. */
+  readonly effect: 'permits' | 'restricts' | 'reports';
   /** The `policy_flag` of bpf/abi.h that is set while it is on, or has entries. Such settings are in the digest. */
   readonly flag?: `POLICY_${string}`;
   /** Its step in `explain`. `PATH` stands for the file. */
@@ -68,6 +69,13 @@ export const LISTS = {
     flag: 'POLICY_HAS_DENIED',
     effect: 'restricts',
     question: 'Is PATH in the list denied?',
+  },
+  allowedInScripts: {
+    check: withinShapeLimit(pathSet(pathText(parseMarkedEntry))),
+    mark: 'S',
+    flag: 'POLICY_HAS_RESTRICTED_PROGRAMS',
+    effect: 'restricts',
+    question: 'Is PATH in allowedInScripts?',
   },
 } as const satisfies Record<string, ListSetting>;
 
@@ -128,9 +136,29 @@ export const SWITCHES = {
     question: 'Do files on read-only volumes count as files of the image?',
     opens: 'files on read-only volumes count as files of the image',
   },
+  unlistedCommands: {
+    ...values('Allow', 'Deny'),
+    flag: 'POLICY_DENIES_UNLISTED_COMMANDS',
+    effect: 'restricts',
+    question: 'May the runtime start only listed commands?',
+    opens: 'kubectl exec may start every allowed program, with any arguments',
+  },
+  violationArguments: {
+    ...values('Omit', 'Record'),
+    flag: 'POLICY_RECORDS_ARGUMENTS',
+    effect: 'reports',
+    question: 'Are the arguments of violations recorded?',
+    opens: 'everybody who can read violations sees their arguments, which can hold secrets',
+  },
 } as const satisfies Record<string, SwitchSetting>;
 
-export const SETTINGS = { ...LISTS, ...SWITCHES };
+const allowedCommands = {
+  check: mapped(list(allowedCommand, { max: MAX_COMMANDS_PER_CONTAINER }), uniqueCommands),
+  effect: 'permits',
+  question: 'Is the command in allowedCommands for this caller?',
+} as const satisfies Setting;
+
+export const SETTINGS = { ...LISTS, allowedCommands, ...SWITCHES };
 
 export type ListName = keyof typeof LISTS;
 export type SwitchName = keyof typeof SWITCHES;
@@ -177,10 +205,18 @@ export function joinSettings(settings: Settings, added: Settings): Settings {
   const lists = LIST_NAMES.filter((name) => added[name] !== undefined).map(
     (name) => [name, [...new Set([...entriesOf(settings, name), ...entriesOf(added, name)])]] as const,
   );
-  return { ...settings, ...added, ...Object.fromEntries(lists) };
+  const commands = added.allowedCommands && {
+    allowedCommands: uniqueCommands([...(settings.allowedCommands ?? []), ...added.allowedCommands]),
+  };
+  return { ...settings, ...added, ...Object.fromEntries(lists), ...commands };
 }
 
-/** All lists as the kernel stores them. */
+/** Whether an exec's caller can decide about it. Commands alone only lift conditions. */
+export function hasConditions(settings: Settings | undefined): boolean {
+  return isEnabled(settings, 'allowedInScripts') || isEnabled(settings, 'unlistedCommands');
+}
+
+/** All lists as the kernel stores them. Commands are among the paths. */
 export function toListEntries(settings: Settings): { paths: ExecutablePath[]; patterns: PathPattern[] } {
   const entries = { paths: [...(settings.allowed ?? [])], patterns: [...(settings.allowedPatterns ?? [])] };
   for (const name of LIST_NAMES) {
@@ -190,6 +226,7 @@ export function toListEntries(settings: Settings): { paths: ExecutablePath[]; pa
       else entries.paths.push(withMark(mark, entry));
     }
   }
+  entries.paths.push(...((settings.allowedCommands ?? []).flatMap(toCommandEntries) as ExecutablePath[]));
   return entries;
 }
 

@@ -1,7 +1,12 @@
 import { MAX_PATH_TEXT_CHARACTERS } from '../paths/executable-path.ts';
 import { EXEC_ORIGINS } from './exec-origin.ts';
 import { FILE_FACT_FIELDS } from './file-state.ts';
-import { MAX_MATCHED_USERS, MAX_USER_CHARACTERS } from './limits.ts';
+import {
+  MAX_COMMAND_ARGUMENTS,
+  MAX_COMMAND_BYTES,
+  MAX_MATCHED_USERS,
+  MAX_USER_CHARACTERS,
+} from './limits.ts';
 import {
   list,
   mapped,
@@ -20,7 +25,7 @@ import { earlier, later, timestamp } from '../schema/timestamp.ts';
 /** The policy's mode at the time of the violation. */
 export type ViolationAction = (typeof VIOLATION_ACTIONS)[number];
 
-/** Why an exec was a violation. All but the first two mean that no list could have allowed it. */
+/** Why an exec was a violation. Only the first two are lifted by listing the path in `allowed`. */
 export type ViolationReason = (typeof VIOLATION_REASONS)[number];
 
 export const VIOLATION_ACTIONS = ['monitor', 'protect'] as const;
@@ -37,6 +42,8 @@ export const VIOLATION_REASONS = [
   'NoPolicy',
   'Changed',
   'Denied',
+  'Caller',
+  'Command',
 ] as const;
 
 /** Repeats of one violation in a policy's status. Optional fields describe the latest occurrence. */
@@ -116,6 +123,14 @@ const facts = {
   foreignRoot: flag,
   ...FILE_FACT_FIELDS,
   origin: oneOf(EXEC_ORIGINS),
+  /** An `ExecCaller`. Absent if the kernel could not name it. */
+  caller: text({ max: MAX_DISPLAY_CHARACTERS }),
+  /** The caller's file is in `allowedInScripts`, but was changed in the container, and `drift` is `Deny`. */
+  callerChanged: flag,
+  /** The argument vector, each argument escaped like a path. Only with `violationArguments: Record`. */
+  arguments: list(text({ max: 4 * MAX_COMMAND_BYTES }), { max: MAX_COMMAND_ARGUMENTS }),
+  /** The exec had more arguments, or the last one was longer. */
+  argumentsTruncated: flag,
 };
 const FACTS = Object.entries<Check<unknown>>(facts);
 
@@ -127,7 +142,8 @@ export function toExecFacts(source: object): ExecFacts {
   const known: Record<string, unknown> = {};
   for (const [fact, check] of FACTS) {
     const value: unknown = Reflect.get(source, fact);
-    if (Boolean(value) && parseWith(check, value).ok) known[fact] = value;
+    const isSet = Array.isArray(value) ? value.length > 0 : Boolean(value);
+    if (isSet && parseWith(check, value).ok) known[fact] = value;
   }
   return known;
 }

@@ -293,6 +293,21 @@ export const descriptor = {
                       "oneof": [
                         "readOnlyVolume"
                       ]
+                    },
+                    "_caller": {
+                      "oneof": [
+                        "caller"
+                      ]
+                    },
+                    "_callerChanged": {
+                      "oneof": [
+                        "callerChanged"
+                      ]
+                    },
+                    "_argumentsTruncated": {
+                      "oneof": [
+                        "argumentsTruncated"
+                      ]
                     }
                   },
                   "fields": {
@@ -419,6 +434,34 @@ export const descriptor = {
                       "type": "bool",
                       "id": 23,
                       "protoName": "read_only_volume",
+                      "options": {
+                        "proto3_optional": true
+                      }
+                    },
+                    "caller": {
+                      "type": "string",
+                      "id": 24,
+                      "options": {
+                        "proto3_optional": true
+                      }
+                    },
+                    "callerChanged": {
+                      "type": "bool",
+                      "id": 25,
+                      "protoName": "caller_changed",
+                      "options": {
+                        "proto3_optional": true
+                      }
+                    },
+                    "arguments": {
+                      "rule": "repeated",
+                      "type": "string",
+                      "id": 26
+                    },
+                    "argumentsTruncated": {
+                      "type": "bool",
+                      "id": 27,
+                      "protoName": "arguments_truncated",
                       "options": {
                         "proto3_optional": true
                       }

@@ -90,6 +90,10 @@ export interface WireViolationRecord {
   readonly fileState?: string;
   readonly loadedAs?: string;
   readonly readOnlyVolume?: boolean;
+  readonly caller?: string;
+  readonly callerChanged?: boolean;
+  readonly arguments: readonly string[];
+  readonly argumentsTruncated?: boolean;
 }
 
 export interface WireObservationPage {
