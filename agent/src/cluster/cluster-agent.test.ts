@@ -7,6 +7,7 @@ import {
   startFakeApiServer,
   type FakeApiServer,
 } from '@runtime-enforcer/kube/testing/fake-api-server';
+import type { NodeState } from '@runtime-enforcer/rpc/reported';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { readRunOptions } from '../options/run-options.ts';
 import { startMetrics, type AgentMetrics } from '../base/metrics.ts';
@@ -36,10 +37,12 @@ let violations: KeptLog<NodeViolation>;
 let exported: [path: string, occurrences: number][];
 let health: ReturnType<typeof createNodeHealth>;
 let agent: ClusterAgent;
+/** The state of the node at each call of `onNodeChange`. */
+let announced: NodeState[];
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cluster-agent-'));
   api = createFakePolicyApi();
-  [events, exported] = [[], []];
+  [events, exported, announced] = [[], [], []];
   server = await startFakeApiServer((request) => {
     if (api.answer(request)) return;
     if (request.method === 'POST' && request.url.pathname.endsWith('/events')) {
@@ -67,6 +70,7 @@ beforeEach(async () => {
     health: health.subjects,
     log: fakeReporting().log,
     timings: { backOff: BACK_OFF },
+    onNodeChange: () => announced.push(agent.sources.node()),
     onViolation: ({ executablePath }, occurrences) => exported.push([executablePath, occurrences]),
   });
 });
@@ -192,6 +196,7 @@ it('fails both probes after the program is detached', async () => {
   await Promise.all([runtime.serve(), agent.start()]);
   kernel.attached = false;
   await expect.poll(() => health.live(), POLL).toHaveLength(1);
+  expect(announced.at(-1)).toMatchObject({ attached: false, runtimeConnected: true, policiesLoaded: true });
   expect(health.ready()).toEqual(health.live());
   expect(agent.sources.node()).toMatchObject({ attached: false, attachment: '' });
 });
@@ -205,6 +210,7 @@ it('is alive, and not ready, while the kernel does not call the attached program
   expect(await agent.status()).toMatchObject({ attached: true, notCalled: kernel.notCalled });
   kernel.notCalled = undefined;
   await expect.poll(() => health.ready(), POLL).toEqual([]);
+  expect(announced.at(-1)).toEqual(agent.sources.node());
   expect(agent.sources.node()).toMatchObject({ attached: true, degraded: '' });
 });
 

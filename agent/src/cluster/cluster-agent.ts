@@ -52,6 +52,8 @@ export function createClusterAgent(parts: {
   kernel: KernelHandles;
   violations: KeptLog<NodeViolation>;
   onViolation: (violation: NodeViolation, occurrences: number) => void;
+  /** Called after `start` when `sources.node` may have changed. */
+  onNodeChange?: () => void;
   health: HealthSubjects;
   log: Logger;
   metrics: AgentMetrics;
@@ -129,6 +131,7 @@ export function createClusterAgent(parts: {
     awaitPolicy: (key) => watch.awaitPolicy(key),
     awaitManaged: (policy) => watch.awaitManaged(policy),
     onImplicitChanged: (namespace) => store.update(namespace),
+    onStateChange: parts.onNodeChange,
     podSource: { readPod: createPodReader(client) },
   });
   const watch = createPolicyWatch({ client, table, applier: node.applier, log, failures, timings });
@@ -160,6 +163,7 @@ export function createClusterAgent(parts: {
       await watch.restore(await store.read());
       if (isStopped) return;
       watch.start();
+      void watch.loaded.then(parts.onNodeChange);
       // `node.start` may wait for the runtime indefinitely.
       eventRenewal.schedule();
       comparison.schedule();

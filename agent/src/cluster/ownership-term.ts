@@ -11,11 +11,12 @@ import { createCumulativeLog } from '../violations/log/cumulative-log.ts';
 import { openLogStore } from '../violations/log/log-store.ts';
 import type { SupportedNode } from '../node/kernel-side.ts';
 import { describeRelease, waitForReleaseMark, type ReleaseMark } from '../node/release-mark.ts';
+import { PolicyStateMap } from '../policies/policy-state.ts';
 import { createLineFile } from '../violations/line-file.ts';
 import { parseNodeViolation, type NodeViolation } from '../violations/node-violation.ts';
 import { toViolationEvent } from '../violations/violation-export.ts';
 import { toViolationLine } from '../violations/violation-file.ts';
-import { createClusterAgent } from './cluster-agent.ts';
+import { type ClusterAgent, createClusterAgent } from './cluster-agent.ts';
 import type { OwnDaemonSet } from './daemon-set.ts';
 import type { HealthSubjects } from './node-health.ts';
 import type { NodeTerm } from './ownership-loop.ts';
@@ -63,7 +64,7 @@ export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise
   signal.throwIfAborted();
   const file = await openViolationsFile(term, context);
   signal.throwIfAborted();
-  const agent = createClusterAgent({
+  const agent: ClusterAgent = createClusterAgent({
     options,
     cluster,
     client,
@@ -72,6 +73,7 @@ export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise
     health,
     log,
     metrics,
+    onNodeChange: () => observers?.nodeChanged(),
     onViolation(violation, occurrences) {
       exporter?.emit(toViolationEvent(violation, occurrences));
       file?.write(toViolationLine(violation, new Date().toISOString()));
@@ -184,7 +186,7 @@ export async function waitReleased(
         policiesLoaded: false,
         features: [FOREIGN_ROOT_FEATURE],
       }),
-      policies: () => new Map(),
+      policies: () => new PolicyStateMap(),
       containers: () => [],
       violations: store.log,
       observations,

@@ -19,6 +19,8 @@ export function createEnforcementWatch(parts: {
   enforcer: Pick<KernelEnforcer, 'override' | 'attached' | 'selfTest'>;
   log: Logger;
   failures: (place: string) => void;
+  /** Called when the override, `attached` or `notCalled` has changed. */
+  onChange?: (() => void) | undefined;
   lookMs?: number;
 }): EnforcementWatch {
   const { enforcer, log, failures, lookMs = POLL_MS } = parts;
@@ -37,21 +39,27 @@ export function createEnforcementWatch(parts: {
     const now = await enforcer.selfTest();
     if (now !== undefined && notCalled === undefined) log.error({}, now);
     if (now === undefined && notCalled !== undefined) log.info({}, 'the kernel calls the program again');
+    const previous = notCalled;
     notCalled = now;
+    if (now !== previous) parts.onChange?.();
     pollsUntilTest = now === undefined ? POLLS_PER_TEST - 1 : 0;
   };
   const task = createPeriodicTask({
     intervalMs: lookMs,
     async run() {
       const now = enforcer.override();
-      if (now !== override) log.warn({ override: now, before: override }, 'override of this node changed');
-      override = now;
+      if (now !== override) {
+        log.warn({ override: now, before: override }, 'override of this node changed');
+        override = now;
+        parts.onChange?.();
+      }
       const isAttached = await enforcer.attached();
       if (isAttached !== attached) {
         if (isAttached) log.info({}, 'the BPF program is attached again');
         else log.error({}, 'enforcement was removed from this node; restart the agent to restore it');
+        attached = isAttached;
+        parts.onChange?.();
       }
-      attached = isAttached;
       await test();
     },
     onFailure(err) {

@@ -57,6 +57,8 @@ export interface NodeAgentParts {
   readonly policiesKnown?: () => Promise<void>;
   readonly podSource: PodSource;
   readonly onImplicitChanged?: (namespace: string) => void;
+  /** Called when `synchronized`, `attached`, `notCalled` or the override has changed. */
+  readonly onStateChange?: (() => void) | undefined;
   /** Waits for a pending change of the policy to be loaded. */
   readonly awaitPolicy?: (namespacedName: string) => Promise<void>;
   /** Waits for the copy of a cluster policy that admission has announced on a pod. */
@@ -107,7 +109,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     log,
   });
   binder.onReplaced((previous) => reading.leave(previous));
-  const watch = createEnforcementWatch({ enforcer, log, failures });
+  const watch = createEnforcementWatch({ enforcer, log, failures, onChange: parts.onStateChange });
 
   let isActive = false;
   /** Activates the program and its maps, and starts reading its records. */
@@ -174,7 +176,11 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     counters: metrics.nri,
     handlers: {
       ...handlers,
-      connected: () => oversizedList.reset(),
+      connected() {
+        oversizedList.reset();
+        parts.onStateChange?.();
+      },
+      disconnected: () => parts.onStateChange?.(),
       unsynchronized: () => oversizedList.failed(),
       async synchronize(pods, containers, runtime) {
         runtimeLabels.connected(runtime);

@@ -13,7 +13,7 @@ import type { CountFailure } from '../kernel/failures.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { AllowList, AllowLists } from './allow-list.ts';
 import { TableFullError } from './allowed-tables.ts';
-import type { PolicyState } from './policy-state.ts';
+import { type PolicyState, PolicyStateMap, type PolicyStates } from './policy-state.ts';
 import type { PolicyWord, PolicyWords } from './policy-words.ts';
 
 /** The desired and the loaded state of one container of a policy. */
@@ -95,7 +95,7 @@ export interface PolicyEntries {
   evict(list: AllowList): void;
   /** The policies that lacked capacity, if any was freed since the previous call. */
   takeRetries(): PolicyEntry[];
-  states(): ReadonlyMap<string, PolicyState>;
+  readonly states: PolicyStates;
   /** Whether allow-lists are being unloaded. */
   isUnloading(): boolean;
   settled(): Promise<void>;
@@ -125,8 +125,7 @@ export function createPolicyEntries(parts: {
   const removals = new Set<Promise<unknown>>();
   const lacking = new Set<PolicyEntry>();
   let hasRoomAgain = false;
-  /** Undefined after a change. The states are read every second while a controller watches. */
-  let states: Map<string, PolicyState> | undefined;
+  const states = new PolicyStateMap();
 
   /** Tracks a background removal. */
   const trackRemoval = (work: Promise<boolean>): void => {
@@ -165,7 +164,7 @@ export function createPolicyEntries(parts: {
   const forget = (entry: PolicyEntry): void => {
     if (entry.turns > 0 || entry.rules.size > 0 || !isRetained(entry) || entry.phase.rejection) return;
     entries.delete(entry.key);
-    states = undefined;
+    states.delete(entry.key);
   };
   const describe = (entry: PolicyEntry, state: PolicyState['state'], mode: PolicyMode, message?: string) => {
     const rules = Array.from(entry.rules.values()).filter(({ current }) => current !== undefined);
@@ -174,7 +173,7 @@ export function createPolicyEntries(parts: {
       0,
     );
     entry.state = { state, mode, ...(message !== undefined && { message }), paths, digest: digestOf(rules) };
-    states = undefined;
+    if (entries.get(entry.key) === entry) states.set(entry.key, entry.state);
     return entry.state;
   };
   const fail = (entry: PolicyEntry, error: Error, asked = entry.mode): PolicyState => {
@@ -346,12 +345,7 @@ export function createPolicyEntries(parts: {
       hasRoomAgain = false;
       return [...lacking];
     },
-    states() {
-      if (states !== undefined) return states;
-      states = new Map();
-      for (const { key, state } of entries.values()) if (state !== undefined) states.set(key, state);
-      return states;
-    },
+    states,
     isUnloading: () => removals.size > 0,
     async settled() {
       while (removals.size > 0) await Promise.all(removals);

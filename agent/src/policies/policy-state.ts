@@ -14,3 +14,34 @@ export interface PolicyState {
   /** The `policyDigest` of the loaded allow-lists, comparable across nodes. */
   readonly digest: string;
 }
+
+/** The current states by `namespace/name`. */
+export interface PolicyStates extends ReadonlyMap<string, PolicyState> {
+  /** Calls the listener after the state of a policy was set or deleted. Returns a function that removes it. */
+  onChange(listener: (key: string) => void): () => void;
+}
+
+export class PolicyStateMap extends Map<string, PolicyState> implements PolicyStates {
+  readonly #listeners = new Set<(key: string) => void>();
+
+  onChange(listener: (key: string) => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  override set(key: string, state: PolicyState): this {
+    super.set(key, state);
+    for (const listener of this.#listeners) listener(key);
+    return this;
+  }
+
+  override delete(key: string): boolean {
+    if (!super.delete(key)) return false;
+    for (const listener of this.#listeners) listener(key);
+    return true;
+  }
+
+  override clear(): void {
+    for (const key of this.keys()) this.delete(key);
+  }
+}

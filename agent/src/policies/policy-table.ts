@@ -23,7 +23,7 @@ import {
   type PolicyEntry,
   type PolicyRule,
 } from './policy-entry.ts';
-import type { PolicyState } from './policy-state.ts';
+import type { PolicyState, PolicyStates } from './policy-state.ts';
 import { createPolicyWords } from './policy-words.ts';
 
 export type { PolicyState } from './policy-state.ts';
@@ -42,7 +42,8 @@ export interface PolicyTable {
   /** Declares that all policies are known. Until then, new containers can bind to inherited policies. */
   complete(): void;
   state(namespacedName: string): PolicyState | undefined;
-  states(): ReadonlyMap<string, PolicyState>;
+  /** The map follows later changes. */
+  states(): PolicyStates;
   /** Resolves the rule for a container. Never rejects. */
   acquire(namespacedName: string, containerName: string): Promise<PolicyAnswer>;
   /**
@@ -227,7 +228,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       isComplete = true;
     },
     state: (namespacedName) => entries.get(namespacedName)?.state,
-    states: () => entries.states(),
+    states: () => entries.states,
     async acquire(namespacedName, containerName) {
       const entry = entries.get(namespacedName);
       if (entry === undefined) return { kind: 'unknown' };

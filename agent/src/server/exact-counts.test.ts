@@ -103,7 +103,7 @@ function createWorld() {
       {
         ...sources,
         violations: log,
-        revisions: createPolicyRevisions(() => new Map()),
+        revisions: createPolicyRevisions(),
         onChange: () => () => undefined,
       },
       requestDeserialize(requestSerialize(cursors)),

@@ -42,7 +42,7 @@ async function start() {
     port: 0,
     certificates: testStore(agentPair),
     log,
-    limits: { pollMs: 20, debounceMs: 5 },
+    limits: { debounceMs: 5 },
   });
   const port = await server.start();
   stops.push(() => server.stop());
@@ -80,7 +80,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 
 describe('a watch', () => {
   it('sends the full state first, and then only changes', async () => {
-    const { sources, watch } = await start();
+    const { sources, server, watch } = await start();
     sources.states.set('shop/web', examplePolicy({ mode: 'protect' }));
     sources.violations.put('v1', exampleViolation({ occurrences: 2 }));
     const { next } = watch();
@@ -116,6 +116,7 @@ describe('a watch', () => {
     expect(third.node).toBeUndefined();
 
     sources.nodeState.degraded = 'boot with lsm=bpf';
+    server.nodeChanged();
     expect((await next()).node?.degraded).toBe('boot with lsm=bpf');
   });
 
@@ -186,8 +187,12 @@ describe('a watch', () => {
       if (policies?.more !== true) break;
     }
     expect(received.size).toBe(10_000);
+    const visits = vi.spyOn(sources.states, Symbol.iterator);
+    const reads = vi.spyOn(sources.states, 'get');
     sources.states.set('namespace-0/policy-0', examplePolicy({ digest: 'new' }));
     const { policies } = await next();
+    expect(visits).not.toHaveBeenCalled();
+    expect(reads).toHaveBeenCalledOnce();
     expect([...(policies?.policies.keys() ?? [])]).toEqual(['namespace-0/policy-0']);
   });
 });

@@ -6,19 +6,16 @@ import type { NodeState, ReportedViolation } from '@runtime-enforcer/rpc/reporte
 import { createRpcServer, type RpcLimits, type RpcServer } from '@runtime-enforcer/rpc/rpc-server';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { KernelReadings } from '../containers/kernel-bindings.ts';
-import type { PolicyState } from '../policies/policy-state.ts';
+import type { PolicyStates } from '../policies/policy-state.ts';
 import { bindingPage, policyPage, podPage } from './list-pages.ts';
 import { createPolicyRevisions } from './policy-revisions.ts';
 import { acknowledge, type ReadableLog, streamReports, type WatchTimings } from './watch-stream.ts';
-
-/** Interval at which node and policies are compared while a client is watching. */
-const POLL_MS = 1_000;
 
 /** The data of the server. It is read only on request. */
 export interface ObserverSources {
   readonly node: () => NodeState;
   /** As read back from the kernel, by `namespace/name`. */
-  readonly policies: () => ReadonlyMap<string, PolicyState>;
+  readonly policies: () => PolicyStates;
   readonly containers: () => Iterable<BoundContainer>;
   /** Undefined if the agent has no kernel side. */
   readonly kernel?: KernelReadings;
@@ -36,13 +33,13 @@ export interface ObserverServerOptions {
   readonly clients?: ClientNames;
   readonly log: RpcLog;
   /** For tests. */
-  readonly limits?: Partial<RpcLimits & WatchTimings & { readonly pollMs: number }>;
+  readonly limits?: Partial<RpcLimits & WatchTimings>;
 }
 
 /** See {@link RpcServer}. */
 export interface ObserverServer extends RpcServer {
-  /** Compares now, so that watching clients get changes immediately. */
-  changed(): void;
+  /** Call when the state of the node may have changed. Otherwise clients get it with the next report or heartbeat. */
+  nodeChanged(): void;
 }
 
 /**
@@ -51,34 +48,21 @@ export interface ObserverServer extends RpcServer {
  */
 export function createObserverServer(options: ObserverServerOptions): ObserverServer {
   const { sources, limits = {}, clients } = options;
-  const { pollMs = POLL_MS } = limits;
-  const revisions = createPolicyRevisions(sources.policies);
   const listeners = new Set<() => void>();
-  let pollTimer: NodeJS.Timeout | undefined;
-
-  const changed = (): void => {
-    if (listeners.size === 0) return;
-    try {
-      revisions.refresh();
-    } catch (error) {
-      options.log.error(
-        { error: String(error) },
-        'reading the states of the policies from the kernel failed',
-      );
-    }
+  const notify = (): void => {
     for (const listener of listeners) listener();
   };
   const onChange = (listener: () => void): (() => void) => {
     listeners.add(listener);
-    revisions.refresh();
-    pollTimer ??= setInterval(changed, pollMs);
-    return () => {
-      listeners.delete(listener);
-      if (listeners.size > 0) return;
-      clearInterval(pollTimer);
-      pollTimer = undefined;
-    };
+    return () => void listeners.delete(listener);
   };
+
+  const states = sources.policies();
+  const revisions = createPolicyRevisions();
+  for (const [key, state] of states) revisions.record(key, state);
+  const stopRecording = states.onChange((key) => {
+    if (revisions.record(key, states.get(key))) notify();
+  });
 
   const server = createRpcServer({
     host: options.host,
@@ -100,5 +84,12 @@ export function createObserverServer(options: ObserverServerOptions): ObserverSe
       listBindings: async (request) => bindingPage((await sources.kernel?.bindings()) ?? [], request),
     },
   });
-  return { ...server, changed };
+  return {
+    ...server,
+    nodeChanged: notify,
+    async stop() {
+      stopRecording();
+      await server.stop();
+    },
+  };
 }

@@ -13,7 +13,8 @@ export function toReportedPolicy({ state, mode, message, digest, paths }: Policy
   };
 }
 
-export function isSamePolicy(one: ReportedPolicy, other: ReportedPolicy): boolean {
+export function isSameState(one: PolicyState | undefined, other: PolicyState | undefined): boolean {
+  if (one === undefined || other === undefined) return one === other;
   return (
     one.state === other.state &&
     one.mode === other.mode &&

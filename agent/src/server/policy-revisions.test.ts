@@ -32,24 +32,40 @@ function createReader(revisions: PolicyRevisions) {
 
 describe('createPolicyRevisions', () => {
   it('reports a node without policies once', () => {
-    const reader = createReader(createPolicyRevisions(() => new Map()));
+    const reader = createReader(createPolicyRevisions());
     expect(reader.readPage()).toMatchObject({ resync: true, more: false });
     expect(reader.readPage()).toBeUndefined();
   });
 
   it('resyncs for an expired cursor or one of another incarnation', () => {
-    const states = new Map<string, PolicyState>();
-    const revisions = createPolicyRevisions(() => states, { maxRemoved: 2, incarnation: 'now' });
-    for (const key of ['a', 'b', 'c', 'd']) states.set(`shop/${key}`, examplePolicy());
-    revisions.refresh();
+    const revisions = createPolicyRevisions({ maxRemoved: 2, incarnation: 'now' });
+    for (const key of ['a', 'b', 'c', 'd']) revisions.record(`shop/${key}`, examplePolicy());
     const read = createReader(revisions);
     read.readAll();
-    for (const key of ['a', 'b', 'c']) states.delete(`shop/${key}`);
-    revisions.refresh();
+    for (const key of ['a', 'b', 'c']) revisions.record(`shop/${key}`, undefined);
     expect(revisions.changedSince({ incarnation: 'before', sequence: 5 })).toMatchObject({ resync: true });
     expect(revisions.changedSince({ incarnation: 'now', sequence: 999 })).toMatchObject({ resync: true });
     expect(read.readPage()).toMatchObject({ resync: true, removed: [] });
     expect([...read.known().keys()]).toEqual(['shop/d']);
+  });
+
+  it('completes a list of several pages whose policies are older than a forgotten removal', () => {
+    const revisions = createPolicyRevisions({ maxRemoved: 0 });
+    for (let index = 0; index < 1_000; index++) revisions.record(`shop/policy-${index}`, examplePolicy());
+    revisions.record('shop/policy-0', undefined);
+    const reader = createReader(revisions);
+    for (let page = 0; page < 10; page++) reader.readPage();
+    expect(reader.known().size).toBe(999);
+    expect(reader.readPage()).toBeUndefined();
+  });
+
+  it('starts a list again if a removal during the list is forgotten', () => {
+    const revisions = createPolicyRevisions({ maxRemoved: 0 });
+    for (let index = 0; index < 1_000; index++) revisions.record(`shop/policy-${index}`, examplePolicy());
+    const reader = createReader(revisions);
+    reader.readPage();
+    revisions.record('shop/policy-0', undefined);
+    expect(reader.readPage()).toMatchObject({ resync: true });
   });
 
   it('brings every reader to the current state, whenever it reads', () => {
@@ -57,7 +73,6 @@ describe('createPolicyRevisions', () => {
     const change = fc.oneof(
       fc.record({ kind: fc.constant('set' as const), key, digest: fc.string({ maxLength: 3 }) }),
       fc.record({ kind: fc.constant('delete' as const), key }),
-      fc.record({ kind: fc.constant('refresh' as const) }),
       fc.record({ kind: fc.constant('read' as const), reader: fc.nat({ max: 1 }) }),
     );
     fc.assert(
@@ -66,15 +81,14 @@ describe('createPolicyRevisions', () => {
         fc.integer({ min: 0, max: 3 }),
         (changes, maxRemoved) => {
           const states = new Map<string, PolicyState>();
-          const revisions = createPolicyRevisions(() => states, { maxRemoved });
+          const revisions = createPolicyRevisions({ maxRemoved });
           const readers = [createReader(revisions), createReader(revisions)];
           for (const made of changes) {
             if (made.kind === 'set') states.set(made.key, examplePolicy({ digest: made.digest }));
             if (made.kind === 'delete') states.delete(made.key);
-            if (made.kind === 'refresh') revisions.refresh();
+            if (made.kind !== 'read') revisions.record(made.key, states.get(made.key));
             if (made.kind === 'read') readers[made.reader]?.readPage();
           }
-          revisions.refresh();
           const expected = new Map(Array.from(states, ([name, { digest }]) => [name, digest]));
           for (const reader of readers) {
             expect(reader.readAll()).toBeLessThan(5);

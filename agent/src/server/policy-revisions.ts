@@ -3,7 +3,7 @@ import { fillPage } from '@runtime-enforcer/rpc/page-size';
 import { policyBytesAtMost } from '@runtime-enforcer/rpc/policy-codec';
 import type { Cursor, ReportedPolicies, ReportedPolicy } from '@runtime-enforcer/rpc/reported';
 import type { PolicyState } from '../policies/policy-state.ts';
-import { isSamePolicy, toReportedPolicy } from './policy-report.ts';
+import { isSameState, toReportedPolicy } from './policy-report.ts';
 
 /** Removed policies that are kept for clients that do not know it yet. */
 const MAX_REMOVED = 10_000;
@@ -11,91 +11,78 @@ const MAX_REMOVED = 10_000;
 const PAGE_BYTES = 16 * 1024;
 
 interface Revision {
+  readonly key: string;
   readonly sequence: number;
-  readonly policy: ReportedPolicy | undefined;
-  /** The state object: an identical reference means an unchanged state. */
-  state: PolicyState | undefined;
+  /** Undefined for a removed policy. */
+  readonly state: PolicyState | undefined;
 }
 
-/** Numbers the changes of policy states, so that each client gets only new ones. */
+/** Numbers the changes of policy states, so that each client gets only new ones. No call visits unchanged policies. */
 export interface PolicyRevisions {
-  /** Compares the states. Returns whether any changed. */
-  refresh(): boolean;
+  /** Records the state of a policy, or its removal. Returns whether it changed. */
+  record(key: string, state: PolicyState | undefined): boolean;
   /** Returns one page of changes after a cursor; undefined if there are none. */
   changedSince(cursor: Cursor): ReportedPolicies | undefined;
 }
 
-/** @param states by `namespace/name` */
-export function createPolicyRevisions(
-  states: () => ReadonlyMap<string, PolicyState>,
-  {
-    maxRemoved = MAX_REMOVED,
-    incarnation = randomUUID(),
-  }: { maxRemoved?: number; incarnation?: string } = {},
-): PolicyRevisions {
-  // Ordered by sequence: a changed policy is inserted again at the end.
-  const revisions = new Map<string, Revision>();
-  let removedCount = 0;
+export function createPolicyRevisions({
+  maxRemoved = MAX_REMOVED,
+  incarnation = randomUUID(),
+}: { maxRemoved?: number; incarnation?: string } = {}): PolicyRevisions {
+  const latest = new Map<string, Revision>();
+  /** Ordered by sequence. At most half of them are superseded. */
+  let log: Revision[] = [];
+  /** The latest revisions without a state, oldest first. */
+  const removals = new Set<Revision>();
   // Starts at 1: cursor 0 stands for a client that has read nothing.
   let sequence = 1;
   /** Sequence of the latest removal that is no longer kept. */
   let forgotten = 0;
 
-  const revise = (key: string, policy: ReportedPolicy | undefined, state?: PolicyState): void => {
-    const known = revisions.get(key);
-    if (known !== undefined && known.policy === undefined) removedCount--;
-    if (policy === undefined) removedCount++;
-    revisions.delete(key);
-    revisions.set(key, { sequence: ++sequence, policy, state });
-  };
-  const forgetRemoved = (): void => {
-    for (const [key, revision] of revisions) {
-      if (removedCount <= maxRemoved) return;
-      if (revision.policy !== undefined) continue;
-      revisions.delete(key);
-      removedCount--;
-      forgotten = revision.sequence;
-    }
-  };
+  const isLatest = (revision: Revision): boolean => latest.get(revision.key) === revision;
 
-  function* changedAfter(after: number, withoutRemoved: boolean): Generator<[key: string, Revision]> {
-    for (const entry of revisions) {
-      const [, { sequence: at, policy }] = entry;
-      if (at > after && !(withoutRemoved && policy === undefined)) yield entry;
+  function forgetRemovals(): void {
+    for (const oldest of removals) {
+      if (removals.size <= maxRemoved) return;
+      removals.delete(oldest);
+      latest.delete(oldest.key);
+      forgotten = oldest.sequence;
+    }
+  }
+
+  function* changedAfter(after: number): Generator<Revision> {
+    for (let index = indexAfter(log, after); index < log.length; index++) {
+      const revision = log[index];
+      if (revision !== undefined && isLatest(revision)) yield revision;
     }
   }
 
   return {
-    refresh() {
-      const before = sequence;
-      const now = states();
-      for (const [key, state] of now) {
-        const known = revisions.get(key);
-        if (known?.state === state) continue;
-        const policy = toReportedPolicy(state);
-        if (known?.policy !== undefined && isSamePolicy(known.policy, policy)) known.state = state;
-        else revise(key, policy, state);
+    record(key, state) {
+      const previous = latest.get(key);
+      if (isSameState(previous?.state, state)) return false;
+      const revision = { key, sequence: ++sequence, state };
+      latest.set(key, revision);
+      log.push(revision);
+      if (previous !== undefined) removals.delete(previous);
+      if (state === undefined) {
+        removals.add(revision);
+        forgetRemovals();
       }
-      // The remaining entries are removed policies.
-      if (revisions.size - removedCount > now.size) {
-        const deleted = Array.from(revisions).filter(
-          ([key, { policy }]) => policy !== undefined && !now.has(key),
-        );
-        for (const [key] of deleted) revise(key, undefined);
-        forgetRemoved();
-      }
-      return sequence !== before;
+      if (log.length > 2 * latest.size) log = log.filter(isLatest);
+      return true;
     },
     changedSince(cursor) {
-      const isOurs = cursor.incarnation === incarnation && cursor.sequence <= sequence;
-      const after = isOurs && cursor.sequence >= forgotten ? cursor.sequence : 0;
-      // During its first list a client needs no removals.
+      // Within a list, a cursor also holds the sequence at which the list began: earlier removals do not concern it.
+      const [of, listedAt = '0'] = cursor.incarnation.split('@');
+      const isOurs = of === incarnation && cursor.sequence <= sequence;
+      const after = isOurs && Math.max(cursor.sequence, Number(listedAt)) >= forgotten ? cursor.sequence : 0;
       const resync = after === 0;
       if (!resync && after === sequence) return undefined;
-      // Only the fields of the page.
       const { page, full: more } = fillPage(
-        changedAfter(after, resync),
-        ([key, { policy, sequence: at }]) => [key, policy, at] as const,
+        // During its first list a client needs no removals.
+        changedAfter(after).filter(({ state }) => !resync || state !== undefined),
+        ({ key, state, sequence: at }) => [key, state && toReportedPolicy(state), at] as const,
         { maxBytes: PAGE_BYTES, bytesOf: ([key, policy]) => policyBytesAtMost(key, policy) },
       );
       const policies = new Map<string, ReportedPolicy>();
@@ -105,7 +92,22 @@ export function createPolicyRevisions(
         else policies.set(key, policy);
       }
       const last = more ? page.at(-1)?.[2] : undefined;
-      return { cursor: { incarnation, sequence: last ?? sequence }, resync, policies, removed, more };
+      const next =
+        last === undefined
+          ? { incarnation, sequence }
+          : { incarnation: resync ? `${incarnation}@${sequence}` : cursor.incarnation, sequence: last };
+      return { cursor: next, resync, policies, removed, more };
     },
   };
+}
+
+/** The index of the first revision with a higher sequence, by binary search. */
+function indexAfter(log: readonly Revision[], sequence: number): number {
+  let [low, high] = [0, log.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((log[middle]?.sequence ?? 0) > sequence) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }

@@ -16,7 +16,7 @@ import type { Override } from '../kernel/node-settings.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import type { PolicyState } from '../policies/policy-state.ts';
+import { type PolicyState, PolicyStateMap } from '../policies/policy-state.ts';
 import type { KernelReadings } from '../containers/kernel-bindings.ts';
 import type { LoadedPolicies } from '../policies/policy-table.ts';
 
@@ -55,7 +55,7 @@ export interface FakeKernel {
 
 export function createFakeKernel(): FakeKernel {
   const containers = new Map<string, BoundContainer>();
-  const states = new Map<string, PolicyState>();
+  const states = new PolicyStateMap();
   let slots = 0;
   let override: Override = 'none';
   let onBatch: ((events: readonly ExecEvent[]) => void) | undefined;

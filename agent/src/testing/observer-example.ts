@@ -1,7 +1,7 @@
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { NodeState, ReportedBinding, ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { BoundContainer } from '../base/bound-container.ts';
-import type { PolicyState } from '../policies/policy-state.ts';
+import { type PolicyState, PolicyStateMap } from '../policies/policy-state.ts';
 import { createCumulativeLog, type KeptLog } from '../violations/log/cumulative-log.ts';
 import type { ObserverSources } from '../server/observer-server.ts';
 
@@ -29,7 +29,7 @@ export function exampleSources(incarnation = 'one life'): ExampleSources {
     runtimeConnected: true,
     policiesLoaded: true,
   };
-  const states = new Map<string, PolicyState>();
+  const states = new PolicyStateMap();
   const bound: BoundContainer[] = [];
   const inKernel: ReportedBinding[] = [];
   return {

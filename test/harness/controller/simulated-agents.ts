@@ -6,7 +6,7 @@ import {
   type ObserverServer,
   type ObserverSources,
 } from '@runtime-enforcer/agent/server/observer-server';
-import type { PolicyState } from '@runtime-enforcer/agent/policies/policy-state';
+import { type PolicyState, PolicyStateMap } from '@runtime-enforcer/agent/policies/policy-state';
 import { createCumulativeLog, type KeptLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
 import { type CertifiedKey, issueCertificate } from '@runtime-enforcer/certs/authority';
 import { type KeyPair, parseKeyPair } from '@runtime-enforcer/certs/key-pair';
@@ -28,7 +28,7 @@ export interface SimulatedAgent {
   /** The violation log. `replace` starts a new one. */
   readonly violations: KeptLog<ReportedViolation>;
   readonly observations: KeptLog<NodeObservation>;
-  /** Notifies watches of changed policies and node state. */
+  /** Notifies watches of a changed node state. */
   changed(): void;
   start(): Promise<void>;
   stop(): Promise<void>;
@@ -56,7 +56,7 @@ export async function createSimulatedAgent(options: SimulatedAgentOptions): Prom
   const podName = `agent-${index}`;
   const pair = await agentPair(authority, podName);
   const address = agentAddress(index);
-  const policies = new Map<string, PolicyState>();
+  const policies = new PolicyStateMap();
   const createLog = () => createCumulativeLog<ReportedViolation>({ incarnation: randomUUID() });
   let violations = createLog();
   const observations = createCumulativeLog<NodeObservation>({ incarnation: randomUUID() });
@@ -82,7 +82,7 @@ export async function createSimulatedAgent(options: SimulatedAgentOptions): Prom
       runtimeConnected: true,
       policiesLoaded: true,
     },
-    changed: () => server?.changed(),
+    changed: () => server?.nodeChanged(),
     async start() {
       server = createObserverServer({
         sources: {
