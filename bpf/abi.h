@@ -62,7 +62,8 @@ enum policy_flag {
 	POLICY_ALLOWS_READ_ONLY_VOLUMES = 512,
 	POLICY_HAS_RESTRICTED_PROGRAMS = 1024,
 	POLICY_DENIES_UNLISTED_COMMANDS = 2048,
-	POLICY_RECORDS_ARGUMENTS = 4096,
+	POLICY_HAS_COMMAND_PREFIXES = 4096,
+	POLICY_RECORDS_ARGUMENTS = 8192,
 };
 
 enum container_flag {
@@ -81,6 +82,8 @@ enum container_flag {
 	   these. */
 	CONTAINER_BY_NAMESPACE = 64,
 	CONTAINER_BY_CLUSTER = 128,
+	/* Learning records the arguments of `PROGRAM -c TEXT`. */
+	CONTAINER_LEARN_COMMANDS = 256,
 };
 
 /* From this bit on, container.flags holds the device of the container's root; 0 unless that is an overlay. */
@@ -90,6 +93,20 @@ enum container_flag {
 #define LIBRARY_MARK_BYTE 76
 /* 'D', the same for a path that never runs. */
 #define DENIED_MARK_BYTE 68
+/* 'S', the same for a restricted program, see conditions.h. */
+#define RESTRICTED_MARK_BYTE 83
+
+/*
+ * The entry of a command is a mark, each argument with a zero byte, and a last byte. The marks are 'R' for the
+ * runtime and 'P' for programs. The last byte is '.', or '+' if further arguments may follow.
+ */
+#define RUNTIME_COMMAND_MARK_BYTE 82
+#define PROGRAM_COMMAND_MARK_BYTE 80
+#define COMMAND_END_BYTE 46
+#define COMMAND_PREFIX_END_BYTE 43
+#define COMMAND_ARGUMENTS_MAX 32
+#define COMMAND_PREFIX_ARGUMENTS_MAX 4
+#define ARGUMENTS_BYTES_MAX 1018
 
 /*
  * Value of an allow-list entry. Compare the whole value, not a bit: pinned tables of earlier agents hold
@@ -185,6 +202,8 @@ enum reason {
 	REASON_NO_POLICY = 9,
 	REASON_CHANGED = 10,
 	REASON_DENIED = 11,
+	REASON_CALLER = 12,
+	REASON_COMMAND = 13,
 };
 
 /* How a file relates to the container's image, see image.h. States from FILE_CREATED on are changes. */
@@ -209,6 +228,13 @@ enum origin {
 	ORIGIN_UNKNOWN = 0,
 	ORIGIN_ENTRYPOINT = 1,
 	ORIGIN_EXEC = 2,
+};
+
+/* Who made the call, see caller.h. */
+enum caller {
+	CALLER_PROGRAM = 0,
+	CALLER_FIRST_PROGRAM = 1, /* the runtime, when it starts the container */
+	CALLER_RUNTIME = 2,	  /* the runtime, later: a probe, a hook, kubectl exec */
 };
 
 /* Index into outcomes. The first group adds up to the execs that the program saw. */
@@ -254,6 +280,8 @@ enum event_kind {
 enum event_flag {
 	EVENT_HOST_FILE = 1,	     /* see is_host_file in exec.h */
 	EVENT_READ_ONLY_VOLUME = 64, /* see volume.h */
+	EVENT_CALLER_CHANGED = 128,  /* the caller is restricted, and fails the test for drift */
+	EVENT_HAS_CALL = 65536,	     /* not in records of earlier programs, and not in a seen_key */
 };
 
 /* The flags of an event also hold an enum file_state in three bits, and an enum file_use in two. */
@@ -280,6 +308,16 @@ struct exec_event {
 	__u32 flags; /* enum event_flag */
 	char command[COMMAND_BYTES];
 	char parent_command[COMMAND_BYTES];
+};
+
+#define CALLER_BYTES_MAX 3072
+
+/* Follows the path of a record. The caller's path follows it, and then the arguments, each with a zero byte. */
+struct call {
+	__u16 caller_bytes; /* 0: not a program, or its path could not be read */
+	__u16 arguments_bytes;
+	__u8 caller; /* enum caller */
+	__u8 is_cut; /* there are more arguments, or the last one is longer */
 };
 
 /* Dedup of records, never of decisions. */

@@ -48,9 +48,9 @@ static __always_inline __u32 violation(struct exec *exec, struct found *found, s
 			reason |= OF_READ_ONLY_VOLUME;
 		reason |= OF_FILE(state, USE_PROGRAM);
 	}
-	count_violation(binding->slot);
 	count_reason(reason & 255);
 	send_record(scratch_id, binding->slot, (__u32)binding->policy, REPORT(EVENT_VIOLATION, mode, reason));
+	count_violation(binding->slot);
 	return outcome;
 }
 

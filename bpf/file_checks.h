@@ -204,10 +204,10 @@ static __always_inline int check_file(struct found *found, struct path *path, en
 		__u32 mode = use == USE_SCRIPT ? MODE_MONITOR : mode_of(&binding, node->override);
 
 		allowed &= mode == MODE_MONITOR;
-		count_violation(binding.slot);
 		if (scratch)
 			send_record(scratch_id, binding.slot, (__u32)binding.policy,
 				    REPORT(EVENT_VIOLATION, mode, reason | facts));
+		count_violation(binding.slot);
 	}
 	if (scratch)
 		return_scratch(attachment, scratch);

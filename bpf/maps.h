@@ -137,6 +137,20 @@ struct {
 	__uint(max_entries, 256 * 1024);
 } violation_events SEC(".maps");
 
+/* slot -> 1 if its number was sent to marked_slots. The agent resets it before it reads the slot's counters. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 8192);
+	__type(key, __u32);
+	__type(value, __u32);
+} slot_marks SEC(".maps");
+
+/* The slots that have new violations, so that the agent need not poll. It holds every slot twice. */
+struct {
+	__uint(type, BPF_MAP_TYPE_RINGBUF);
+	__uint(max_entries, 128 * 1024);
+} marked_slots SEC(".maps");
+
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, OUTCOME_COUNT);

@@ -152,6 +152,7 @@ function isSameContent(slot: Slot, content: SlotContent): boolean {
     slot.cgroupId === content.cgroupId &&
     (content.mountNamespace === 0 || slot.mountNamespace === content.mountNamespace) &&
     slot.learn === content.learn &&
+    (slot.learnCommands === true) === (content.learnCommands === true) &&
     policiesOf(slot) === policiesOf(content)
   );
 }

@@ -31,6 +31,8 @@ export interface SlotContent extends SlotPolicy {
   /** Inode number; 0: not known, then it is not compared. */
   readonly mountNamespace: number;
   readonly learn: boolean;
+  /** Learning records the arguments of `PROGRAM -c TEXT`. */
+  readonly learnCommands?: boolean;
   /** First process in the host's pid namespace; 0: not known. */
   readonly initPid: number;
   /** The policies that apply in addition. At most two. */
@@ -101,10 +103,12 @@ function encodeOne(slot: Slot, next: PolicySlot | undefined): EncodedSlot {
 }
 
 /** An overlay's device has the major number 0 and a minor number of 20 bits. */
-function flagsOf({ policyId, learn, canary, byDefault, allPods, writableMounts, rootDevice }: Slot): number {
+function flagsOf(slot: Slot): number {
+  const { policyId, learn, learnCommands, canary, byDefault, allPods, writableMounts, rootDevice } = slot;
   if (policyId === REFUSED_POLICY_ID) return ContainerFlag.CONTAINER_REFUSED;
   return (
     (learn ? ContainerFlag.CONTAINER_LEARN : 0) |
+    (learnCommands ? ContainerFlag.CONTAINER_LEARN_COMMANDS : 0) |
     (canary ? ContainerFlag.CONTAINER_CANARY : 0) |
     (byDefault ? ContainerFlag.CONTAINER_BY_DEFAULT : 0) |
     (allPods === 'namespace' ? ContainerFlag.CONTAINER_BY_NAMESPACE : 0) |
@@ -139,6 +143,7 @@ function decodeSlot(maps: SlotMaps, view: DataView, at: number, slot: number): S
     cgroupId: view.getBigUint64(at + OFFSETS.cgroup, true),
     mountNamespace: view.getUint32(at + OFFSETS.mount_namespace, true),
     learn: (flags & ContainerFlag.CONTAINER_LEARN) !== 0,
+    ...((flags & ContainerFlag.CONTAINER_LEARN_COMMANDS) !== 0 && { learnCommands: true }),
     rootDevice: flags >>> CONTAINER_DEVICE_SHIFT,
     initPid: view.getUint32(at + OFFSETS.init_pid, true),
     namespaceSerial: view.getUint32(at + OFFSETS.namespace_serial, true),

@@ -94,6 +94,13 @@ export interface KernelEnforcer {
   seen(lookup: ContainerLookup): Promise<readonly SeenEntry[]>;
   /** Call once, when containers can be looked up. Buffered records are delivered first. */
   startEvents(lookup: ContainerLookup, handlers: ExecEventHandlers): void;
+  /**
+   * Calls `handler` when a slot has a new violation or learned exec, and not again for that slot until {@link rearm}. Call it once,
+   * and read all slots afterwards.
+   */
+  onMarked(handler: (slot: number) => void): Promise<void>;
+  /** Call before reading the slot's counters. Throws a NativeError. */
+  rearm(slot: number): void;
   /** False after an operator has released the node. */
   attached(): Promise<boolean>;
   /** Returns the problem if the kernel does not call the program. Rejects if the test exec fails. */

@@ -1,4 +1,5 @@
 import { displayExecutable } from '@runtime-enforcer/api/paths/executable-path';
+import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import {
   FILE_STATES,
   FILE_USES,
@@ -19,6 +20,8 @@ import type {
   SeenEntry,
 } from './enforcer.ts';
 import {
+  CALL_LAYOUT,
+  Caller,
   COMMAND_BYTES,
   EventKind,
   EXEC_EVENT_LAYOUT,
@@ -51,6 +54,8 @@ const REASONS: ReadonlyMap<number, ViolationReason> = new Map([
   [Reason.REASON_NO_POLICY, 'NoPolicy'],
   [Reason.REASON_CHANGED, 'Changed'],
   [Reason.REASON_DENIED, 'Denied'],
+  [Reason.REASON_CALLER, 'Caller'],
+  [Reason.REASON_COMMAND, 'Command'],
 ]);
 
 const ORIGINS: ReadonlyMap<number, KernelOrigin> = new Map([
@@ -58,10 +63,16 @@ const ORIGINS: ReadonlyMap<number, KernelOrigin> = new Map([
   [Origin.ORIGIN_EXEC, 'exec'],
 ]);
 
+const RUNTIME_CALLERS: ReadonlyMap<number, string> = new Map([
+  [Caller.CALLER_FIRST_PROGRAM, FIRST_PROGRAM],
+  [Caller.CALLER_RUNTIME, RUNTIME],
+]);
+
 /** Includes the truncated text of a path that is too long. */
 const PATH_TEXT_MAX_BYTES = PATH_BYTES_MAX + 1;
 
 const EVENT = EXEC_EVENT_LAYOUT.offsets;
+const CALL = CALL_LAYOUT.offsets;
 const SEEN_KEY = SEEN_KEY_LAYOUT.offsets;
 const SEEN_VALUE = SEEN_VALUE_LAYOUT.offsets;
 
@@ -135,6 +146,8 @@ function decodeExecEvent(
   if (kind === undefined || (kind === 'violation' && !REASONS.has(reason))) return undefined;
 
   const flags = u32(EVENT.flags);
+  const call = (flags & EventFlag.EVENT_HAS_CALL) === 0 ? {} : decodeCall(view, pathStart + pathBytes, end);
+  if (call === undefined) return undefined;
   const fileState = toFileState((flags >> EVENT_STATE_SHIFT) & 7);
   const slot = u32(EVENT.slot);
   const generation = u32(EVENT.generation);
@@ -159,6 +172,8 @@ function decodeExecEvent(
     ...((flags & EventFlag.EVENT_HOST_FILE) !== 0 && { foreignRoot: true }),
     ...((flags & EventFlag.EVENT_READ_ONLY_VOLUME) !== 0 && { readOnlyVolume: true }),
     ...(fileState && toFileFacts({ fileState, loadedAs: FILE_USES[(flags >> EVENT_USE_SHIFT) & 3] })),
+    ...((flags & EventFlag.EVENT_CALLER_CHANGED) !== 0 && { callerChanged: true }),
+    ...call,
     origin: ORIGINS.get(view.getUint8(start + EVENT.origin)) ?? 'unknown',
     pid: u32(EVENT.pid),
     parentPid: u32(EVENT.parent_pid),
@@ -166,6 +181,35 @@ function decodeExecEvent(
     command: commandAt(view, start + EVENT.command),
     parentCommand: commandAt(view, start + EVENT.parent_command),
   };
+}
+
+function decodeCall(
+  view: DataView,
+  start: number,
+  end: number,
+): Pick<ExecEvent, 'caller' | 'arguments' | 'argumentsTruncated'> | undefined {
+  const callerStart = start + CALL_LAYOUT.size;
+  if (callerStart > end) return undefined;
+  const callerBytes = view.getUint16(start + CALL.caller_bytes, true);
+  const argumentsBytes = view.getUint16(start + CALL.arguments_bytes, true);
+  if (callerStart + callerBytes + argumentsBytes > end) return undefined;
+  const caller =
+    callerBytes === 0
+      ? RUNTIME_CALLERS.get(view.getUint8(start + CALL.caller))
+      : displayExecutable(bytesAt(view, callerStart, callerBytes), 'file');
+  return {
+    ...(caller !== undefined && { caller }),
+    ...(argumentsBytes > 0 && {
+      arguments: decodeArguments(bytesAt(view, callerStart + callerBytes, argumentsBytes)),
+    }),
+    ...(view.getUint8(start + CALL.is_cut) !== 0 && { argumentsTruncated: true }),
+  };
+}
+
+/** Each argument ends with a zero byte. */
+function decodeArguments(bytes: Uint8Array): string[] {
+  const parts = Buffer.from(bytes).toString('latin1').split('\0').slice(0, -1);
+  return parts.map((part) => displayExecutable(Buffer.from(part, 'latin1'), 'file'));
 }
 
 /** Reads one entry of the `seen` map, whose key and value begin at these offsets. */

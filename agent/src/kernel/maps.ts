@@ -29,6 +29,8 @@ export interface KernelMaps {
   readonly seen: NativeMap;
   readonly learningEvents: NativeMap;
   readonly violationEvents: NativeMap;
+  readonly slotMarks: NativeMap;
+  readonly markedSlots: NativeMap;
   readonly outcomes: NativeMap;
   readonly spareScratches: NativeMap;
   /** By rising key size; only those that this kernel can use. */
@@ -44,6 +46,8 @@ export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'monitor_windows',
   'pattern_hints',
   'container_extensions',
+  'slot_marks',
+  'marked_slots',
 ]);
 
 /** The maps of a loaded object that outlive the agent, by name. */
@@ -72,6 +76,8 @@ export function createKernelMaps(maps: ReadonlyMap<string, NativeMap>, plan: Loa
     seen: map('seen'),
     learningEvents: map('learning_events'),
     violationEvents: map('violation_events'),
+    slotMarks: map('slot_marks'),
+    markedSlots: map('marked_slots'),
     outcomes: map('outcomes'),
     spareScratches: map('spare_scratches'),
     allowed: plan.usableKeyBytes.map((keyBytes) => ({ keyBytes, map: map(allowedTableName(keyBytes)) })),

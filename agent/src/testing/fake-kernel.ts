@@ -237,6 +237,8 @@ export function createFakeKernel(): FakeKernel {
       startEvents(_lookup, handlers) {
         onBatch = (events) => deliverExecEvents(events, handlers);
       },
+      onMarked: () => Promise.resolve(),
+      rearm: () => undefined,
       attached: () => Promise.resolve(fake.attached),
       selfTest: () => Promise.resolve(fake.notCalled),
       override: () => override,

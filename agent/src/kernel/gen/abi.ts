@@ -12,6 +12,14 @@ export const POLICY_FLAGS_SHIFT = 40;
 export const CONTAINER_DEVICE_SHIFT = 12;
 export const LIBRARY_MARK_BYTE = 76;
 export const DENIED_MARK_BYTE = 68;
+export const RESTRICTED_MARK_BYTE = 83;
+export const RUNTIME_COMMAND_MARK_BYTE = 82;
+export const PROGRAM_COMMAND_MARK_BYTE = 80;
+export const COMMAND_END_BYTE = 46;
+export const COMMAND_PREFIX_END_BYTE = 43;
+export const COMMAND_ARGUMENTS_MAX = 32;
+export const COMMAND_PREFIX_ARGUMENTS_MAX = 4;
+export const ARGUMENTS_BYTES_MAX = 1018;
 export const SHAPE_AFFIX_BITS = 6;
 export const SHAPE_SECOND_SHIFT = 12;
 export const SHAPE_DISTANCE_SHIFT = 24;
@@ -23,6 +31,7 @@ export const POLICIES_PER_CONTAINER = 3;
 export const WRITABLE_MOUNTS_MAX = 7;
 export const EVENT_STATE_SHIFT = 1;
 export const EVENT_USE_SHIFT = 4;
+export const CALLER_BYTES_MAX = 3072;
 
 /** Key sizes of the allow-list tables, ascending; table `allowed_<bytes>`. */
 export const ALLOWED_KEY_BYTES = Object.freeze([32, 48, 64, 128, 256, 512, 1024, 4100] as const);
@@ -54,7 +63,8 @@ export const PolicyFlag = Object.freeze({
   POLICY_ALLOWS_READ_ONLY_VOLUMES: 512,
   POLICY_HAS_RESTRICTED_PROGRAMS: 1024,
   POLICY_DENIES_UNLISTED_COMMANDS: 2048,
-  POLICY_RECORDS_ARGUMENTS: 4096,
+  POLICY_HAS_COMMAND_PREFIXES: 4096,
+  POLICY_RECORDS_ARGUMENTS: 8192,
 } as const);
 export type PolicyFlag = (typeof PolicyFlag)[keyof typeof PolicyFlag];
 
@@ -67,6 +77,7 @@ export const ContainerFlag = Object.freeze({
   CONTAINER_MOUNTS_CHECKED: 32,
   CONTAINER_BY_NAMESPACE: 64,
   CONTAINER_BY_CLUSTER: 128,
+  CONTAINER_LEARN_COMMANDS: 256,
 } as const);
 export type ContainerFlag = (typeof ContainerFlag)[keyof typeof ContainerFlag];
 
@@ -95,6 +106,8 @@ export const Reason = Object.freeze({
   REASON_NO_POLICY: 9,
   REASON_CHANGED: 10,
   REASON_DENIED: 11,
+  REASON_CALLER: 12,
+  REASON_COMMAND: 13,
 } as const);
 export type Reason = (typeof Reason)[keyof typeof Reason];
 
@@ -122,6 +135,13 @@ export const Origin = Object.freeze({
   ORIGIN_EXEC: 2,
 } as const);
 export type Origin = (typeof Origin)[keyof typeof Origin];
+
+export const Caller = Object.freeze({
+  CALLER_PROGRAM: 0,
+  CALLER_FIRST_PROGRAM: 1,
+  CALLER_RUNTIME: 2,
+} as const);
+export type Caller = (typeof Caller)[keyof typeof Caller];
 
 export const Outcome = Object.freeze({
   OUTCOME_UNTRACKED: 0,
@@ -163,6 +183,8 @@ export type EventKind = (typeof EventKind)[keyof typeof EventKind];
 export const EventFlag = Object.freeze({
   EVENT_HOST_FILE: 1,
   EVENT_READ_ONLY_VOLUME: 64,
+  EVENT_CALLER_CHANGED: 128,
+  EVENT_HAS_CALL: 65536,
 } as const);
 export type EventFlag = (typeof EventFlag)[keyof typeof EventFlag];
 
@@ -238,6 +260,16 @@ export const EXEC_EVENT_LAYOUT = Object.freeze({
     flags: 60,
     command: 64,
     parent_command: 80,
+  } as const),
+} as const);
+
+export const CALL_LAYOUT = Object.freeze({
+  size: 6,
+  offsets: Object.freeze({
+    caller_bytes: 0,
+    arguments_bytes: 2,
+    caller: 4,
+    is_cut: 5,
   } as const),
 } as const);
 

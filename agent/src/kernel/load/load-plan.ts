@@ -64,6 +64,7 @@ export function planLoad(facts: LoadFacts, programs: readonly string[], capacity
     containers: CONTAINERS_MAX,
     container_counters: CONTAINERS_MAX,
     container_extensions: CONTAINERS_MAX,
+    slot_marks: CONTAINERS_MAX,
     cgroups: CONTAINERS_MAX,
     mount_namespaces: CONTAINERS_MAX,
     policies,

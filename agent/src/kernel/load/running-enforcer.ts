@@ -1,6 +1,6 @@
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createBootClock } from '../boot-clock.ts';
-import { readU64, u32 } from '../bytes.ts';
+import { readU32, readU64, u32 } from '../bytes.ts';
 import type { EnforcerAttachment, KernelEnforcer } from '../enforcer.ts';
 import { readExecEvents } from '../exec-record.ts';
 import type { CountFailure } from '../failures.ts';
@@ -36,6 +36,7 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
   /** By program ID, so that the sum does not fall when a program is detached. */
   const misses = new Map<number, bigint>();
   let reading: RecordReader | undefined;
+  let marks: RecordReader | undefined;
 
   return {
     attachment,
@@ -67,6 +68,25 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
       if (reading !== undefined) throw new Error('the ring buffers already have a reader');
       reading = readExecEvents(parts, clock, lookup, handlers);
     },
+    async onMarked(handler) {
+      if (marks !== undefined) throw new Error('the marks already have a handler');
+      const { maxEntries } = maps.slotMarks;
+      marks = native.startReader(
+        [maps.markedSlots],
+        (_index, { data, offsets }) => {
+          for (const offset of offsets.slice(0, -1)) handler(readU32(data, offset));
+        },
+        { maxBatch: maxEntries },
+      );
+      // The previous agent may have received marks that it did not reset.
+      const slots = Uint32Array.from({ length: maxEntries }, (_, slot) => slot);
+      await maps.slotMarks.updateMany(
+        new Uint8Array(slots.buffer),
+        new Uint8Array(slots.byteLength),
+        maxEntries,
+      );
+    },
+    rearm: (slot) => maps.slotMarks.update(u32(slot), u32(0)),
     async attached() {
       const links = (await listPins(pins))?.links ?? [];
       return attachment.programs.every((name) => links.includes(name));
@@ -85,6 +105,7 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
     },
     async stop({ release }) {
       await reading?.stop();
+      await marks?.stop();
       await parts.fileChecks.stop();
       if (release) await removeAllPins(parts.pinRoot);
       parts.close();
