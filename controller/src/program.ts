@@ -17,6 +17,7 @@ import { createAdmissionServer } from './admission/admission-server.ts';
 import { recordAuthors } from './admission/authors.ts';
 import { createSessionAdmission } from './admission/exec-sessions.ts';
 import { createKnownPolicies, type KnownPolicies } from './admission/known-policies.ts';
+import { describeDeniedHandlers } from './admission/denied-handlers.ts';
 import { createManagedPolicyAdmission } from './admission/managed-policy.ts';
 import { createNamespaceDefaultAdmission } from './admission/namespace-default.ts';
 import { createOwnerReferenceAdmission } from './admission/owner-reference.ts';
@@ -262,6 +263,7 @@ function createWebhooks(options: {
       createPolicyLabelAdmission({
         unknownPolicy,
         policyExists: policies.exists,
+        describeDenials: (template, signal) => describeDeniedHandlers(policies, template, signal),
         describeLosses: (change, signal) => describeLabelLosses(policies, change, signal),
       }),
     ],

@@ -1,11 +1,12 @@
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { isAutoBound } from '@runtime-enforcer/api/policy/binding';
 import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isNotFound } from '@runtime-enforcer/kube/api-error';
-import { isKubeObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { isJsonObject, isKubeObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
@@ -24,6 +25,8 @@ export interface KnownPolicies {
   readonly synced: Promise<void>;
   /** The valid policies of a namespace with `namespaceDefault` or `allPods`. */
   readonly implicitIn: (namespace: string) => readonly WorkloadPolicy[];
+  /** The name of the policy that binds a workload automatically. */
+  readonly autoBinderOf: (namespace: string, workload: Parameters<typeof isAutoBound>[1]) => string | undefined;
   readonly managedPolicyOf: (namespace: string) => string | undefined;
   readonly clusterPolicies: () => readonly ClusterWorkloadPolicy[];
   /**
@@ -42,15 +45,33 @@ export interface KnownPolicies {
   ) => Promise<WorkloadPolicy | undefined>;
 }
 
+interface CachedPolicy {
+  readonly implicit: WorkloadPolicy | undefined;
+  readonly autoBinder: WorkloadPolicy | undefined;
+}
+
+/** A policy with `autoBind`, without its rules. */
+function toAutoBinder(object: KubeObject): WorkloadPolicy | undefined {
+  const { mode, binding } = isJsonObject(object['spec']) ? object['spec'] : {};
+  const asks = isJsonObject(binding) && binding['autoBind'] === true;
+  return asks ? toPolicy({ ...object, spec: { mode, binding } }) : undefined;
+}
+
 export function createKnownPolicies(options: {
   readonly client: ApiClient;
   readonly onError: (error: unknown, waitMs: number) => void;
   readonly timings?: Partial<ReflectorTimings>;
 }): KnownPolicies {
   const { client, onError, timings = {} } = options;
-  const store = createObjectStore<WorkloadPolicy | true, 'implicit'>({
-    transform: (object) => (asksToBeImplicit(object) ? toPolicy(object) : undefined) ?? true,
-    indexes: { implicit: (policy) => (policy === true ? [] : [policy.metadata.namespace]) },
+  const store = createObjectStore<CachedPolicy, 'implicit' | 'autoBinder'>({
+    transform: (object) => ({
+      implicit: asksToBeImplicit(object) ? toPolicy(object) : undefined,
+      autoBinder: toAutoBinder(object),
+    }),
+    indexes: {
+      implicit: ({ implicit }) => (implicit ? [implicit.metadata.namespace] : []),
+      autoBinder: ({ autoBinder }) => (autoBinder ? [autoBinder.metadata.namespace] : []),
+    },
   });
   const clusterStore: ObjectStore<KnownClusterPolicy> = createObjectStore({
     transform: (object) => toKnownClusterPolicy(object, clusterStore.get(objectKey(object))),
@@ -62,7 +83,7 @@ export function createKnownPolicies(options: {
     createReflector({ ...common, resource: CLUSTER_WORKLOAD_POLICIES, store: clusterStore }),
   ];
   const implicitIn = (namespace: string) =>
-    store.byIndex('implicit', namespace).filter((each) => each !== true);
+    store.byIndex('implicit', namespace).flatMap(({ implicit }) => implicit ?? []);
 
   async function get(namespace: string, name: string, signal: AbortSignal): Promise<KubeObject | undefined> {
     try {
@@ -86,6 +107,11 @@ export function createKnownPolicies(options: {
     },
     synced: watch.synced,
     implicitIn,
+    autoBinderOf: (namespace, workload) =>
+      store
+        .byIndex('autoBinder', namespace)
+        .flatMap(({ autoBinder }) => autoBinder ?? [])
+        .find((each) => isAutoBound(each, workload))?.metadata.name,
     managedPolicyOf: (namespace) => summarizePolicies(implicitIn(namespace)).clusterWide?.metadata.name,
     clusterPolicies: () => validPolicies(clusterStore.values()),
     exists: async (namespace, name, signal) =>

@@ -4,6 +4,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, type Admit, ALLOWED } from './admission-review.ts';
+import type { ReviewedTemplate } from './denied-handlers.ts';
 import type { LabelChange } from './policy-changes.ts';
 
 /** How to handle a new pod whose policy does not exist. */
@@ -18,15 +19,16 @@ export interface PolicyLabelOptions {
   readonly policyExists: (namespace: string, name: string, signal: AbortSignal) => Promise<boolean>;
   readonly unknownPolicy: UnknownPolicyAction;
   readonly describeLosses: (change: LabelChange, signal: AbortSignal) => Promise<readonly string[]>;
+  readonly describeDenials: (template: ReviewedTemplate, signal: AbortSignal) => Promise<readonly string[]>;
 }
 
 /**
  * Warns if the policy label of a pod or workload names a missing policy, is set where it has no effect, or lowers
- * protection. Only pods with a missing policy are denied, and only if that is configured. The agent does not start their
- * containers in either case.
+ * protection, and if a policy denies a probe or hook. Only pods with a missing policy are denied, and only if that is
+ * configured. The agent does not start their containers in either case.
  */
 export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
-  const { policyExists, unknownPolicy, describeLosses } = options;
+  const { policyExists, unknownPolicy, describeLosses, describeDenials } = options;
 
   /** Returns the policy that the label names, if that policy does not exist. */
   async function missing(namespace: string, label: string, signal: AbortSignal): Promise<string | undefined> {
@@ -36,15 +38,19 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
     return (await policyExists(namespace, binding.policyName, signal)) ? undefined : label;
   }
 
-  async function warnOfLosses(request: AdmissionRequest, signal: AbortSignal): Promise<AdmissionVerdict> {
-    const { kind, namespace, object, oldObject } = request;
+  async function warnOfEffects(request: AdmissionRequest, signal: AbortSignal): Promise<AdmissionVerdict> {
+    const { kind, name, namespace, object, oldObject } = request;
     const path = kind === 'Pod' ? [] : (TEMPLATE_PATHS.get(kind) ?? POD_TEMPLATE);
     const [before, after] = [oldObject, object].map((each) => {
       const label = fieldAt(each, [...path, 'metadata', 'labels', POLICY_LABEL]);
       return typeof label === 'string' ? label : undefined;
     });
-    const containers = [...containersOf(fieldAt(object, [...path, 'spec'])).keys()];
-    const warnings = await describeLosses({ namespace, before, after, containers }, signal);
+    const podSpec = fieldAt(object, [...path, 'spec']);
+    const containers = [...containersOf(podSpec).keys()];
+    const warnings = [
+      ...(await describeDenials({ namespace, workload: { kind, name }, label: after, podSpec }, signal)),
+      ...(await describeLosses({ namespace, before, after, containers }, signal)),
+    ];
     return warnings.length === 0 ? ALLOWED : { allowed: true, warnings };
   }
 
@@ -58,13 +64,13 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
       const policy = await missing(namespace, label, signal);
       if (policy !== undefined) return unknownPolicyOfPod(namespace, policy, unknownPolicy);
       // The controller that creates a pod shows no warnings.
-      return object.metadata['ownerReferences'] === undefined ? await warnOfLosses(request, signal) : ALLOWED;
+      return object.metadata['ownerReferences'] === undefined ? await warnOfEffects(request, signal) : ALLOWED;
     }
     const label = templateLabels(kind, object)[POLICY_LABEL];
     if (typeof label !== 'string')
-      return isLabelled(kind, object) ? misplacedLabel(kind) : await warnOfLosses(request, signal);
+      return isLabelled(kind, object) ? misplacedLabel(kind) : await warnOfEffects(request, signal);
     const policy = await missing(namespace, label, signal);
-    if (policy === undefined) return await warnOfLosses(request, signal);
+    if (policy === undefined) return await warnOfEffects(request, signal);
     return {
       allowed: true,
       warnings: [

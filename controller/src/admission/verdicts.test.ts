@@ -199,6 +199,7 @@ describe('policy label', () => {
   const admit = (unknownPolicy: 'warn' | 'deny' = 'warn') =>
     createPolicyLabelAdmission({
       unknownPolicy,
+      describeDenials: () => Promise.resolve([]),
       describeLosses: () => Promise.resolve([]),
       policyExists: (namespace, name) => Promise.resolve(`${namespace}/${name}` === 'shop/deploy-web'),
     });

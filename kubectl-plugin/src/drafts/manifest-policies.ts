@@ -18,7 +18,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { textsOf, unchecked } from '../base/kube-types.ts';
 import { type Manifest, parseManifest } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { mayShareNamespace, proposalNameOf, titleOf } from './manifest-workloads.ts';
+import { mayShareNamespace, titleOf } from './manifest-workloads.ts';
 
 /** For a ClusterWorkloadPolicy, the manifest is the cluster policy's and the policy is the one that it manages. */
 export type ManifestPolicy = Manifest & WorkloadPolicy;
@@ -134,15 +134,4 @@ function toManifestPolicy(source: ManifestClusterPolicy, namespace: string): Man
 /** As the subject of a sentence. */
 export function nameOf({ kind, name }: ManifestPolicy): string {
   return `${kind === CLUSTER_WORKLOAD_POLICY_KIND ? 'cluster policy' : 'policy'} ${name}`;
-}
-
-/** Whether admission gives the pods of this workload the policy's label. */
-export function isAutoBound(
-  { metadata, spec }: WorkloadPolicy,
-  workload: Pick<Manifest, 'kind' | 'name'>,
-): boolean {
-  const { autoBind, workload: target } = spec.binding;
-  if (target === undefined) return autoBind && metadata.name === proposalNameOf(workload);
-  // A custom kind is followed by its group.
-  return autoBind && target.kind.split('.')[0] === workload.kind && target.name === workload.name;
 }

@@ -1,5 +1,6 @@
 import type { V1ConfigMap, V1PodTemplateSpec } from '@kubernetes/client-node';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
+import { proposalNameOf } from '@runtime-enforcer/api/policy/binding';
 import {
   CLUSTER_WORKLOAD_POLICY_KIND,
   POLICY_LABEL,
@@ -13,7 +14,6 @@ import type { Manifest } from '../base/manifest-files.ts';
 import { toImageReference } from '../image/reference.ts';
 import type { ContainerSource } from './exec-analysis/container-source.ts';
 
-const PREFIXES: ReadonlyMap<string, string> = new Map(Object.entries(SHORT_KINDS));
 const CONTAINER_LISTS = ['initContainers', 'containers', 'ephemeralContainers'] as const;
 
 export interface WorkloadContainer extends ContainerSource {
@@ -73,7 +73,7 @@ export function findPassedOver(manifests: readonly Manifest[]): readonly Manifes
 function templatesOf({ kind, group, data }: Manifest): readonly FoundTemplate[] {
   if (kind === 'Pod' && group === '') return [{ field: '', template: unchecked<V1PodTemplateSpec>(data) }];
   const templates = findTemplates(data);
-  const isBuiltIn = PREFIXES.has(kind) && (group === 'apps' || group === 'batch');
+  const isBuiltIn = Object.hasOwn(SHORT_KINDS, kind) && (group === 'apps' || group === 'batch');
   return templates.length === 0 && isBuiltIn ? [{ field: '', template: {} }] : templates;
 }
 
@@ -131,11 +131,6 @@ export function titleOf({ kind, name, namespace }: Manifest): string {
 /** Empty if the pods name no policy. */
 export function labelOf({ labels }: ManifestWorkload): string {
   return labels.get(POLICY_LABEL) ?? '';
-}
-
-/** The name that learning gives to the workload's proposal. */
-export function proposalNameOf({ kind, name }: Pick<Manifest, 'kind' | 'name'>): string {
-  return `${PREFIXES.get(kind) ?? kind.toLowerCase()}-${name}`;
 }
 
 /** The name that promotion gives to the workload's policy. */

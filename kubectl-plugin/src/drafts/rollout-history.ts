@@ -1,3 +1,4 @@
+import { isAutoBound } from '@runtime-enforcer/api/policy/binding';
 import type { V1Pod, V1PodTemplateSpec } from '@kubernetes/client-node';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -6,7 +7,6 @@ import { labelsOf, listOf, ownerOf, textOf, unchecked } from '../base/kube-types
 import type { Connection } from '../cluster/connection.ts';
 import { listObjects, PODS } from '../cluster/objects.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
-import { isAutoBound } from './manifest-policies.ts';
 import { containersOf, findTemplates, type WorkloadContainer } from './manifest-workloads.ts';
 
 const REVISIONS = { kind: 'ControllerRevision', group: 'apps', version: 'v1', plural: 'controllerrevisions' };

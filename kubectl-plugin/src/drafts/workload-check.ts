@@ -1,5 +1,5 @@
 import { selectPolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { isAutoBound, rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -8,7 +8,6 @@ import type { ImageReader } from '../image/image-reader.ts';
 import { type Analysis, analyzeContainer, describeFailure } from './container-draft.ts';
 import { asWarning, checkPaths, type Finding } from './findings.ts';
 import {
-  isAutoBound,
   type ManifestPolicies,
   type ManifestPolicy,
   nameOf,

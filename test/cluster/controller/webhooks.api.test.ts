@@ -323,6 +323,35 @@ describe('the policy label', () => {
   });
 });
 
+describe('a probe or hook that a condition denies', () => {
+  const [exec, label] = [{ command: ['sh', '-c', 'ping $(PORT)'] }, { [POLICY_LABEL]: 'named' }];
+  const rules = (port: string) => ({
+    executables: { allowedInScripts: ['/bin/dash'], allowedCommands: [{ command: ['sh', '-c', `ping ${port}`] }] },
+  });
+  beforeAll(async () => {
+    await plane.serviceAccount('probed', 'default');
+    const bindings = { named: {}, 'deploy-auto': { autoBind: true }, default: { namespaceDefault: true } };
+    for (const [name, binding] of Object.entries(bindings)) {
+      const spec = { mode: name === 'default' ? 'monitor' : 'protect', binding, defaultRules: rules('80') };
+      const policy = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name }, spec };
+      await create(`${GROUP_PATH}/probed/workloadpolicies`, policy);
+    }
+  });
+
+  it.each([
+    ['web', label, '80', { livenessProbe: { exec } }, undefined],
+    ['web', label, '81', { livenessProbe: { exec } }, '"named" denies the livenessProbe of container "app"; add to allowedCommands: ["sh","-c","ping 81"]'],
+    ['auto', {}, '80', { lifecycle: { preStop: { exec } } }, '"deploy-auto" denies the preStop'],
+    ['web', {}, '81', { startupProbe: { exec } }, '"default" in protect mode would deny the startupProbe'],
+  ])('causes a warning: %s %j %s', async (name, labels, value, handlers, warning) => {
+    const body = deployment(name, {}, labels);
+    Object.assign(body.spec.template.spec.containers[0] ?? {}, handlers, { env: [{ name: 'PORT', value }] });
+    await expect
+      .poll(() => create('/apis/apps/v1/namespaces/probed/deployments?dryRun=All', body))
+      .toMatchObject({ status: 201, warnings: warning === undefined ? [] : [expect.stringContaining(warning)] });
+  });
+});
+
 describe('the webhook and the admission policy', () => {
   /** The API server's response to each case under the current admission configuration. */
   async function verdicts(samples: readonly Case[]): Promise<number[]> {

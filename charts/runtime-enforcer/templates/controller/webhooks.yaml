@@ -243,8 +243,14 @@ webhooks:
         expression: >-
           !has(object.metadata.ownerReferences)
           || !object.metadata.ownerReferences.exists(o, has(o.controller) && o.controller)
-      - name: labelled
+      # A policy that applies without a label can deny a probe or hook too.
+      - name: labelled-or-probed
         expression: >-
-          [object, oldObject].exists(o, o != null && (request.kind.kind == 'CronJob'
+          ['containers', 'initContainers'].exists(field,
+          (request.kind.kind == 'CronJob' ? object.spec.jobTemplate : object).spec.template.spec[?field].orValue([])
+          .exists(c, c.?startupProbe.?exec.hasValue() || c.?readinessProbe.?exec.hasValue()
+          || c.?livenessProbe.?exec.hasValue() || c.?lifecycle.?postStart.?exec.hasValue()
+          || c.?lifecycle.?preStop.?exec.hasValue()))
+          || [object, oldObject].exists(o, o != null && (request.kind.kind == 'CronJob'
           ? [o, o.spec.jobTemplate, o.spec.jobTemplate.spec.template] : [o, o.spec.template]).exists(part,
           part.?metadata.?labels[?'runtimeenforcer.kubewarden.io/policy'].hasValue()))

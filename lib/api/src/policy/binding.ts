@@ -8,6 +8,9 @@ import { formatFieldError } from '../schema/field-error.ts';
 import { POLICY_LABEL, MODE_LABEL } from '../resources/api-names.ts';
 import { objectNameError } from '../schema/kubernetes-name.ts';
 import { MAX_POLICY_NAME_CHARACTERS, type WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import { SHORT_KINDS } from '../resources/workload.ts';
+
+const PREFIXES: ReadonlyMap<string, string> = new Map(Object.entries(SHORT_KINDS));
 
 /** The policy that a pod's label selects. */
 export type PolicyBinding =
@@ -27,6 +30,25 @@ export function readPolicyBinding(labels: ReadonlyMap<string, string>): PolicyBi
   return error === undefined
     ? { kind: 'policy', policyName: value }
     : { kind: 'invalid', message: formatFieldError(error) };
+}
+
+/** An object of any kind that has pods. */
+interface NamedObject {
+  readonly kind: string;
+  readonly name: string;
+}
+
+/** The name that learning gives to the workload's proposal. */
+export function proposalNameOf({ kind, name }: NamedObject): string {
+  return `${PREFIXES.get(kind) ?? kind.toLowerCase()}-${name}`;
+}
+
+/** Whether admission gives the pods of this workload the policy's label. */
+export function isAutoBound({ metadata, spec }: DefaultCandidate, workload: NamedObject): boolean {
+  const { autoBind, workload: target } = spec.binding;
+  if (target === undefined) return autoBind && metadata.name === proposalNameOf(workload);
+  // A custom kind is followed by its group.
+  return autoBind && target.kind.split('.')[0] === workload.kind && target.name === workload.name;
 }
 
 /** Whether a pod asks for monitor mode. */
