@@ -38,7 +38,8 @@ export async function describeDeniedHandlers(
   const name = label ?? known.autoBinderOf(namespace, workload);
   const labels = new Map(name === undefined ? [] : [[POLICY_LABEL, name]]);
   const binding = readPolicyBinding(labels);
-  const named = binding.kind === 'policy' ? await known.read(namespace, binding.policyName, signal) : undefined;
+  const named =
+    binding.kind === 'policy' ? await known.read(namespace, binding.policyName, signal) : undefined;
   const implicit = summarizePolicies(known.implicitIn(namespace));
   return handlers.flatMap(({ container, handler, command }) =>
     selectPolicies({ container, labels }, named, implicit).applied.flatMap(({ policy, mode }) => {

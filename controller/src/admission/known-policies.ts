@@ -26,7 +26,10 @@ export interface KnownPolicies {
   /** The valid policies of a namespace with `namespaceDefault` or `allPods`. */
   readonly implicitIn: (namespace: string) => readonly WorkloadPolicy[];
   /** The name of the policy that binds a workload automatically. */
-  readonly autoBinderOf: (namespace: string, workload: Parameters<typeof isAutoBound>[1]) => string | undefined;
+  readonly autoBinderOf: (
+    namespace: string,
+    workload: Parameters<typeof isAutoBound>[1],
+  ) => string | undefined;
   readonly managedPolicyOf: (namespace: string) => string | undefined;
   readonly clusterPolicies: () => readonly ClusterWorkloadPolicy[];
   /**

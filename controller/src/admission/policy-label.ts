@@ -64,7 +64,9 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
       const policy = await missing(namespace, label, signal);
       if (policy !== undefined) return unknownPolicyOfPod(namespace, policy, unknownPolicy);
       // The controller that creates a pod shows no warnings.
-      return object.metadata['ownerReferences'] === undefined ? await warnOfEffects(request, signal) : ALLOWED;
+      return object.metadata['ownerReferences'] === undefined
+        ? await warnOfEffects(request, signal)
+        : ALLOWED;
     }
     const label = templateLabels(kind, object)[POLICY_LABEL];
     if (typeof label !== 'string')

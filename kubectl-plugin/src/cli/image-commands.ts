@@ -78,7 +78,14 @@ export const IMAGE_COMMANDS: readonly CommandSpec[] = [
         name: 'workload',
         summary: 'Draft a policy for each workload of a manifest',
         details: 'Allows what the entrypoint, the probes and the lifecycle hooks of each container start.',
-        options: [MANIFESTS, ...DRAFT],
+        options: [
+          MANIFESTS,
+          {
+            flags: '--restrict',
+            help: 'keep shells and start-up tools from the application and kubectl exec',
+          },
+          ...DRAFT,
+        ],
         examples: [['generate workload -f deployment.yaml', 'Draft the policy of a Deployment']],
         load: async () => (await import('../commands/generate.ts')).generateForWorkloads,
       },

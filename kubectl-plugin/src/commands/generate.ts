@@ -15,6 +15,7 @@ import {
   type Extent,
 } from '../drafts/container-draft.ts';
 import { addContainer, type Draft, policyNameOf, printDrafts, validateDraft } from '../drafts/draft.ts';
+import { draftConditions } from '../drafts/drafted-conditions.ts';
 import { createContainerView } from '../drafts/exec-analysis/container-view.ts';
 import { findPolicies, type PoliciesOfNamespace } from '../drafts/manifest-policies.ts';
 import {
@@ -58,6 +59,12 @@ export const generateForImage: RunCommand = async ({ terminal, flags }, [referen
 export const generateForWorkloads: RunCommand = async ({ terminal, flags }, _operands, options) => {
   const { extent, format, settings } = parseDraftOptions(options);
   const imageOptions = parseImageOptions(options, { sources: ['registry'] });
+  const isRestricting = options.flag('restrict');
+  if (isRestricting && extent !== 'starts')
+    throw new UsageError(
+      `--restrict and --${extent} cannot be combined`,
+      'the other shells of the image would stay open',
+    );
   const files = options.texts('filename');
   if (files.length === 0)
     throw new UsageError('generate workload needs --filename FILE', 'use -f - for standard input');
@@ -72,6 +79,8 @@ export const generateForWorkloads: RunCommand = async ({ terminal, flags }, _ope
     throw new PluginError('the files have no pod and no workload with a pod template');
 
   const drafts = new Map<string, Draft>();
+  /** The containers that share each list. */
+  const sharing = new Map<string, readonly Analysis[]>();
   const errors: (readonly [title: string, message: string])[] = [];
   await withImageReader(imageOptions, terminal, async (reader) => {
     for (const workload of workloads) {
@@ -90,9 +99,14 @@ export const generateForWorkloads: RunCommand = async ({ terminal, flags }, _ope
           const analysis = await analyzeContainer(reader, source);
           const drafted = draftContainer(analysis, extent);
           const previous = drafts.get(key) ?? { ...settings, name, namespace, containers: new Map() };
-          drafts.set(key, validateDraft(addContainer(previous, source.name, drafted)));
+          const list = `${key}/${source.name}`;
+          const analyses = isRestricting ? [...(sharing.get(list) ?? []), analysis] : [];
+          const conditions = isRestricting ? draftConditions(analyses) : undefined;
+          drafts.set(key, validateDraft(addContainer(previous, source.name, { ...drafted, conditions })));
+          sharing.set(list, analyses);
           for (const message of [
             ...drafted.warnings,
+            ...(conditions?.warnings ?? []),
             ...findObjections(policies.in(namespace), source.name, analysis),
           ])
             note('warning', title, `container ${source.name}: ${message}`);

@@ -1,6 +1,7 @@
 import { basename } from 'node:path/posix';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { PodTemplate } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
@@ -10,9 +11,9 @@ import type { ImageReader } from '../image/image-reader.ts';
 import { type ContainerView, isOnVolume, readContainerView } from './exec-analysis/container-view.ts';
 import { findStarts, type Start, type Starts } from './exec-analysis/find-starts.ts';
 import { formatGap, type Gap } from './exec-analysis/gap.ts';
+import { MULTI_CALL } from './exec-analysis/program-names.ts';
 import { containersOf, type WorkloadContainer } from './manifest-workloads.ts';
 
-const MULTI_CALL = new Set(['busybox', 'toybox']);
 /** Istio's injector replaces this image. */
 const PLACEHOLDER_IMAGE = 'auto';
 
@@ -87,6 +88,8 @@ export function isClosed({ closedBy }: Gap, rules: Partial<ExecutableRules>, vie
   if (closedBy === 'otherMountNamespaces') return isUnchecked;
   if (closedBy === 'foreignRoot') return isUnchecked || rules.foreignRoot === 'Allow';
   if (closedBy !== 'imageFiles' || hasProgramsOnVolumes(view)) return false;
+  // A program beyond the gap may need a restricted one.
+  if (isEnabled(rules, 'allowedInScripts')) return false;
   const allowed = new Set(rules.allowed);
   return (
     rules.imageFiles === 'All' ||

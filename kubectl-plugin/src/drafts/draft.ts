@@ -15,6 +15,7 @@ import { toImageReference } from '../image/reference.ts';
 import { printData } from '../output/print.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import type { DraftedConditions } from './drafted-conditions.ts';
 import { formatGap, type Gap } from './exec-analysis/gap.ts';
 
 /** A policy that is about to be printed. */
@@ -31,14 +32,16 @@ export interface DraftedRules {
   /** The allowed paths, each with a comment that may be empty. */
   readonly paths: ReadonlyMap<string, string>;
   readonly gaps: readonly Gap[];
+  readonly conditions?: DraftedConditions | undefined;
 }
 
-/** Containers of one name share their rules. */
-export function addContainer(draft: Draft, name: string, { paths, gaps }: DraftedRules): Draft {
+/** Containers of one name share their rules. The conditions must be drafted for all of them. */
+export function addContainer(draft: Draft, name: string, { paths, gaps, conditions }: DraftedRules): Draft {
   const known = draft.containers.get(name);
   const rules = {
     paths: new Map([...paths, ...(known?.paths ?? [])]),
     gaps: [...(known?.gaps ?? []), ...gaps],
+    conditions,
   };
   return { ...draft, containers: new Map(draft.containers).set(name, rules) };
 }
@@ -80,8 +83,9 @@ export function validateDraft(draft: Draft): Draft {
 }
 
 function toObject({ name, namespace, mode, imageFiles, containers }: Draft): Record<string, unknown> {
-  const rules = Array.from(containers, ([container, { paths }]) => {
+  const rules = Array.from(containers, ([container, { paths, conditions }]) => {
     const allowed = [...paths.keys()].sort();
+    if (conditions) return [container, { executables: withConditions(allowed, conditions) }] as const;
     const executables = imageFiles ? { imageFiles, ...(allowed.length > 0 && { allowed }) } : { allowed };
     return [container, { executables }] as const;
   });
@@ -93,17 +97,30 @@ function toObject({ name, namespace, mode, imageFiles, containers }: Draft): Rec
   };
 }
 
+/** Libraries stay allowed, because a draft does not know them. */
+function withConditions(paths: readonly string[], { restricted, commands, deniesDrift }: DraftedConditions) {
+  return {
+    allowed: [...new Set(paths).difference(restricted)],
+    ...(restricted.size > 0 && { allowedInScripts: [...restricted].sort() }),
+    ...(commands.length > 0 && { allowedCommands: commands }),
+    unlistedCommands: 'Deny',
+    ...(deniesDrift && { drift: 'Deny', libraries: 'Allow' }),
+  };
+}
+
 function toYaml(draft: Draft): string {
   const document = parseDocument(yamlText(toObject(draft)));
   for (const [container, { paths, gaps }] of draft.containers) {
     const rules = document.getIn(['spec', 'rulesByContainer', container]) as YAMLMap;
     const lines = new Set(gaps.map((gap) => ` May be incomplete: ${escapeUnprintable(formatGap(gap))}`));
     if (lines.size > 0) rules.commentBefore = [...lines].join('\n');
-    const allowed = rules.getIn(['executables', 'allowed']);
-    for (const item of (allowed as YAMLSeq<Scalar<string>> | undefined)?.items ?? []) {
-      const comment = paths.get(item.value);
+    const itemsOf = <Item>(list: string) =>
+      (rules.getIn(['executables', list]) as YAMLSeq<Item> | undefined)?.items ?? [];
+    for (const item of ['allowed', 'allowedInScripts'].flatMap(itemsOf<Scalar<string>>)) {
+      const comment = paths.get(item.value) ?? 'interpreter';
       if (comment) item.comment = ` ${escapeUnprintable(comment)}`;
     }
+    for (const item of itemsOf<YAMLMap>('allowedCommands')) (item.get('command') as YAMLSeq).flow = true;
   }
-  return escapeInYamlQuotes(document.toString({ lineWidth: 0 }));
+  return escapeInYamlQuotes(document.toString({ lineWidth: 0, flowCollectionPadding: false }));
 }

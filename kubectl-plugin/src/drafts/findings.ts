@@ -30,7 +30,7 @@ const CREATED: Verdict = { status: 'ok', message: 'is written by the container' 
 
 /** Whether each entry of an allow-list names an executable in at least one of the containers that use it. */
 export function checkPaths(
-  { allowed, allowedPatterns = [], denied = [] }: ExecutableRules,
+  { allowed, allowedPatterns = [], allowedInScripts = [], denied = [] }: ExecutableRules,
   container: string,
   users: readonly Analysis[],
 ): readonly Finding[] {
@@ -39,9 +39,14 @@ export function checkPaths(
     users.flatMap(({ starts }) => starts.filter(({ change }) => change)).map(({ path }) => path),
   );
   const isCreated = (pattern: PathPattern) => changed.values().some((path) => findPattern([pattern], path));
+  const paths = new Set([
+    ...allowed,
+    ...allowedInScripts.filter((entry): entry is ExecutablePath => !isPattern(entry)),
+  ]);
+  const patterns = new Set([...allowedPatterns, ...allowedInScripts.filter(isPattern)]);
   const verdicts = [
-    ...allowed.map((path) => [path, changed.has(path) ? CREATED : judgePath(path, views)] as const),
-    ...allowedPatterns.map((path) => [path, isCreated(path) ? CREATED : judgePattern(path, views)] as const),
+    ...Array.from(paths, (path) => [path, changed.has(path) ? CREATED : judgePath(path, views)] as const),
+    ...Array.from(patterns, (path) => [path, isCreated(path) ? CREATED : judgePattern(path, views)] as const),
     ...denied.map((path) => [path, isPattern(path) ? undefined : judgeDenied(path, views)] as const),
   ];
   return verdicts.flatMap(([path, verdict]) =>

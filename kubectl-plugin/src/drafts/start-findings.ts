@@ -1,17 +1,23 @@
+import { findUnmetCondition, type PlannedExec } from '@runtime-enforcer/api/learning/denied-commands';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { type AttemptFacts, decidePath, isCovered } from '@runtime-enforcer/api/policy/matcher';
 import { GROUP } from '@runtime-enforcer/api/resources/api-names';
+import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { toPolicyPath } from '../image/executables.ts';
 import { isAtOrBelow } from '../image/file-tree.ts';
 import { type Analysis, isClosed } from './container-draft.ts';
-import type { Start } from './exec-analysis/find-starts.ts';
+import { handlersOf } from './exec-analysis/container-view.ts';
+import type { Call, Start } from './exec-analysis/find-starts.ts';
 import { formatGap, type Gap } from './exec-analysis/gap.ts';
 import type { Finding } from './findings.ts';
 import { type ManifestPolicy, nameOf } from './manifest-policies.ts';
 
 /** Policy annotation: lines of `CONTAINER: PLACE`, for the gaps of a draft that somebody has reviewed. */
 export const GAPS_ANNOTATION = `${GROUP}/acknowledged-gaps`;
+
+/** As many as a container has probes and hooks. */
+const MAX_SHOWN_CALLS = 5;
 
 /** A container, and the policies that apply to it. */
 export interface Subject {
@@ -26,16 +32,35 @@ type Verdict = Pick<Finding, 'status' | 'message' | 'path' | 'place'>;
 /** Whether every policy allows what the container's entrypoint, probes and hooks start. */
 export function checkStarts(
   subject: Subject,
-  { starts, failures, gaps, view }: Analysis,
+  { starts, calls, failures, gaps, view }: Analysis,
 ): readonly Finding[] {
   const { container, policies } = subject;
   const isOpen = (gap: Gap) =>
     policies.some(({ spec }) => !isClosed(gap, rulesOf(spec, container)?.executables ?? {}, view));
+  const callsByPath = Map.groupBy(
+    calls.filter(({ isInterpreter }) => !isInterpreter),
+    ({ path }) => path,
+  );
   const verdicts: readonly Verdict[] = [
     ...failures.map(
       (gap) => judgeIgnored(subject, gap) ?? { status: 'failed' as const, message: formatGap(gap) },
     ),
-    ...starts.map((start) => judgeStart(subject, start)),
+    ...starts.map((start) => {
+      const verdict = judgeStart(subject, start);
+      const unmet = judgeCalls(subject, callsByPath.get(start.path) ?? []);
+      if (unmet === undefined || verdict.status === 'ok') return { ...verdict, ...unmet };
+      const status = verdict.status === 'failed' ? verdict.status : unmet.status;
+      return { ...verdict, status, message: `${verdict.message}; it also ${unmet.message}` };
+    }),
+    // The program of a probe or hook need not be in the image: the runtime may mount it.
+    ...handlersOf(view)
+      .filter(([origin]) => !calls.some((call) => call.origin === origin))
+      .flatMap(
+        ([origin, command]) =>
+          judgeCalls(subject, [
+            { origin, command, caller: RUNTIME, place: '', isCertain: true, isExact: true },
+          ]) ?? [],
+      ),
     ...gaps.filter(isOpen).map((gap) => judgeIgnored(subject, gap) ?? judgeGap(subject, gap)),
   ];
   return verdicts.map(({ status, ...rest }) => ({ check: 'start', status, container, ...rest }));
@@ -46,6 +71,8 @@ function judgeStart({ container, policies }: Subject, start: Start): Verdict {
   const objections = (fileState: NonNullable<AttemptFacts['fileState']>) =>
     policies.flatMap((policy) => {
       const facts: AttemptFacts = {
+        // No condition applies to this caller.
+        caller: FIRST_PROGRAM,
         fileState,
         loadedAs: isInterpreter ? 'Interpreter' : 'Program',
         readOnlyVolume: mount?.isReadOnly === true,
@@ -68,6 +95,36 @@ function judgeStart({ container, policies }: Subject, start: Start): Verdict {
     status: isCertain && !isOnlyChanged ? 'failed' : 'warning',
     message: `${isCertain ? `is started and ${problem}` : `may be started and is ${problem}`}${by} ${from}${because}`,
   };
+}
+
+/** Undefined if the calls of a program meet the conditions of all policies. */
+function judgeCalls(
+  { container, policies }: Subject,
+  calls: readonly (PlannedExec & Pick<Call, 'origin' | 'place' | 'isCertain' | 'isExact'>)[],
+): Verdict | undefined {
+  const unmet = policies.flatMap((policy) =>
+    calls.flatMap((call) => {
+      const listed = rulesOf(policy.spec, container)?.executables.allowedCommands ?? [];
+      // Libraries differ in the arguments that they put before the text of a command.
+      const similar = listed.find(
+        ({ command, startedBy }) =>
+          !call.isExact && startedBy === 'Anyone' && command.at(-1) === call.command.at(-1),
+      );
+      const remedy = findUnmetCondition(policy.spec, container, { ...call, ...similar });
+      const by = policies.length > 1 ? ` of ${nameOf(policy)}` : '';
+      const source = [call.origin, call.place].filter(Boolean).join(', ');
+      return remedy === undefined
+        ? []
+        : { isCertain: call.isCertain, text: `a condition${by} (${source}): ${remedy}` };
+    }),
+  );
+  if (unmet.length === 0) return undefined;
+  const certain = unmet.filter(({ isCertain }) => isCertain);
+  const texts = new Set((certain.length > 0 ? certain : unmet).map(({ text }) => text));
+  const shown = texts.values().take(MAX_SHOWN_CALLS).toArray().join('; and by ');
+  return certain.length > 0
+    ? { status: 'failed', message: `is denied by ${shown}` }
+    : { status: 'warning', message: `may be denied by ${shown}` };
 }
 
 /** A missing program that the runtime mounts. Ignoring a directory of `PATH` must not hide every mistyped name. */

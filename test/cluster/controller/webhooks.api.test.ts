@@ -326,7 +326,10 @@ describe('the policy label', () => {
 describe('a probe or hook that a condition denies', () => {
   const [exec, label] = [{ command: ['sh', '-c', 'ping $(PORT)'] }, { [POLICY_LABEL]: 'named' }];
   const rules = (port: string) => ({
-    executables: { allowedInScripts: ['/bin/dash'], allowedCommands: [{ command: ['sh', '-c', `ping ${port}`] }] },
+    executables: {
+      allowedInScripts: ['/bin/dash'],
+      allowedCommands: [{ command: ['sh', '-c', `ping ${port}`] }],
+    },
   });
   beforeAll(async () => {
     await plane.serviceAccount('probed', 'default');
@@ -340,7 +343,13 @@ describe('a probe or hook that a condition denies', () => {
 
   it.each([
     ['web', label, '80', { livenessProbe: { exec } }, undefined],
-    ['web', label, '81', { livenessProbe: { exec } }, '"named" denies the livenessProbe of container "app"; add to allowedCommands: ["sh","-c","ping 81"]'],
+    [
+      'web',
+      label,
+      '81',
+      { livenessProbe: { exec } },
+      '"named" denies the livenessProbe of container "app"; add to allowedCommands: ["sh","-c","ping 81"]',
+    ],
     ['auto', {}, '80', { lifecycle: { preStop: { exec } } }, '"deploy-auto" denies the preStop'],
     ['web', {}, '81', { startupProbe: { exec } }, '"default" in protect mode would deny the startupProbe'],
   ])('causes a warning: %s %j %s', async (name, labels, value, handlers, warning) => {
@@ -348,7 +357,10 @@ describe('a probe or hook that a condition denies', () => {
     Object.assign(body.spec.template.spec.containers[0] ?? {}, handlers, { env: [{ name: 'PORT', value }] });
     await expect
       .poll(() => create('/apis/apps/v1/namespaces/probed/deployments?dryRun=All', body))
-      .toMatchObject({ status: 201, warnings: warning === undefined ? [] : [expect.stringContaining(warning)] });
+      .toMatchObject({
+        status: 201,
+        warnings: warning === undefined ? [] : [expect.stringContaining(warning)],
+      });
   });
 });
 

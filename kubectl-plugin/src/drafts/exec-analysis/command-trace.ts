@@ -1,4 +1,6 @@
 import { basename } from 'node:path/posix';
+import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
+import { MAX_COMMAND_ARGUMENTS } from '@runtime-enforcer/api/resources/limits';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { PluginError } from '../../base/plugin-error.ts';
@@ -19,6 +21,7 @@ import { findMount } from './volumes.ts';
 const LIMITS = { stepsWithRepeats: 50_000, steps: 200_000, depth: 32, nesting: 200 };
 /** A script that drops privileges runs itself once more. */
 const MAX_RECURSION = 2;
+const FIRST_LINE = /^#![ \t]*(\S+)(.*)/;
 const SHELL_SCRIPT = /^#![ \t]*\S*\/(?:env[ \t]+)?[a-z]{0,2}sh\b/;
 
 /** How a command comes to execute a file. */
@@ -28,7 +31,19 @@ export interface Exec extends Pick<Caller, 'place' | 'isCertain'> {
   readonly isInterpreter: boolean;
 }
 
+/** An exec as the conditions of a policy see it. */
+export interface TracedCall extends Omit<Exec, 'change'> {
+  readonly path: string;
+  /** `FirstProgram`, `Runtime`, or the file that the calling process runs: for a script, its interpreter. */
+  readonly caller: string;
+  readonly command: readonly string[];
+  /** The kernel gets exactly these arguments. */
+  readonly isExact: boolean;
+  readonly isScript: boolean;
+}
+
 interface Call extends Caller {
+  readonly isExact?: boolean;
   /** The command is only named in the arguments of an unknown program. */
   readonly isGuess?: boolean;
   /** The command interprets a script whose arguments are already accounted for. */
@@ -43,6 +58,8 @@ export class CommandTrace implements Tracer {
   readonly branches: Tracer['branches'];
   /** By path: the first certain exec, or else the first. */
   readonly execs = new Map<string, Exec>();
+  /** Each distinct call: the first certain one, or else the first. */
+  readonly calls = new Map<string, TracedCall>();
   readonly gaps: Gap[] = [];
   /** The paths that are started and that the image lacks. */
   readonly absent = new Set<string>();
@@ -56,11 +73,13 @@ export class CommandTrace implements Tracer {
   readonly #stack: string[] = [];
   readonly #entered = new Set<string>();
   readonly #counts = { depth: 0, nesting: 0, steps: 0 };
+  #caller: string;
 
   /** @param origin a key of the view's commands */
   constructor(view: ContainerView, origin: string, files: Workspace, branches: Tracer['branches']) {
     [this.#view, this.#origin, this.#files] = [view, origin, files];
     this.#command = view.commands.get(origin) ?? [];
+    this.#caller = origin === 'entrypoint' ? FIRST_PROGRAM : RUNTIME;
     this.root = files.root;
     this.branches = branches;
   }
@@ -69,7 +88,12 @@ export class CommandTrace implements Tracer {
   run(): this {
     if ((this.#command[0] ?? '') === '')
       this.failure = { place: this.#origin, message: 'neither the image nor the container has a command' };
-    this.start([this.#command], { variables: this.#view.variables, place: '', isCertain: true });
+    this.start([this.#command], {
+      variables: this.#view.variables,
+      place: '',
+      isCertain: true,
+      isExact: true,
+    });
     if (this.#counts.steps > LIMITS.stepsWithRepeats)
       this.warn('', 'its scripts are too complex to follow completely');
     return this;
@@ -134,7 +158,8 @@ export class CommandTrace implements Tracer {
         words.every((word, index) => word === this.#command.at(index - words.length));
       const isCertain = (call.isCertain && paths.size === 1) || isArguments;
       for (const file of files.get(words[0] ?? '') ?? []) {
-        this.#record(file, { place: call.place, isCertain, isInterpreter: false });
+        const exec = { place: call.place, isCertain, isInterpreter: false };
+        this.#record(file, exec, { command: words, isExact: call.isExact === true });
         this.#follow(file, words.slice(1), {
           ...call,
           isCertain: isCertain && (commands.length === 1 || isArguments),
@@ -166,7 +191,18 @@ export class CommandTrace implements Tracer {
     return created;
   }
 
-  #record({ path, node }: FoundFile, exec: Omit<Exec, 'change'>): void {
+  #record(
+    { path, node }: FoundFile,
+    exec: Omit<Exec, 'change'>,
+    { command: words, isExact }: Pick<TracedCall, 'command' | 'isExact'>,
+  ): void {
+    const caller = this.#caller;
+    // No listed command has more arguments.
+    const command = caller === RUNTIME ? words : words.slice(0, MAX_COMMAND_ARGUMENTS + 1);
+    const key = JSON.stringify([path, caller, command, exec.isInterpreter]);
+    const isScript = node?.kind === 'file' && node.format === 'script';
+    if (!this.calls.has(key) || (exec.isCertain && this.calls.get(key)?.isCertain === false))
+      this.calls.set(key, { ...exec, path, caller, command, isExact, isScript });
     const known = this.execs.get(path);
     const change = known?.change ?? (node ? this.#files.changeOf(path) : this.#files.creationOf(path));
     const isBetter =
@@ -207,7 +243,10 @@ export class CommandTrace implements Tracer {
     const text = isProgram ? undefined : this.readScript(file);
     const input = call.input?.flatMap((lines) => lines.split('\n')) ?? [UNKNOWN];
     const invocation = { ...this.#scopeOf(call), file, name: basename(called), args, input };
+    const caller = this.#caller;
+    this.#caller = text === undefined ? file.path : (findInterpreter(invocation, text) ?? file.path);
     const isExplained = this.#followArguments(invocation, text, call);
+    this.#caller = caller;
     if (text !== undefined) this.#followInterpreter(invocation, text, { ...call, isExplained });
     this.#counts.depth--;
   }
@@ -251,11 +290,12 @@ export class CommandTrace implements Tracer {
       variables: new Map([...call.variables, ...variables]),
       isCertain: call.isCertain && certainty === 'certain',
       isGuess: call.isGuess === true || certainty === 'guess',
+      isExact: effect.isExact === true,
     });
   }
 
   #followInterpreter({ file, args }: Invocation, text: string, call: Call): void {
-    const [, interpreter, option = ''] = /^#![ \t]*(\S+)(.*)/.exec(text) ?? [];
+    const [, interpreter, option = ''] = FIRST_LINE.exec(text) ?? [];
     const words = [...(option.trim() === '' ? [] : [option.trim()]), file.called, ...args];
     const inner = { ...call, place: `${file.path}:1`, script: file.called };
     // The kernel refuses a file without `#!`. dash and `execvp` then start the shell.
@@ -267,7 +307,8 @@ export class CommandTrace implements Tracer {
         continue;
       }
       const isInterpreter = interpreter !== undefined;
-      this.#record(found, { place: inner.place, isCertain: call.isCertain && isInterpreter, isInterpreter });
+      const exec = { place: inner.place, isCertain: call.isCertain && isInterpreter, isInterpreter };
+      this.#record(found, exec, { command: [found.called, ...words], isExact: false });
       this.#follow(found, words, inner);
     }
   }
@@ -298,4 +339,12 @@ export class CommandTrace implements Tracer {
       }
     }
   }
+}
+
+/** The program that runs a script, also behind `env`. */
+function findInterpreter(scope: Scope, script: string): string | undefined {
+  const [, interpreter = '/bin/sh', options = ''] = FIRST_LINE.exec(script) ?? [];
+  const named = options.split(/\s+/).find((word) => /^[^-=][^=]*$/.test(word));
+  const isEnv = basename(interpreter) === 'env' && named !== undefined;
+  return (isEnv ? searchPath(scope, named) : locate(scope, interpreter))[0]?.path;
 }

@@ -56,6 +56,11 @@ export function createContainerView(
   };
 }
 
+/** The commands of probes and hooks, each with its field. */
+export function handlersOf({ commands }: ContainerView): readonly (readonly [string, readonly string[]])[] {
+  return [...commands].filter(([origin]) => origin !== 'entrypoint');
+}
+
 export function isOnVolume({ mounts }: ContainerView, path: string): boolean {
   return findMount(mounts, path) !== undefined;
 }

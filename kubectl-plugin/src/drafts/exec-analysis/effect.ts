@@ -16,6 +16,8 @@ export interface Launch {
   readonly words: readonly string[];
   /** `guess`: the words name a program, and nothing shows that it is started. */
   readonly certainty: 'certain' | 'possible' | 'guess';
+  /** The kernel gets exactly these arguments. */
+  readonly isExact?: boolean;
   /** Those that the program sets. */
   readonly variables?: readonly (readonly [name: string, value: Value])[];
   /** The default is the place of the invocation. */

@@ -2,7 +2,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { toPolicyPath } from '../../image/executables.ts';
 import { compareText } from '../../output/named.ts';
-import { CommandTrace } from './command-trace.ts';
+import { CommandTrace, type TracedCall } from './command-trace.ts';
 import type { ContainerView } from './container-view.ts';
 import { type Change, Workspace } from './file-changes.ts';
 import { formatGap, type Gap } from './gap.ts';
@@ -23,9 +23,17 @@ export interface Start {
   readonly change: Change | undefined;
 }
 
+export interface Call extends TracedCall {
+  readonly path: ExecutablePath;
+  /** `entrypoint`, or the field of a probe or hook. */
+  readonly origin: string;
+}
+
 export interface Starts {
   /** Sorted by path. */
   readonly starts: readonly Start[];
+  /** Who starts them with which arguments, and the interpreters of scripts. */
+  readonly calls: readonly Call[];
   /** Commands of the container that cannot start with this image. */
   readonly failures: readonly Gap[];
   /** Why `starts` may be incomplete. */
@@ -68,6 +76,14 @@ export function findStarts(view: ContainerView): Starts {
   }
   return {
     starts: [...starts.values()].sort((one, other) => compareText(one.path, other.path)),
+    calls: all.flatMap(([origin, { calls }], index) =>
+      Array.from(new Map([...(reachable[index]?.[1].calls ?? []), ...calls]).values()).flatMap((call) => {
+        const path = toPolicyPath(call.path);
+        return path === undefined
+          ? []
+          : { ...call, path, caller: toPolicyPath(call.caller) ?? call.caller, origin };
+      }),
+    ),
     failures: all.flatMap(([, { failure }]) => failure ?? []),
     gaps: [...new Map(gaps.map((gap) => [formatGap(gap), gap])).values()],
     absent: new Set(all.flatMap(([, { absent }]) => [...absent])),

@@ -54,6 +54,10 @@ const COMPRESSORS = [
   { program: 'xz', flag: 'J', word: /^--xz$|\.t?xz$/ },
 ];
 
+export function isLauncher(name: string): boolean {
+  return LAUNCHERS.has(name);
+}
+
 /** What a program of a known command line starts; undefined for any other program. */
 export function findLaunches(invocation: Invocation): readonly Effect[] | undefined {
   const { name, args } = invocation;

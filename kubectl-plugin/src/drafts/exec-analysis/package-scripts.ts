@@ -26,8 +26,16 @@ export function findPackageScripts(invocation: Invocation): readonly Effect[] {
 
   const manifests = invocation.name === 'npx' ? [] : readFiles(scope, 'package.json');
   const scripts = manifests.flatMap(({ text }) => findScripts(text, operands));
+  // npm appends further operands to the script.
+  const isPlain =
+    invocation.name === 'npm' && own === words && /^(?:run(?:-script)? )?\S+$/.test(operands.join(' '));
   if (scripts.length > 0)
-    return scripts.map((script) => ({ words: ['sh', '-c', script], variables, certainty: 'certain' }));
+    return scripts.map((script) => ({
+      words: ['sh', '-c', script],
+      variables,
+      certainty: 'certain',
+      isExact: isPlain && !script.includes(UNKNOWN),
+    }));
   if (operands.some((word) => INSTALLATION.test(word)))
     return gap('an installation runs scripts of packages');
   if (manifests.length === 0 && operands.some((word) => /^(?:run|run-script|start|test)$/.test(word)))

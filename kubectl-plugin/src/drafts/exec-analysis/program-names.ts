@@ -2,6 +2,13 @@ const names = (text: string): ReadonlySet<string> => new Set(text.trim().split(/
 
 export const SHELLS = names('ash bash dash ksh mksh sh zsh');
 
+export const MULTI_CALL = names('busybox toybox');
+
+/** Common in start-up scripts, beside the launchers and {@link PASSIVE}. None is the main program of a server. */
+export const SCRIPT_TOOLS = names(
+  'awk false find gawk hostname locale mawk nawk nproc run-parts seq sleep su true tty uname whoami',
+);
+
 /** They change the files that their operands name. */
 export const MODIFIERS = names('chgrp chmod chown patchelf setcap setfacl setfattr strip touch truncate');
 

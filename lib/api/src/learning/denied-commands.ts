@@ -29,7 +29,9 @@ export function findUnmetCondition(
   const paths = path === undefined ? guessPrograms(rules, command[0] ?? '') : [path];
   const isDenied = (each: ExecutablePath) => {
     const decision = decidePath(spec, container, each, { caller, command });
-    return decision.outcome === 'violation' && (decision.reason === 'Caller' || decision.reason === 'Command');
+    return (
+      decision.outcome === 'violation' && (decision.reason === 'Caller' || decision.reason === 'Command')
+    );
   };
   if (paths.length === 0 || !paths.every(isDenied)) return undefined;
   if (caller !== RUNTIME)

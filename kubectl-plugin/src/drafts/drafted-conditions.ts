@@ -1,0 +1,81 @@
+import { basename } from 'node:path/posix';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import {
+  type AllowedCommand,
+  findCommandProblem,
+  uniqueCommands,
+} from '@runtime-enforcer/api/resources/allowed-command';
+import type { Analysis } from './container-draft.ts';
+import { handlersOf } from './exec-analysis/container-view.ts';
+import type { Call } from './exec-analysis/find-starts.ts';
+import { isLauncher } from './exec-analysis/launchers.ts';
+import { MULTI_CALL, PASSIVE, SCRIPT_TOOLS, SHELLS } from './exec-analysis/program-names.ts';
+
+const ONLY_HELPERS =
+  'the entrypoint runs only scripts and common tools; its main process is restricted too, and may start each of them';
+
+export interface DraftedConditions {
+  /** For `allowedInScripts`. It includes the interpreters of scripts, which a plain draft leaves out. */
+  readonly restricted: ReadonlySet<ExecutablePath>;
+  readonly commands: readonly AllowedCommand[];
+  /** False if the container starts a file that `drift: Deny` would stop. */
+  readonly deniesDrift: boolean;
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Divides what containers start into the application and what only their scripts, probes and hooks need. A restricted
+ * application could start every other restricted program, so each unknown program of an entrypoint counts as application.
+ *
+ * @param containers those that share one list
+ */
+export function draftConditions(containers: readonly Analysis[]): DraftedConditions {
+  const calls = containers.flatMap((each) => each.calls);
+  const application = calls.filter((call) => call.origin === 'entrypoint' && !isHelper(call));
+  const byCaller = Map.groupBy(
+    calls.filter(({ isInterpreter }) => !isInterpreter),
+    ({ caller }) => caller,
+  );
+  const open = new Map(application.map((call) => [call.path, call]));
+  const texts: Call[] = [];
+  // The loop also visits the entries that it adds.
+  for (const caller of open.keys()) {
+    for (const call of byCaller.get(caller) ?? []) {
+      if (call.isExact && findCommandProblem(call) === undefined) texts.push(call);
+      else if (!open.has(call.path)) open.set(call.path, call);
+    }
+  }
+  const changed = containers.flatMap(({ starts }) => starts).find(({ change }) => change !== undefined);
+  return {
+    restricted: new Set(calls.map(({ path }) => path).filter((path) => !open.has(path))),
+    commands: uniqueCommands([
+      ...containers.flatMap(({ view }) => handlersOf(view)).map(([, command]) => ({ command })),
+      ...texts
+        .filter(({ path }) => !open.has(path))
+        .map(({ command }): AllowedCommand => ({ command, startedBy: 'Anyone' })),
+    ]),
+    deniesDrift: changed === undefined,
+    warnings: [
+      ...(open.size === 0 ? [ONLY_HELPERS] : []),
+      ...open.values().flatMap(describeOpenShell),
+      ...(changed?.change === undefined ? [] : [describeDrift(changed.path, changed.change.place)]),
+    ],
+  };
+}
+
+/** A script is never a caller; its interpreter is. */
+function isHelper({ command: [program = '', applet = ''], isScript }: Call): boolean {
+  const name = MULTI_CALL.has(basename(program)) ? applet : basename(program);
+  return isScript || isLauncher(name) || [SHELLS, PASSIVE, SCRIPT_TOOLS].some((names) => names.has(name));
+}
+
+function describeOpenShell(call: Call): readonly string[] {
+  const { path, caller, command, place, origin } = call;
+  if (!SHELLS.has(basename(path)) && !MULTI_CALL.has(basename(path))) return [];
+  const cause = isHelper(call) ? `${caller} starts it` : `it also runs as ${command[0] ?? ''}`;
+  return [`${place || origin}: the shell ${path} stays open to the application, because ${cause}`];
+}
+
+function describeDrift(path: string, place: string): string {
+  return `${place}: it writes ${path}, so the draft lacks drift: Deny; the application can then replace a restricted program`;
+}
