@@ -55,7 +55,6 @@ async function obey(order: AgentsOrder): Promise<void> {
       state = { ...state, mode: order.mode };
       for (const agent of agents.values()) {
         for (const key of policies) agent.policies.set(key, state);
-        agent.changed();
       }
       return;
     case 'violate': {

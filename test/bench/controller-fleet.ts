@@ -2,7 +2,9 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { statusOf } from '@runtime-enforcer/controller/status/known-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
@@ -22,7 +24,7 @@ import { agentAddress, createBoundPod, createPodOnNode } from '../harness/contro
 import { printProgress } from '../../tools/host/progress.ts';
 import { eventually } from '../harness/runner/eventually.ts';
 import { type AgentsOrder, boundPodOf } from './controller-agents.ts';
-import { startCpuClock } from '../harness/host-agent/host-process.ts';
+import { cpuSeconds, startCpuClock } from '../harness/host-agent/host-process.ts';
 import type { Report } from './figure.ts';
 
 export const NAMESPACE = 'shop';
@@ -31,6 +33,8 @@ export const BUDGET_MS = 180_000;
 const HANGING = 20;
 const POLICIES = 1_000;
 const AT_ONCE = 32;
+/** A controller is idle if it uses less than this share of a processor for this long. */
+const IDLE = { share: 0.08, ms: 2_000 };
 
 /** The fields of a policy that the benchmark watches. */
 export interface Seen {
@@ -41,24 +45,19 @@ export interface Seen {
 }
 
 /** A controller beside a real API server and simulated agents, some of which hang. */
-interface Fleet {
+export interface Fleet {
   readonly plane: ControlPlane;
   /** The processes of the agents. */
   readonly children: readonly ChildProcess[];
   readonly policies: { get(key: string): Seen | undefined };
-  readonly controller: ControllerProcess;
-  /** Starts another controller with this status interval. */
-  readonly start: (interval: string) => Promise<ControllerProcess>;
-  /** Whether every status counts all agents that answer as successful. */
-  readonly settled: () => boolean;
+  /** Starts a controller with this status interval; by default the current one. */
+  readonly start: (interval: string, command?: readonly string[]) => Promise<ControllerProcess>;
+  /** Whether every status counts this many nodes as successful; by default all whose agents answer. */
+  readonly settled: (nodes?: number) => boolean;
 }
 
-/** Measures the first statuses of a thousand policies and a change of their mode, and then runs `action`. */
-export async function withSettledFleet(
-  agents: number,
-  figure: Report,
-  action?: (fleet: Fleet) => Promise<void>,
-): Promise<void> {
+/** Runs `action` with a thousand policies in `monitor` mode, which all agents have loaded. No controller runs yet. */
+export async function withFleet(agents: number, action: (fleet: Fleet) => Promise<void>): Promise<void> {
   const plane = await startControlPlane();
   const children: ChildProcess[] = [];
   let fixture: ControllerFixture | undefined;
@@ -80,8 +79,9 @@ export async function withSettledFleet(
     fixture = await createControllerFixture(plane);
     await prepare(plane, agents, port, children);
     watch.start();
-    const start = async (intervalText: string): Promise<ControllerProcess> => {
+    const start = async (intervalText: string, command?: readonly string[]): Promise<ControllerProcess> => {
       const started = await fixture?.start({
+        ...(command && { command }),
         args: [
           `--wp-status-reconciler-agent-grpc-port=${port}`,
           `--wp-status-reconciler-update-interval=${intervalText}`,
@@ -96,34 +96,62 @@ export async function withSettledFleet(
       policies.size >= POLICIES &&
       [...policies.values()].every(({ successfulNodes }) => successfulNodes === nodes);
 
-    printProgress('the controller reads all agents for the first time');
-    const controller = await start('1s');
-    const readStart = performance.now();
-    await eventually('all statuses are written', () => (settled() ? true : undefined), BUDGET_MS);
-    figure('first_settle_s', seconds(readStart), 's');
-
-    printProgress('the mode of all policies changes');
-    await eachAtOnce(POLICIES, async (index) => await setMode(plane.admin.client, index));
-    await eventually('no node has the new mode', () => (settled(0) ? true : undefined), BUDGET_MS);
-    const cpuClocks = {
-      controller: startCpuClock([controller.pid]),
-      agents: startCpuClock(children.flatMap(({ pid }) => pid ?? [])),
-      bench: startCpuClock([process.pid]),
-    };
-    const changeStart = performance.now();
-    await orderAll(children, { kind: 'mode', mode: 'protect' });
-    await eventually('the new mode is in every status', () => (settled() ? true : undefined), BUDGET_MS);
-    figure('status_settle_s', seconds(changeStart), 's');
-    for (const [name, clock] of Object.entries(cpuClocks)) figure(`status_cpu_${name}_s`, clock(), 's');
-    figure('rss_mib', await peakMib(controller.pid), 'MiB');
-
-    await action?.({ plane, children, policies, controller, start, settled });
+    await action({ plane, children, policies, start, settled });
   } finally {
     await watch.stop();
     for (const child of children) child.kill('SIGKILL');
     await fixture?.stop();
     await plane.stop();
   }
+}
+
+/**
+ * Starts a controller, changes the mode of all policies and then that of all agents, and stops the controller.
+ *
+ * @returns the controller's processor time in seconds, from the agents' change until every status shows it
+ */
+export async function measureModeChange(
+  { plane, children, start, settled }: Fleet,
+  figure: Report,
+  { mode, command }: { readonly mode: PolicyMode; readonly command?: readonly string[] },
+): Promise<number> {
+  printProgress('the controller reads all agents for the first time');
+  const controller = await start('1s', command);
+  const awaitStatuses = async (what: string, nodes?: number): Promise<void> => {
+    await eventually(what, () => (settled(nodes) ? true : undefined), BUDGET_MS);
+  };
+  await awaitStatuses('all statuses are written');
+  await idle(controller.pid);
+  figure('start_cpu_s', cpuSeconds(controller.pid), 's');
+
+  printProgress('the mode of all policies changes');
+  const specClock = startCpuClock([controller.pid]);
+  await eachAtOnce(POLICIES, async (index) => await setMode(plane.admin.client, index, mode));
+  await awaitStatuses('no node has the new mode', 0);
+  await idle(controller.pid);
+  figure('spec_cpu_s', specClock(), 's');
+
+  const controllerClock = startCpuClock([controller.pid]);
+  const agentsClock = startCpuClock(children.flatMap(({ pid }) => pid ?? []));
+  const changeStart = performance.now();
+  await orderAll(children, { kind: 'mode', mode });
+  await awaitStatuses('the new mode is in every status');
+  const used = controllerClock();
+  figure('status_settle_s', seconds(changeStart), 's');
+  figure('status_cpu_controller_s', used, 's');
+  figure('status_cpu_agents_s', agentsClock(), 's');
+  figure('rss_mib', await peakMib(controller.pid), 'MiB');
+  await controller.stop();
+  return used;
+}
+
+export async function idle(pid: number): Promise<void> {
+  const isIdle = async (): Promise<true | undefined> => {
+    const clock = startCpuClock([pid]);
+    await sleep(IDLE.ms);
+    return clock() * 1_000 < IDLE.share * IDLE.ms ? true : undefined;
+  };
+  await eventually('the controller is idle', isIdle, BUDGET_MS);
 }
 
 async function prepare(
@@ -195,12 +223,12 @@ export function policyName(index: number): string {
   return `policy-${index}`;
 }
 
-async function setMode(client: ApiClient, index: number): Promise<void> {
+async function setMode(client: ApiClient, index: number, mode: PolicyMode): Promise<void> {
   await client.request({
     method: 'PATCH',
     path: objectPath({ resource: WORKLOAD_POLICIES, namespace: NAMESPACE, name: policyName(index) }),
     patchType: 'application/merge-patch+json',
-    body: { spec: { mode: 'protect' } },
+    body: { spec: { mode } },
   });
 }
 

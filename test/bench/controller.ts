@@ -4,12 +4,16 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { type ControlPlane } from '../harness/control-plane/control-plane.ts';
 import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { controllerCommand } from '../harness/controller/controller-process.ts';
+import { buildBaselineController } from '../harness/released/released-programs.ts';
 import { markForPromotion, propose } from '../harness/controller/proposals.ts';
 import { printProgress } from '../../tools/host/progress.ts';
 import { eventually } from '../harness/runner/eventually.ts';
 import { boundPodOf } from './controller-agents.ts';
 import {
   BUDGET_MS,
+  idle,
+  measureModeChange,
   NAMESPACE,
   order,
   orderAll,
@@ -18,7 +22,7 @@ import {
   PROCESSES,
   seconds,
   type Seen,
-  withSettledFleet,
+  withFleet,
 } from './controller-fleet.ts';
 import { type Measured, createReport } from './figure.ts';
 
@@ -28,42 +32,60 @@ const VIOLATIONS = 100;
 const IDLE_SECONDS = 60;
 const STORM_SECONDS = 60;
 const STORM_PER_SECOND = 10_000;
+/** The flags of the baseline's image. */
+const BASELINE_FLAGS = ['--min-semi-space-size=4', '--liftoff-only'];
+
+/** A mode change of all policies, by this controller and then by the baseline, with the same agents and API server. */
+export async function benchModeChange(report: (measured: Measured) => void): Promise<void> {
+  const figure = createReport('controller', report);
+  const command = controllerCommand(await buildBaselineController(printProgress), BASELINE_FLAGS);
+  await withFleet(AGENTS, async (fleet) => {
+    const current = await measureModeChange(fleet, figure, { mode: 'protect' });
+    const baseline = await measureModeChange(fleet, createReport('controller.baseline', report), {
+      mode: 'monitor',
+      command,
+    });
+    figure('status_cpu_ratio', current / baseline, 'ratio');
+  });
+}
 
 /** The controller beside a real API server and a thousand agents, some of which hang. */
 export async function benchController(report: (measured: Measured) => void): Promise<void> {
   const figure = createReport('controller', report);
-  await withSettledFleet(
-    AGENTS,
-    figure,
-    async ({ plane, children, policies, controller, start, settled }) => {
-      printProgress('violations one by one');
-      figure('violation_to_status_p99_ms', await violationDelay(children, policies), 'ms');
-      printProgress('promotions one by one');
-      figure('promote_p99_ms', await promotionDelay(plane.admin.client, policies), 'ms');
+  await withFleet(AGENTS, async ({ plane, children, policies, start, settled }) => {
+    const controller = await start('1s');
+    const readStart = performance.now();
+    await eventually('all statuses are written', () => (settled() ? true : undefined), BUDGET_MS);
+    figure('first_settle_s', seconds(readStart), 's');
+    await idle(controller.pid);
 
-      printProgress('nothing happens');
-      await eventually('all is quiet', () => (settled() ? true : undefined), BUDGET_MS);
-      await sleep(3_000);
-      const before = await writes(plane);
-      await sleep(IDLE_SECONDS * 1_000);
-      figure('idle_writes_per_minute', ((await writes(plane)) - before) * (60 / IDLE_SECONDS), '1/min');
-      await controller.stop();
+    printProgress('violations one by one');
+    figure('violation_to_status_p99_ms', await violationDelay(children, policies), 'ms');
+    printProgress('promotions one by one');
+    figure('promote_p99_ms', await promotionDelay(plane.admin.client, policies), 'ms');
 
-      printProgress('a storm of violations, at the default interval');
-      const second = await start('30s');
-      await eventually('it has read all', () => (settled() ? true : undefined), BUDGET_MS);
-      const beforeStorm = await writes(plane);
-      const stormStart = performance.now();
-      await orderAll(children, {
-        kind: 'storm',
-        perSecond: STORM_PER_SECOND / PROCESSES,
-        seconds: STORM_SECONDS,
-      });
-      const perMinute = ((await writes(plane)) - beforeStorm) * (60 / seconds(stormStart));
-      figure('storm_writes_per_minute', Math.round(perMinute), '1/min');
-      figure('storm_rss_mib', await peakMib(second.pid), 'MiB');
-    },
-  );
+    printProgress('nothing happens');
+    await eventually('all is quiet', () => (settled() ? true : undefined), BUDGET_MS);
+    await sleep(3_000);
+    const before = await writes(plane);
+    await sleep(IDLE_SECONDS * 1_000);
+    figure('idle_writes_per_minute', ((await writes(plane)) - before) * (60 / IDLE_SECONDS), '1/min');
+    await controller.stop();
+
+    printProgress('a storm of violations, at the default interval');
+    const second = await start('30s');
+    await eventually('it has read all', () => (settled() ? true : undefined), BUDGET_MS);
+    const beforeStorm = await writes(plane);
+    const stormStart = performance.now();
+    await orderAll(children, {
+      kind: 'storm',
+      perSecond: STORM_PER_SECOND / PROCESSES,
+      seconds: STORM_SECONDS,
+    });
+    const perMinute = ((await writes(plane)) - beforeStorm) * (60 / seconds(stormStart));
+    figure('storm_writes_per_minute', Math.round(perMinute), '1/min');
+    figure('storm_rss_mib', await peakMib(second.pid), 'MiB');
+  });
 }
 
 async function violationDelay(

@@ -1,5 +1,5 @@
 import { type Bench, withBench, withCharged, withContainers } from './charged-agent.ts';
-import { withSettledFleet } from './controller-fleet.ts';
+import { measureModeChange, withFleet } from './controller-fleet.ts';
 import { createReport, type Measured, type Report } from './figure.ts';
 
 const AGENTS = [100, 1_000, 3_000];
@@ -13,7 +13,11 @@ const WATCHED_MS = 30_000;
 /** The controller's time and memory by the number of agents. */
 export async function benchControllerGrowth(report: (measured: Measured) => void): Promise<void> {
   const at = createSeries('agents', report);
-  for (const agents of AGENTS) await withSettledFleet(agents, at(agents));
+  for (const agents of AGENTS) {
+    await withFleet(agents, async (fleet) => {
+      await measureModeChange(fleet, at(agents), { mode: 'protect' });
+    });
+  }
 }
 
 /** An agent's time and memory by the number of its containers, and by the number of policies. */

@@ -7,7 +7,8 @@ import { createCertificateStore } from '@runtime-enforcer/certs/certificate-stor
 import type { KeyPair } from '@runtime-enforcer/certs/key-pair';
 import { createAgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type { WatchEvent, WatchOptions } from '@runtime-enforcer/rpc/agent-watch';
-import type { NodeReport } from '@runtime-enforcer/rpc/reported';
+import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
+import type { NodeReport, PolicySummary } from '@runtime-enforcer/rpc/reported';
 import { testAuthority, testLog, testPair, testStore } from '@runtime-enforcer/rpc/testing/rpc-fixture';
 import { createObserverServer } from './observer-server.ts';
 import {
@@ -194,6 +195,57 @@ describe('a watch', () => {
     expect(visits).not.toHaveBeenCalled();
     expect(reads).toHaveBeenCalledOnce();
     expect([...(policies?.policies.keys() ?? [])]).toEqual(['namespace-0/policy-0']);
+  });
+});
+
+describe('a watch that takes summaries', () => {
+  const keys = Array.from({ length: 500 }, (_, index) => `shop/policy-${index}`);
+  const versionOf = (ready: readonly string[], mode: 'monitor' | 'protect'): bigint =>
+    ready.reduce((sum, key) => sum ^ versionTerm('salt', key, { mode, digest: 'd1' }), 0n);
+
+  async function startWith(accept: (summary: PolicySummary) => Promise<boolean>) {
+    const { sources, watch } = await start();
+    const setAll = (changed: Parameters<typeof examplePolicy>[0]): void => {
+      for (const key of keys) sources.states.set(key, examplePolicy(changed));
+    };
+    setAll({});
+    return { sources, setAll, next: watch({ summaries: { salt: 'salt', accept } }).next };
+  }
+
+  it('gets many policies as a version with exceptions, and one edit as a page', async () => {
+    const { sources, setAll, next } = await startWith(() => Promise.resolve(true));
+    const first = await next();
+    expect(first.policies).toBeUndefined();
+    expect(first.summary).toMatchObject({ version: versionOf(keys, 'monitor'), exceptions: new Map() });
+
+    setAll({ mode: 'protect' });
+    sources.states.delete('shop/policy-0');
+    sources.states.set('shop/policy-1', examplePolicy({ state: 'failed', message: 'the table is full' }));
+    const { summary } = await next();
+    expect(summary?.version).toBe(versionOf(keys.slice(2), 'protect'));
+    expect([...(summary?.exceptions ?? [])]).toMatchObject([['shop/policy-1', { state: 'error' }]]);
+
+    sources.states.delete('shop/policy-2');
+    expect((await next()).policies).toMatchObject({ resync: false, removed: ['shop/policy-2'] });
+  });
+
+  it('gets pages in place of a summary that it rejects, loses no violation, and then gets summaries again', async () => {
+    const accept = vi.fn(() => Promise.resolve(true)).mockResolvedValueOnce(false);
+    const { sources, setAll, next } = await startWith(accept);
+    sources.violations.put('v1', exampleViolation());
+    const reports = [await next()];
+    while (reports.at(-1)?.policies?.more === true) reports.push(await next());
+    expect(reports.flatMap(({ policies }) => [...(policies?.policies.keys() ?? [])])).toEqual(keys);
+    expect(reports.flatMap(({ violations }) => violations?.entries ?? [])).toHaveLength(1);
+    expect(accept).toHaveBeenCalledOnce();
+    setAll({ mode: 'protect' });
+    expect((await next()).summary?.version).toBe(versionOf(keys, 'protect'));
+  });
+
+  it('gets pages if the exceptions exceed one page', async () => {
+    const { setAll, next } = await startWith(() => Promise.resolve(true));
+    setAll({ state: 'failed', message: 'the table is full' });
+    expect((await next()).policies).toMatchObject({ resync: true, more: true });
   });
 });
 

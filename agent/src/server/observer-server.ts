@@ -72,8 +72,8 @@ export function createObserverServer(options: ObserverServerOptions): ObserverSe
     log: options.log,
     limits,
     handlers: {
-      watch: (cursors, send, signal) =>
-        streamReports({ ...sources, revisions, onChange }, cursors, send, signal, limits),
+      watch: (request, send, signal) =>
+        streamReports({ ...sources, revisions, onChange }, request, send, signal, limits),
       acknowledge: ({ violations, observations }) => ({
         violationsAccepted: acknowledge(sources.violations, violations),
         observationsAccepted: acknowledge(sources.observations, observations),

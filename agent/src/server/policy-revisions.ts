@@ -8,7 +8,7 @@ import { isSameState, toReportedPolicy } from './policy-report.ts';
 /** Removed policies that are kept for clients that do not know it yet. */
 const MAX_REMOVED = 10_000;
 /** Policies per page. All nodes report a change at the same time, and a controller buffers a page of each. */
-const PAGE_BYTES = 16 * 1024;
+export const PAGE_BYTES = 16 * 1024;
 
 interface Revision {
   readonly key: string;

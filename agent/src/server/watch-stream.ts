@@ -7,17 +7,24 @@ import type {
   NodeState,
   ReportedViolation,
   WatchCursors,
+  WatchRequest,
   Cursor,
   ReportedPage,
 } from '@runtime-enforcer/rpc/reported';
 import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 import { nextTurn } from '../base/event-loop.ts';
 import type { PolicyRevisions } from './policy-revisions.ts';
+import { createPolicySummarizer } from './policy-summarizer.ts';
 
 /** Interval of empty reports. A client disconnects after three times as long. */
 const HEARTBEAT_MS = 30_000;
 /** Changes within this time are sent in one report. */
 const DEBOUNCE_MS = 250;
+
+/** More changed policies are sent as a summary. A list of few costs no more, and the client need not recognize it. */
+const MAX_LISTED = 16;
+/** After a summary, more changes tend to follow. The next report waits this many debounce intervals. */
+const DEBOUNCES_AFTER_SUMMARY = 4;
 
 /** The longest pause between two reports. */
 const MAX_PAUSE_MS = 20;
@@ -45,7 +52,7 @@ export interface WatchTimings {
  */
 export async function streamReports(
   sources: WatchSources,
-  start: WatchCursors,
+  { summaries, ...start }: WatchRequest,
   send: (report: NodeReport) => Promise<void>,
   signal: AbortSignal,
   { heartbeatMs = HEARTBEAT_MS, debounceMs = DEBOUNCE_MS }: Partial<WatchTimings> = {},
@@ -55,16 +62,28 @@ export async function streamReports(
   const pause = (ms: number): Promise<void> => sleep(ms, undefined, { signal }).catch(() => undefined);
   const stops = [sources.violations, sources.observations, sources].map((source) => source.onChange(wake));
   signal.addEventListener('abort', wake);
-  let cursors = start;
+  const summarize = summaries && createPolicySummarizer(sources.revisions, summaries.salt);
+  let pagesFirst = summaries?.pagesFirst === true;
+  let cursors: WatchCursors = start;
   let sentNode = '';
   let heartbeatAt = 0;
   try {
     while (!signal.aborted) {
       await nextTurn();
+      const policies = sources.revisions.changedSince(cursors.policies);
+      const isLong =
+        policies !== undefined &&
+        (policies.more || policies.policies.size + policies.removed.length > MAX_LISTED);
+      const summary = isLong && !pagesFirst ? await summarize?.() : undefined;
+      pagesFirst &&= policies?.more === true;
       const startMs = performance.now();
       const node = sources.node();
       const isNew = JSON.stringify(node) !== sentNode;
-      const report: NodeReport = { ...(isNew && { node }), ...changes(sources, cursors) };
+      const report: NodeReport = {
+        ...(isNew && { node }),
+        ...(summary ? { summary } : policies && { policies }),
+        ...logPages(sources, cursors),
+      };
       const isEmpty = Object.keys(report).length === 0;
       if (isEmpty && performance.now() < heartbeatAt) {
         const heartbeat = setTimeout(wake, Math.max(0, heartbeatAt - performance.now()));
@@ -77,11 +96,13 @@ export async function streamReports(
       const sent = send(report);
       const tookMs = performance.now() - startMs;
       await sent;
+      const isFirst = sentNode === '';
       if (isNew) sentNode = JSON.stringify(node);
       cursors = advance(cursors, report);
       heartbeatAt = performance.now() + heartbeatMs;
       // Reports for a client that is far behind take at most half of the event loop's time.
       await pause(Math.min(tookMs, MAX_PAUSE_MS));
+      if (summary !== undefined && !isFirst) await pause(DEBOUNCES_AFTER_SUMMARY * debounceMs);
     }
   } finally {
     for (const stop of stops) stop();
@@ -89,12 +110,10 @@ export async function streamReports(
   }
 }
 
-function changes(sources: WatchSources, cursors: WatchCursors): NodeReport {
-  const policies = sources.revisions.changedSince(cursors.policies);
+function logPages(sources: WatchSources, cursors: WatchCursors): NodeReport {
   const violations = logPage(sources.violations, cursors.violations, ({ occurrences }) => occurrences);
   const observations = logPage(sources.observations, cursors.observations, ({ count }) => count);
   return {
-    ...(policies && { policies }),
     ...(violations && { violations }),
     ...(observations && { observations }),
   };

@@ -3,6 +3,7 @@ import { eventually } from '../testing/eventually.ts';
 import { type MemoryApi, createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { SILENT_LOG } from '../testing/silent.ts';
 import { type AgentFleet, createAgentFleet } from './agent-fleet.ts';
+import { createPolicyReports } from './policy-reports.ts';
 import { createFakeAgent } from '../testing/fake-agent.ts';
 
 const NAMESPACE = 'runtime-enforcer';
@@ -26,6 +27,7 @@ beforeEach(async () => {
       rejected: () => undefined,
       pending: () => 0,
     },
+    reports: createPolicyReports(),
     onChange: () => undefined,
     connect: ({ name }) => agents[name as Name].connect(),
   });

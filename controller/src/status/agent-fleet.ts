@@ -5,9 +5,14 @@ import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/r
 import { PODS } from '@runtime-enforcer/kube/resource-path';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { type AgentStream, createAgentStream, type EntryIntake } from './agent-stream.ts';
+import {
+  type AgentStream,
+  type AgentStreamOptions,
+  createAgentStream,
+  type EntryIntake,
+} from './agent-stream.ts';
 import { type AgentPod, toAgentPod } from './pod-index.ts';
-import { createPolicyReports, type ReportsOfPolicy } from './policy-reports.ts';
+import type { NodeReports, PolicyReports } from './policy-reports.ts';
 
 /** New agents that are connected at the same time. More would delay each other's handshakes and first lists. */
 const MAX_CONNECTING = 64;
@@ -21,8 +26,6 @@ export interface AgentFleet {
   /** Resolves when the cache of the agents' pods is synced. */
   readonly synced: Promise<void>;
   nodes(): FleetNodes;
-  /** The last reports of all agents on a policy. */
-  reportsOf(policy: string): ReportsOfPolicy;
   /** Why the agent of a node is not reporting. */
   notReportingReason(agent: AgentStream | undefined, stored?: string): string;
   /** Whether the first report of an agent is still expected. */
@@ -40,7 +43,7 @@ export interface AgentFleet {
 export interface FleetNodes {
   readonly byName: ReadonlyMap<string, AgentStream | undefined>;
   /** Nodes that enforce every policy without a restriction: for these, only the policy's state matters. */
-  readonly healthy: readonly { readonly nodeName: string; readonly pod: AgentPod }[];
+  readonly healthy: readonly { readonly nodeName: string; readonly policies: NodeReports }[];
   readonly others: readonly { readonly nodeName: string; readonly agent: AgentStream | undefined }[];
 }
 
@@ -51,13 +54,14 @@ export interface AgentFleetOptions {
   /** Creates the client of an agent; undefined: agents are not read. */
   readonly connect?: (pod: AgentPod, address: string) => AgentClient;
   readonly intake: EntryIntake;
-  readonly onChange: (policies: Iterable<string> | 'all') => void;
+  readonly reports: PolicyReports;
+  readonly onChange: AgentStreamOptions['onChange'];
   readonly log: Logger;
   readonly timings?: Partial<ReflectorTimings>;
 }
 
 export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
-  const { client, namespace, selector, connect, intake, onChange, log, timings = {} } = options;
+  const { client, namespace, selector, connect, intake, reports, onChange, log, timings = {} } = options;
   const pods = createObjectStore<AgentPod>({ transform: toAgentPod });
   /** By the pod's uid. */
   const streams = new Map<string, AgentStream>();
@@ -70,7 +74,6 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
   const noAgentReason = connect
     ? 'no agent runs on the node'
     : 'the controller runs without certificates for agents';
-  const reports = createPolicyReports();
 
   const watch = createReflector({
     client,
@@ -107,9 +110,9 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     if (connecting.delete(stream)) startNext();
   }
 
-  function changed(policies: Iterable<string> | 'all'): void {
-    if (policies === 'all') cachedNodes = undefined;
-    onChange(policies);
+  function changed(what: 'policies' | 'all'): void {
+    if (what === 'all') cachedNodes = undefined;
+    onChange(what);
   }
 
   function begin(pod: AgentPod): void {
@@ -119,9 +122,9 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
       pod,
       client: connect(pod, address),
       intake,
-      onChange(policies) {
+      onChange(what) {
         if (stream.isReporting() || stream.hasFailed()) endConnecting(stream);
-        changed(policies);
+        changed(what);
       },
       reports,
       log,
@@ -150,12 +153,12 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
       if (other === undefined || isPreferred(candidate, other)) found.set(pod.nodeName, candidate);
     }
     const byName = new Map(Array.from(found, ([nodeName, { stream }]) => [nodeName, stream]));
-    const healthy: { nodeName: string; pod: AgentPod }[] = [];
+    const healthy: { nodeName: string; policies: NodeReports }[] = [];
     const others: { nodeName: string; agent: AgentStream | undefined }[] = [];
     // Each status sorts its nodes by name, which takes linear time if they are sorted already.
     for (const nodeName of [...byName.keys()].sort()) {
       const agent = byName.get(nodeName);
-      if (agent?.isHealthy() === true) healthy.push({ nodeName, pod: agent.pod });
+      if (agent?.isHealthy() === true) healthy.push({ nodeName, policies: agent.policies });
       else others.push({ nodeName, agent });
     }
     return { byName, healthy, others };
@@ -170,7 +173,6 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     },
     synced: watch.synced,
     nodes: () => (cachedNodes ??= nodes()),
-    reportsOf: (policy) => reports.of(policy),
     notReportingReason: (agent, stored) =>
       agent?.notReportingReason(stored) ?? `No agent client available: ${noAgentReason}`,
     isConnecting: () => queued.size > 0 || connecting.size > 0,

@@ -1,20 +1,23 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { AgentCallError, AgentCallProblem } from '@runtime-enforcer/rpc/agent-call-error';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type {
   NodeReport,
   NodeState,
+  PolicySummary,
   ReportedPage,
-  ReportedPolicies,
   ReportedViolation,
 } from '@runtime-enforcer/rpc/reported';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createStoredCursor, type PendingEntry, type ReportRejection } from './pending-entries.ts';
 import type { AgentPod } from './pod-index.ts';
-import { MAX_POLICIES_OF_AGENT, type PolicyReports } from './policy-reports.ts';
+import type { NodeReports, PolicyReports } from './policy-reports.ts';
 
 /** After a lost connection the last report of the node stays valid for this long. */
 const HOLD_MS = 5_000;
+/** Time for the cache of policies to catch up with an agent that reports an unknown version. */
+const CATCH_UP_MS = 500;
 /** With more pending entries than this, an agent is paused. */
 const MAX_PENDING = 5_000;
 /** The same limit for all agents together. It bounds the memory when a thousand nodes report the same violation. */
@@ -37,6 +40,7 @@ export interface EntryIntake {
 /** The reports of one agent, read as long as its pod exists. */
 export interface AgentStream {
   readonly pod: AgentPod;
+  readonly policies: NodeReports;
   start(): void;
   stop(): Promise<void>;
   /** Whether the agent has reported all policies and its last report is valid. */
@@ -62,9 +66,9 @@ export interface AgentStreamOptions {
   readonly pod: AgentPod;
   readonly client: AgentClient;
   readonly intake: EntryIntake;
-  /** Called with the policies whose state changed on the node; `all`: the state of the node changed. */
-  readonly onChange: (policies: Iterable<string> | 'all') => void;
-  /** Receives the states of policies, by the agent's pod. */
+  /** `policies`: `reports` names those that changed. `all`: the state of the node changed. */
+  readonly onChange: (what: 'policies' | 'all') => void;
+  /** Receives the states of policies. */
   readonly reports: PolicyReports;
   readonly log: Logger;
 }
@@ -82,9 +86,7 @@ export function createAgentStream(options: AgentStreamOptions): AgentStream {
   const { pod, client, intake, onChange, reports, log } = options;
   const { nodeName } = pod;
   const stopping = new AbortController();
-  /** Policies in the current list; undefined between lists. */
-  let listed: Set<string> | undefined;
-  let isListed = false;
+  const policies = reports.addNode();
   let node: NodeState | undefined;
   let lastError: AgentCallError | undefined;
   let lostTimer: NodeJS.Timeout | undefined;
@@ -99,7 +101,7 @@ export function createAgentStream(options: AgentStreamOptions): AgentStream {
 
   /** An agent must not report for another node. */
   const isOtherNode = (): boolean => node !== undefined && node.nodeName !== nodeName;
-  const isReporting = (): boolean => isListed && node !== undefined && !isLost && !isOtherNode();
+  const isReporting = (): boolean => policies.isComplete && node !== undefined && !isLost && !isOtherNode();
 
   function isHealthy(): boolean {
     return isReporting() && node?.attached === true && node.override === 'none' && node.degraded === '';
@@ -113,22 +115,16 @@ export function createAgentStream(options: AgentStreamOptions): AgentStream {
     return `the agent ${pod.name} has not reported yet`;
   }
 
-  function applyPolicies(page: ReportedPolicies): void {
-    if (page.resync) listed = new Set();
-    const isNew = reports.set(pod, page.policies);
-    for (const key of page.removed) reports.delete(pod, key);
-    if (listed === undefined) {
-      if (isNew) onChange(page.policies.keys());
-      onChange(page.removed);
-      return;
+  async function acceptSummary(summary: PolicySummary): Promise<boolean> {
+    const isFirst = !policies.isComplete;
+    let isKnown = reports.applySummary(policies, summary);
+    if (!isKnown && !isFirst) {
+      await sleep(CATCH_UP_MS);
+      isKnown = reports.applySummary(policies, summary);
     }
-    for (const key of page.policies.keys()) if (listed.size < MAX_POLICIES_OF_AGENT) listed.add(key);
-    for (const key of page.removed) listed.delete(key);
-    if (page.more) return;
-    reports.forget(pod, listed);
-    listed = undefined;
-    isListed = true;
-    onChange('all');
+    if (isKnown) onChange(isFirst ? 'all' : 'policies');
+    else log.debug({ node: nodeName }, 'the agent reports an unknown version of the policies; listing them');
+    return isKnown;
   }
 
   function applyNode(next: NodeState): void {
@@ -176,7 +172,8 @@ export function createAgentStream(options: AgentStreamOptions): AgentStream {
   function applyReport(report: NodeReport): void {
     if (report.node !== undefined) applyNode(report.node);
     if (isOtherNode()) return;
-    if (report.policies !== undefined) applyPolicies(report.policies);
+    if (report.policies !== undefined)
+      onChange(reports.applyPage(policies, report.policies) ? 'all' : 'policies');
     if (report.violations) applyPage('violations', report.violations, intake.violation);
     if (report.observations) applyPage('observations', report.observations, intake.observation);
   }
@@ -200,14 +197,15 @@ export function createAgentStream(options: AgentStreamOptions): AgentStream {
     if (failures === 1) log.warn({ err: error, node: nodeName, pod: pod.name }, 'the agent does not report');
     const isOther = lastError?.problem !== error.problem;
     lastError = error;
-    if (!isListed) isLost = true;
+    if (!policies.isComplete) isLost = true;
     if (isLost && isOther) onChange('all');
     if (isLost || lostTimer !== undefined) return;
     lostTimer = setTimeout(invalidate, HOLD_MS).unref();
   }
 
   async function run(): Promise<void> {
-    for await (const event of client.watch({ signal: stopping.signal })) {
+    const summaries = { salt: reports.salt, accept: acceptSummary };
+    for await (const event of client.watch({ signal: stopping.signal, summaries })) {
       if (event.kind === 'lost') {
         handleError(event.error, event.failures);
         continue;
@@ -236,6 +234,7 @@ export function createAgentStream(options: AgentStreamOptions): AgentStream {
 
   return {
     pod,
+    policies,
     start() {
       running = run().catch((err: unknown) => {
         log.error({ err, node: nodeName, pod: pod.name }, 'reading the agent failed unexpectedly');
@@ -247,7 +246,7 @@ export function createAgentStream(options: AgentStreamOptions): AgentStream {
       clearTimeout(lostTimer);
       client.close();
       await running;
-      reports.forget(pod);
+      reports.removeNode(policies);
     },
     isReporting,
     isHealthy,

@@ -76,6 +76,8 @@ export function createPolicyReconciler(
     onChange(type, key) {
       if (type === 'added' && isSynced) newUntilMs.set(key, performance.now() + NEW_POLICY_MS);
       if (type === 'deleted') newUntilMs.delete(key);
+      const { reading, digest = '' } = store.get(key) ?? {};
+      context.policyReports.setWanted(key, reading?.ok ? { mode: reading.spec.mode, digest } : undefined);
       const { namespace } = parsePolicyKey(key);
       select(namespace);
       context.onPolicyChange(namespace);
@@ -230,7 +232,7 @@ async function removeRequests(client: ApiClient, policy: KnownPolicy, signal: Ab
 }
 
 function nodesOf(
-  { fleet }: StatusContext,
+  { fleet, policyReports }: StatusContext,
   key: string,
   { reading, digest }: KnownPolicy,
   {
@@ -252,15 +254,15 @@ function nodesOf(
     return { verdicts: Array.from(nodeNames, (nodeName) => ({ nodeName, ...verdict })), weaknesses };
   }
   const wanted = { mode: reading.spec.mode, digest, isNew };
-  const reports = fleet().reportsOf(key);
+  const stateOn = policyReports.of(key);
   const add = (nodeName: string, { code, message }: NodeVerdict): void =>
     void verdicts.push({ nodeName, code, message });
 
   let readyNodes = 0;
   /** The state with which a node was ready. Nearly all nodes share one object. */
   let readyWith: PolicyFacts | undefined;
-  for (const { nodeName, pod } of healthy) {
-    const policy = reports.get(pod);
+  for (const { nodeName, policies } of healthy) {
+    const policy = stateOn(policies);
     if (policy !== undefined && policy === readyWith) {
       readyNodes++;
       continue;
@@ -274,7 +276,7 @@ function nodesOf(
   }
   for (const { nodeName, agent } of others) {
     const node = agent?.isReporting() === true ? agent.node : undefined;
-    const policy = agent && reports.get(agent.pod);
+    const policy = agent && stateOn(agent.policies);
     const verdict = nodeVerdict(
       wanted,
       node === undefined

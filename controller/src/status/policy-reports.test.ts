@@ -1,79 +1,171 @@
-import type { PolicyFacts } from '@runtime-enforcer/api/status/node-status';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
+import {
+  NO_CURSOR,
+  type PolicySummary,
+  type ReportedPolicies,
+  type ReportedPolicy,
+} from '@runtime-enforcer/rpc/reported';
+import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { AgentPod } from './pod-index.ts';
-import { MAX_POLICIES_OF_AGENT, type PolicyReports, createPolicyReports } from './policy-reports.ts';
+import { createPolicyReports, MAX_POLICIES_OF_AGENT } from './policy-reports.ts';
 
-const agent = (name: string): AgentPod => ({
-  uid: name,
-  name,
-  nodeName: name,
-  address: '192.0.2.1',
-  isDeleting: false,
-  createdAt: 0,
+type States = ReadonlyMap<string, ReportedPolicy>;
+
+const ready = (mode: PolicyMode, digest = 'd'): ReportedPolicy => ({
+  state: 'ready',
+  mode,
+  digest,
+  message: '',
+  paths: 1,
 });
-const READY: PolicyFacts = { state: 'ready', mode: 'protect', message: '', digest: 'd' };
-const ERROR: PolicyFacts = { ...READY, state: 'error' };
+const ERROR: ReportedPolicy = { ...ready('monitor'), state: 'error', message: 'the table is full' };
 
-const report = (reports: PolicyReports, who: AgentPod, policy: string, facts: PolicyFacts): boolean =>
-  reports.set(who, new Map([[policy, facts]]));
+function page(policies: States, changed: Partial<ReportedPolicies> = {}): ReportedPolicies {
+  return { cursor: NO_CURSOR, resync: false, more: false, removed: [], policies, ...changed };
+}
 
-it("keeps each agent's last report on each policy, and returns whether it changed", () => {
-  const reports = createPolicyReports();
-  const [one, other] = [agent('one'), agent('other')];
-  expect(report(reports, one, 'shop/web', READY)).toBe(true);
-  expect(report(reports, one, 'shop/web', READY)).toBe(false);
-  expect(report(reports, one, 'shop/web', ERROR)).toBe(true);
-  expect(report(reports, other, 'shop/web', READY)).toBe(true);
-  expect([one, other].map((each) => reports.of('shop/web').get(each))).toEqual([ERROR, READY]);
-  reports.delete(one, 'shop/web');
-  reports.delete(one, 'shop/none');
-  expect([one, other].map((each) => reports.of('shop/web').get(each))).toEqual([undefined, READY]);
-  expect(reports.of('shop/none').get(other)).toBeUndefined();
-});
-
-it('deletes all reports of an agent, or those missing from its list', () => {
-  const reports = createPolicyReports();
-  const [one, other] = [agent('one'), agent('other')];
-  for (const policy of ['a', 'b', 'c']) for (const each of [one, other]) report(reports, each, policy, READY);
-  reports.forget(one, new Set(['b']));
-  const factsOf = (who: AgentPod): unknown[] => ['a', 'b', 'c'].map((policy) => reports.of(policy).get(who));
-  expect(factsOf(one)).toEqual([undefined, READY, undefined]);
-  expect(factsOf(other)).toEqual([READY, READY, READY]);
-  reports.forget(one);
-  expect(factsOf(one)).toEqual([undefined, undefined, undefined]);
-  expect(factsOf(other)).toEqual([READY, READY, READY]);
-});
-
-it('keeps agents apart when their indexes are reused', () => {
-  const reports = createPolicyReports();
-  const digests = new Map<AgentPod, string>();
-  const come = (count: number, round: number): void => {
-    for (let index = 0; index < count; index++) {
-      const digest = `${round}-${index}`;
-      const each = agent(digest);
-      digests.set(each, digest);
-      report(reports, each, 'shop/web', { ...READY, digest });
-    }
+function summarize(salt: string, states: States): PolicySummary {
+  const all = [...states];
+  const version = all
+    .filter(([, { state }]) => state === 'ready')
+    .reduce((sum, [key, policy]) => sum ^ versionTerm(salt, key, policy), 0n);
+  return {
+    cursor: NO_CURSOR,
+    version,
+    exceptions: new Map(all.filter(([, { state }]) => state !== 'ready')),
   };
-  come(200, 0);
-  for (const each of [...digests.keys()].filter((_, index) => index % 3 === 0)) {
-    reports.forget(each);
-    digests.delete(each);
-    expect(reports.of('shop/web').get(each)).toBeUndefined();
-  }
-  come(100, 1);
-  for (const [each, digest] of digests) expect(reports.of('shop/web').get(each)?.digest).toBe(digest);
-  expect(digests.size).toBe(233);
+}
+
+function wantAll(count: number) {
+  const reports = createPolicyReports();
+  const want = (mode: PolicyMode): Map<string, ReportedPolicy> => {
+    const states = new Map(Array.from({ length: count }, (_, index) => [`shop/p-${index}`, ready(mode)]));
+    for (const key of states.keys()) reports.setWanted(key, { mode, digest: 'd' });
+    return states;
+  };
+  return { reports, want, node: reports.addNode() };
+}
+
+it('knows no policy of a node until its first list is complete', () => {
+  const { reports, want, node } = wantAll(2);
+  want('monitor');
+  const first = page(new Map([['shop/p-0', ready('monitor')]]), { resync: true, more: true });
+  expect(reports.applyPage(node, first)).toBe(false);
+  expect(reports.of('shop/p-1')(node)).toBeUndefined();
+  expect(reports.applyPage(node, page(new Map()))).toBe(true);
+  expect(reports.of('shop/p-0')(node)).toMatchObject({ state: 'ready' });
+  expect(reports.of('shop/p-1')(node)).toBeUndefined();
 });
 
-it('limits the policies of an agent, and frees capacity on deletion', () => {
-  const reports = createPolicyReports();
-  const one = agent('one');
-  for (let index = 0; index < MAX_POLICIES_OF_AGENT; index++) report(reports, one, `p-${index}`, READY);
-  expect(report(reports, one, 'more', READY)).toBe(false);
-  expect(reports.of('more').get(one)).toBeUndefined();
-  expect(report(reports, one, 'p-0', ERROR)).toBe(true);
-  expect(report(reports, agent('other'), 'more', READY)).toBe(true);
-  reports.delete(one, 'p-1');
-  expect(report(reports, one, 'more', READY)).toBe(true);
+it('stores nothing for a node that follows the wanted state in pages', () => {
+  const { reports, want, node } = wantAll(100);
+  reports.applyPage(node, page(want('monitor'), { resync: true }));
+  for (const entry of want('protect')) {
+    expect(reports.of(entry[0])(node)?.mode).toBe('monitor');
+    reports.applyPage(node, page(new Map([entry])));
+    expect(node.differences.size).toBe(0);
+  }
+});
+
+it('recognizes the current version and an earlier one, and stores only the exceptions', () => {
+  const { reports, want, node } = wantAll(100);
+  const versions = { monitor: want('monitor'), protect: want('protect') };
+  for (const [mode, states] of Object.entries(versions)) {
+    expect(reports.applySummary(node, summarize(reports.salt, states.set('shop/p-7', ERROR)))).toBe(true);
+    expect(reports.of('shop/p-99')(node)?.mode).toBe(mode);
+    expect([...node.differences]).toEqual([['shop/p-7', ERROR]]);
+  }
+});
+
+it('rejects a summary with other rules, a further policy, a missing one or another salt', () => {
+  const { reports, want, node } = wantAll(3);
+  const states = want('protect');
+  for (const summary of [
+    summarize(reports.salt, new Map(states).set('shop/p-0', ready('protect', 'other'))),
+    summarize(reports.salt, new Map(states).set('shop/more', ready('protect'))),
+    summarize(reports.salt, new Map([...states].slice(1))),
+    summarize('salt of the previous leader', states),
+  ])
+    expect(reports.applySummary(node, summary)).toBe(false);
+  expect(reports.of('shop/p-1')(node)).toBeUndefined();
+});
+
+it('limits the unwanted policies of an agent, and still records the failure of a wanted one', () => {
+  const { reports, want, node } = wantAll(1);
+  reports.applyPage(node, page(want('protect'), { resync: true }));
+  const flood = Array.from(
+    { length: MAX_POLICIES_OF_AGENT + 9 },
+    (_, index) => [`x/${index}`, ERROR] as const,
+  );
+  reports.applyPage(node, page(new Map([...flood, ['shop/p-0', ERROR]])));
+  expect(node.differences.size).toBe(MAX_POLICIES_OF_AGENT + 1);
+  expect(reports.of('shop/p-0')(node)).toBe(ERROR);
+});
+
+it('returns what each node last reported, across edits, deletions, re-creations, restarts and a short history', () => {
+  const keys = ['shop/a', 'shop/b', 'shop/c', 'shop/d'];
+  const key = fc.constantFrom(...keys);
+  const valid = fc.constantFrom(ready('monitor'), ready('protect'), ready('protect', 'e'), undefined);
+  const state = fc.oneof(valid, fc.constantFrom(ERROR, { ...ready('protect'), state: 'retained' as const }));
+  const step = fc.oneof(
+    fc.record({ kind: fc.constant('want' as const), key, state: valid }),
+    fc.record({ kind: fc.constant('change' as const), node: fc.nat(1), key, state }),
+    // The node has the wanted state of `age` edits ago, except for some policies.
+    fc.record({
+      kind: fc.constantFrom('summary' as const, 'list' as const),
+      node: fc.nat(1),
+      age: fc.nat(5),
+      except: fc.array(fc.tuple(key, state), { maxLength: 2 }),
+    }),
+  );
+  const withState = (states: States, [name, value]: readonly [string, ReportedPolicy | undefined]): States =>
+    new Map(value ? [...states, [name, value]] : [...states].filter(([each]) => each !== name));
+  const text = (facts?: Omit<ReportedPolicy, 'paths'>) =>
+    facts && [facts.state, facts.mode, facts.digest].join();
+  fc.assert(
+    fc.property(
+      fc.array(step, { maxLength: 60, size: 'max' }),
+      fc.integer({ min: 1, max: 8 }),
+      (steps, length) => {
+        const reports = createPolicyReports(length);
+        const nodes = [reports.addNode(), reports.addNode()].map((node) => ({
+          node,
+          actual: new Map() as States,
+        }));
+        for (const { node } of nodes) reports.applyPage(node, page(new Map(), { resync: true }));
+        const wanted: States[] = [new Map()];
+        for (const each of steps) {
+          const current: States = wanted[0] ?? new Map();
+          const model = each.kind === 'want' ? undefined : nodes[each.node];
+          const before = model?.actual;
+          if (each.kind === 'want') {
+            wanted.unshift(withState(current, [each.key, each.state]));
+            reports.setWanted(
+              each.key,
+              each.state && { mode: each.state.mode as PolicyMode, digest: each.state.digest },
+            );
+          } else if (model !== undefined && each.kind === 'change') {
+            model.actual = withState(model.actual, [each.key, each.state]);
+            const removed = each.state ? [] : [each.key];
+            reports.applyPage(model.node, page(withState(new Map(), [each.key, each.state]), { removed }));
+          } else if (model !== undefined && each.kind !== 'change') {
+            model.actual = each.except.reduce(withState, wanted[each.age] ?? current);
+            const isKnown =
+              each.kind === 'summary' &&
+              reports.applySummary(model.node, summarize(reports.salt, model.actual));
+            if (!isKnown) reports.applyPage(model.node, page(model.actual, { resync: true }));
+          }
+          const changed = reports.takeChanged();
+          const unannounced = [...current.keys()].filter(
+            (name) => text(before?.get(name)) !== text(model?.actual.get(name)) && !changed.has(name),
+          );
+          expect(unannounced).toEqual([]);
+          expect(nodes.map(({ node }) => keys.map((name) => text(reports.of(name)(node))))).toEqual(
+            nodes.map(({ actual }) => keys.map((name) => text(actual.get(name)))),
+          );
+        }
+      },
+    ),
+  );
 });

@@ -1,115 +1,223 @@
-import type { PolicyFacts } from '@runtime-enforcer/api/status/node-status';
-import type { AgentPod } from './pod-index.ts';
+import { randomUUID } from 'node:crypto';
+import type { PolicyFacts, WantedPolicy } from '@runtime-enforcer/api/status/node-status';
+import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
+import type { PolicySummary, ReportedPolicies } from '@runtime-enforcer/rpc/reported';
 
-/** Most policies that are kept for one agent. */
+/** Most policies that are kept for one agent in addition to the wanted ones. */
 export const MAX_POLICIES_OF_AGENT = 50_000;
-
-/** The state of each policy on each node. */
-export interface PolicyReports {
-  /** Returns whether the state of a policy is new or changed. */
-  set(agent: AgentPod, reported: ReadonlyMap<string, PolicyFacts>): boolean;
-  delete(agent: AgentPod, policy: string): void;
-  /** Deletes the reports of an agent, except those on the policies of `kept`. */
-  forget(agent: AgentPod, kept?: ReadonlySet<string>): void;
-  of(policy: string): ReportsOfPolicy;
-}
-
-/** The state of one policy on each node. */
-export interface ReportsOfPolicy {
-  get(agent: AgentPod): PolicyFacts | undefined;
-}
-
-interface Agent {
-  /** Index into the rows; reused after the agent is deleted. */
-  readonly index: number;
-  policies: number;
-}
+/** A summary is recognized if it is at most this many changes old. Up to twice as many are kept. */
+const HISTORY = 4_096;
 
 /**
- * Reports by the agent's index, in rows that are created when they are needed. With a thousand agents and a thousand
- * policies this takes a quarter of the memory of a map.
+ * The state of each policy on each node. It keeps the recent changes of the wanted state, and for each node a position
+ * in them and the policies that differ from the wanted state at that position. A change of the wanted state therefore
+ * never changes what is known of a node.
  */
-interface Reports {
-  readonly rows: (Row | undefined)[];
-  agents: number;
+export interface PolicyReports {
+  /** For the agents' summaries. */
+  readonly salt: string;
+  /** @param wanted undefined for a deleted or invalid policy */
+  setWanted(policy: string, wanted: Pick<WantedPolicy, 'mode' | 'digest'> | undefined): void;
+  /** A node has no policy until its first list or summary is complete. */
+  addNode(): NodeReports;
+  removeNode(node: NodeReports): void;
+  /** Returns true if the page ends a full list. */
+  applyPage(node: NodeReports, page: ReportedPolicies): boolean;
+  /** Replaces the state of a node. Returns false, and changes nothing, if no recent wanted state has this version. */
+  applySummary(node: NodeReports, summary: PolicySummary): boolean;
+  /** Returns a function that reads the state of the policy on a node, until the wanted state changes. */
+  of(policy: string): (node: NodeReports) => PolicyFacts | undefined;
+  /** Returns the policies whose state may have changed on a node since the previous call. */
+  takeChanged(): ReadonlySet<string>;
 }
 
-type Row = (PolicyFacts | undefined)[];
+/** Only {@link PolicyReports} changes it. */
+export interface NodeReports {
+  position: number;
+  /** Undefined for a policy that the node lacks. */
+  readonly differences: Map<string, PolicyFacts | undefined>;
+  /** The policies of the full list that is being read. */
+  listed: Set<string> | undefined;
+  isComplete: boolean;
+}
 
-const ROW_LENGTH = 64;
-const NO_REPORTS: ReportsOfPolicy = { get: () => undefined };
+interface Change {
+  readonly position: number;
+  readonly policy: string;
+  readonly facts: PolicyFacts | undefined;
+  /** The policy's part of the version; 0 without facts. */
+  readonly term: bigint;
+  /** The previous change of this policy. Cleared when this one leaves the history. */
+  previous: Change | undefined;
+}
 
-export function createPolicyReports(): PolicyReports {
-  const byPolicy = new Map<string, Reports>();
-  const agents = new Map<AgentPod, Agent>();
-  const freeIndexes: number[] = [];
+export function createPolicyReports(historyLength = HISTORY): PolicyReports {
+  const salt = randomUUID();
+  const nodes = new Set<NodeReports>();
+  const latest = new Map<string, Change>();
+  const history: Change[] = [];
+  /** Position and version of the current wanted state. */
+  let position = 0;
+  let version = 0n;
+  let changed = new Set<string>();
+  /** The policies of all changes after this position count as changed. */
+  let changedAfter = Infinity;
 
-  function agentOf(pod: AgentPod): Agent {
-    let agent = agents.get(pod);
-    if (agent === undefined) {
-      agent = { index: freeIndexes.pop() ?? agents.size, policies: 0 };
-      agents.set(pod, agent);
+  const changesAfter = (start: number, end = position): Change[] =>
+    start >= end ? [] : history.slice(history.length - position + start, history.length - position + end);
+
+  /** Moves a node forward without changing the state of any policy on it. */
+  function advance(node: NodeReports, end: number): void {
+    for (const { policy, facts, previous } of changesAfter(node.position, end)) {
+      const actual = node.differences.has(policy) ? node.differences.get(policy) : previous?.facts;
+      store(node, policy, actual, facts);
     }
-    return agent;
+    node.position = Math.max(node.position, end);
   }
 
-  function setOne(agent: Agent, policy: string, facts: PolicyFacts): boolean {
-    let reports = byPolicy.get(policy);
-    const rowIndex = Math.floor(agent.index / ROW_LENGTH);
-    let row = reports?.rows[rowIndex];
-    const previous = row?.[agent.index % ROW_LENGTH];
-    if (previous === facts) return false;
-    if (previous === undefined) {
-      if (agent.policies >= MAX_POLICIES_OF_AGENT) return false;
-      agent.policies++;
-      if (reports === undefined) {
-        reports = { rows: [], agents: 0 };
-        byPolicy.set(policy, reports);
-      }
-      reports.agents++;
-      row ??= reports.rows[rowIndex] = new Array<PolicyFacts | undefined>(ROW_LENGTH).fill(undefined);
+  function set(node: NodeReports, policy: string, actual: PolicyFacts | undefined): void {
+    const change = latest.get(policy);
+    if (change !== undefined && !isSame(read(node, policy, change), actual)) changed.add(policy);
+    // Agents load changes in the order of the history, so that the changes before this one leave few differences.
+    if (change !== undefined && change.position > node.position && isSame(change.facts, actual)) {
+      advance(node, change.position - 1);
+      node.position = change.position;
     }
-    if (row !== undefined) row[agent.index % ROW_LENGTH] = facts;
-    return true;
+    store(node, policy, actual, factsAt(change, node.position));
   }
 
-  function remove(agent: Agent, policy: string): void {
-    const reports = byPolicy.get(policy);
-    const row = reports?.rows[Math.floor(agent.index / ROW_LENGTH)];
-    if (reports === undefined || row?.[agent.index % ROW_LENGTH] === undefined) return;
-    row[agent.index % ROW_LENGTH] = undefined;
-    agent.policies--;
-    if (--reports.agents === 0) byPolicy.delete(policy);
+  function endList(node: NodeReports, listed: ReadonlySet<string>): void {
+    advance(node, position);
+    for (const policy of [...latest.keys(), ...node.differences.keys()]) {
+      if (!listed.has(policy)) set(node, policy, undefined);
+    }
+    node.listed = undefined;
+    node.isComplete = true;
+  }
+
+  /** The latest position at which the wanted policies, without the exceptions, had the version of the summary. */
+  function find({ version: reported, exceptions }: PolicySummary): number | undefined {
+    let candidate = version;
+    for (const policy of exceptions.keys()) candidate ^= latest.get(policy)?.term ?? 0n;
+    if (candidate === reported) return position;
+    const next = history.findLast(({ policy, term, previous }) => {
+      if (!exceptions.has(policy)) candidate ^= term ^ (previous?.term ?? 0n);
+      return candidate === reported;
+    });
+    return next === undefined ? undefined : next.position - 1;
+  }
+
+  function trimHistory(): void {
+    const end = position - historyLength;
+    for (const node of nodes) advance(node, end);
+    for (const { policy } of changesAfter(changedAfter, end)) changed.add(policy);
+    changedAfter = Math.max(changedAfter, end);
+    for (const change of history.splice(0, history.length - historyLength)) {
+      change.previous = undefined;
+      if (change.facts !== undefined || latest.get(change.policy) !== change) continue;
+      latest.delete(change.policy);
+      changed.delete(change.policy);
+    }
   }
 
   return {
-    set(pod, reported) {
-      const agent = agentOf(pod);
-      let isNew = false;
-      for (const [policy, facts] of reported) isNew = setOne(agent, policy, facts) || isNew;
-      return isNew;
+    salt,
+    setWanted(policy, wanted) {
+      const previous = latest.get(policy);
+      const facts: PolicyFacts | undefined = wanted && { state: 'ready', message: '', ...wanted };
+      if (isSame(previous?.facts, facts)) return;
+      const term = facts === undefined ? 0n : versionTerm(salt, policy, facts);
+      const change = { position: ++position, policy, facts, term, previous };
+      version ^= term ^ (previous?.term ?? 0n);
+      latest.set(policy, change);
+      if (history.push(change) > 2 * historyLength) trimHistory();
     },
-    delete(pod, policy) {
-      const agent = agents.get(pod);
-      if (agent !== undefined) remove(agent, policy);
+    addNode() {
+      const node: NodeReports = { position, differences: new Map(), listed: undefined, isComplete: false };
+      nodes.add(node);
+      return node;
     },
-    forget(pod, kept) {
-      const agent = agents.get(pod);
-      if (agent === undefined) return;
-      for (const policy of byPolicy.keys()) if (kept?.has(policy) !== true) remove(agent, policy);
-      if (kept !== undefined) return;
-      agents.delete(pod);
-      freeIndexes.push(agent.index);
+    removeNode(node) {
+      nodes.delete(node);
+      node.isComplete = false;
+    },
+    applyPage(node, { resync, policies, removed, more }) {
+      if (resync) {
+        node.listed = new Set();
+        // A list has its own order.
+        advance(node, position);
+      }
+      const { listed } = node;
+      for (const [policy, facts] of policies) {
+        set(node, policy, facts);
+        if (listed !== undefined && listed.size < MAX_POLICIES_OF_AGENT) listed.add(policy);
+      }
+      for (const policy of removed) {
+        set(node, policy, undefined);
+        listed?.delete(policy);
+      }
+      if (listed === undefined || more) return false;
+      endList(node, listed);
+      return true;
+    },
+    applySummary(node, summary) {
+      const found = find(summary);
+      if (found === undefined) return false;
+      if (found !== node.position) changedAfter = Math.min(changedAfter, node.position, found);
+      for (const policy of [...node.differences.keys(), ...summary.exceptions.keys()]) {
+        if (latest.has(policy)) changed.add(policy);
+      }
+      node.differences.clear();
+      for (const [policy, facts] of summary.exceptions) node.differences.set(policy, facts);
+      node.position = found;
+      node.listed = undefined;
+      node.isComplete = true;
+      return true;
     },
     of(policy) {
-      const rows = byPolicy.get(policy)?.rows;
-      if (rows === undefined) return NO_REPORTS;
-      return {
-        get(pod) {
-          const index = agents.get(pod)?.index;
-          return index === undefined ? undefined : rows[Math.floor(index / ROW_LENGTH)]?.[index % ROW_LENGTH];
-        },
-      };
+      const change = latest.get(policy);
+      return (node) => (node.isComplete ? read(node, policy, change) : undefined);
+    },
+    takeChanged() {
+      const taken = changed;
+      for (const { policy } of changesAfter(changedAfter)) taken.add(policy);
+      changed = new Set();
+      changedAfter = Infinity;
+      return taken;
     },
   };
+}
+
+function read({ differences, position }: NodeReports, policy: string, latest: Change | undefined) {
+  return differences.size > 0 && differences.has(policy)
+    ? differences.get(policy)
+    : factsAt(latest, position);
+}
+
+/** Over the limit, a policy that is not wanted counts as missing. */
+function store(
+  { differences }: NodeReports,
+  policy: string,
+  actual: PolicyFacts | undefined,
+  wanted: PolicyFacts | undefined,
+): void {
+  differences.delete(policy);
+  if (isSame(actual, wanted) || (wanted === undefined && differences.size >= MAX_POLICIES_OF_AGENT)) return;
+  differences.set(policy, actual);
+}
+
+function factsAt(latest: Change | undefined, position: number): PolicyFacts | undefined {
+  let change = latest;
+  while (change !== undefined && change.position > position) change = change.previous;
+  return change?.facts;
+}
+
+function isSame(one: PolicyFacts | undefined, other: PolicyFacts | undefined): boolean {
+  if (one === undefined || other === undefined) return one === other;
+  return (
+    one.digest === other.digest &&
+    one.mode === other.mode &&
+    one.state === other.state &&
+    one.message === other.message
+  );
 }

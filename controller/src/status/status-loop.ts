@@ -18,6 +18,7 @@ import { statusOf } from './known-policy.ts';
 import type { Rejection } from './pending-entries.ts';
 import { type AgentPod, createPodIndex } from './pod-index.ts';
 import { createPolicyReconciler } from './policy-reconciler.ts';
+import { createPolicyReports } from './policy-reports.ts';
 import { createProposalReconciler } from './proposal-reconciler.ts';
 import { createReportWriter, type ReportSettings, type ReportWriter } from './report-writer.ts';
 import type { SessionStore } from './session-store.ts';
@@ -70,8 +71,9 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   const { agentServerName: serverName, metrics, timings = {} } = options;
   const completeness = createCacheCompleteness();
   const loggedAtMs = new Map<string, number>();
-  /** Policies whose state changed on a node during the current debounce. */
-  let reported: Set<string> | 'all' = new Set();
+  const policyReports = createPolicyReports();
+  /** Whether the state of a node changed during the current debounce. */
+  let isNodeChanged = false;
   let state: 'starting' | 'running' | 'stopped' = 'starting';
   let acknowledgeTimer: NodeJS.Timeout | undefined;
 
@@ -99,7 +101,16 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     },
     onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
   });
-  const context = { ...options, timings, fleet: () => fleet, pods, completeness, onRejected, onWatchError };
+  const context = {
+    ...options,
+    timings,
+    fleet: () => fleet,
+    policyReports,
+    pods,
+    completeness,
+    onRejected,
+    onWatchError,
+  };
   const policies = createPolicyReconciler({
     ...context,
     onPolicyChange: (each) => reportWriter?.enqueue(each),
@@ -119,35 +130,32 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
       rejected: onRejected,
       pending: countPending,
     },
+    reports: policyReports,
     onChange: onReported,
     log,
     timings,
   });
   const reportQueue = createWorkQueue({
     process() {
-      const keys = reported === 'all' ? Array.from(policies.store.entries(), ([key]) => key) : reported;
-      reported = new Set();
-      for (const key of keys) policies.queue.add(key);
+      const changed = policyReports.takeChanged();
+      const keys = isNodeChanged ? Array.from(policies.store.entries(), ([key]) => key) : changed;
+      isNodeChanged = false;
+      for (const key of keys) if (policies.store.get(key) !== undefined) policies.queue.add(key);
       return undefined;
     },
     onFailure: (_, err) => log.error({ err }, 'scheduling status updates failed; will retry'),
   });
-  const watches = [policies.watch, proposals.watch, pods, fleet];
+  const watches = [policies.watch, proposals.watch, pods];
   const queues = [policies.queue, proposals.queue, reportQueue, ...(reportWriter ? [reportWriter] : [])];
 
   function countPending(): number {
     return policies.pending.size() + proposals.pending.size();
   }
 
-  function onReported(changed: Iterable<string> | 'all'): void {
+  function onReported(what: 'policies' | 'all'): void {
     // Until the queues start, every policy is queued already.
     if (state !== 'running') return;
-    if (changed === 'all') reported = 'all';
-    else {
-      const keys = [...changed].filter((key) => policies.store.get(key) !== undefined);
-      if (keys.length === 0) return;
-      if (reported !== 'all') for (const key of keys) reported.add(key);
-    }
+    isNodeChanged ||= what === 'all';
     reportQueue.addDebounced('reports', REPORT_DEBOUNCE);
   }
 
@@ -165,12 +173,16 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   }
 
   async function startQueues(): Promise<void> {
-    await Promise.all(watches.map(({ synced }) => synced));
+    // Agents summarize their policies as a version, which only a synced cache recognizes.
+    await policies.watch.synced;
+    if (state !== 'stopped') fleet.start();
+    await Promise.all([...watches, fleet].map(({ synced }) => synced));
     // A status that is written earlier would list nodes as missing whose agents have not been read yet.
     const deadlineMs = performance.now() + FIRST_REPORTS_MS;
     while (fleet.isConnecting() && performance.now() < deadlineMs) await sleep(FIRST_REPORTS_POLL_MS);
     if (state === 'stopped') return;
     state = 'running';
+    policyReports.takeChanged();
     for (const queue of queues) queue.start();
     acknowledgeTimer = setInterval(
       () => fleet.acknowledge(),
@@ -188,7 +200,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
       state = 'stopped';
       clearInterval(acknowledgeTimer);
       await Promise.all(queues.map((queue) => queue.stop()));
-      await Promise.all(watches.map((watch) => watch.stop()));
+      await Promise.all([...watches, fleet].map((watch) => watch.stop()));
     },
     gauges() {
       const oldestMs = Math.min(policies.pending.oldestMs(), proposals.pending.oldestMs());

@@ -19,6 +19,7 @@ import {
   type ValidatedBatch,
 } from './pending-entries.ts';
 import type { PodIndex } from './pod-index.ts';
+import type { PolicyReports } from './policy-reports.ts';
 import type { StatusMetrics } from './status-metrics.ts';
 
 const CONCURRENCY = 16;
@@ -42,6 +43,7 @@ export interface StatusContext {
   readonly metrics?: StatusMetrics;
   /** Available after construction: the fleet passes its entries to the writers. */
   readonly fleet: () => AgentFleet;
+  readonly policyReports: PolicyReports;
   readonly pods: PodIndex;
   readonly completeness: CacheCompleteness;
   readonly onRejected: ReportRejection;

@@ -140,7 +140,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
       watchAgent(
         {
           agent,
-          open: (cursors) => stream(watchMethod, cursors),
+          open: (request) => stream(watchMethod, request),
           renew() {
             channel.close();
             if (!closed) channel = open();

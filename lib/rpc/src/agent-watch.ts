@@ -1,7 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClientReadableStream } from '@grpc/grpc-js';
 import { AgentCallError, toAgentCallError } from './agent-call-error.ts';
-import { NO_CURSOR, type NodeReport, type WatchCursors } from './reported.ts';
+import {
+  NO_CURSOR,
+  type NodeReport,
+  type PolicySummary,
+  type WatchCursors,
+  type WatchRequest,
+} from './reported.ts';
 
 /** Time limit for the first report, which an agent sends immediately. */
 const FIRST_REPORT_MS = 15_000;
@@ -12,6 +18,12 @@ export interface WatchOptions {
   /** The stored cursors to continue from; the default is the beginning. */
   readonly cursors?: Partial<WatchCursors>;
   readonly signal: AbortSignal;
+  /** Lets the agent summarize its policies. */
+  readonly summaries?: {
+    readonly salt: string;
+    /** Called before the report is yielded. If it resolves to false, the report is read again with pages of policies. */
+    readonly accept: (summary: PolicySummary) => Promise<boolean>;
+  };
   /** For tests. */
   readonly delayMs?: (failures: number) => number;
   readonly silenceMs?: number;
@@ -32,7 +44,7 @@ export type WatchEvent =
 export interface WatchSource {
   /** Name of the agent for messages. */
   readonly agent: string;
-  open(cursors: WatchCursors): ClientReadableStream<NodeReport>;
+  open(request: WatchRequest): ClientReadableStream<NodeReport>;
   /** The next `open` uses a new connection. */
   renew(): void;
 }
@@ -45,7 +57,7 @@ export async function* watchAgent(
   source: WatchSource,
   options: WatchOptions,
 ): AsyncGenerator<WatchEvent, void> {
-  const { signal, silenceMs = SILENCE_MS } = options;
+  const { signal, summaries, silenceMs = SILENCE_MS } = options;
   const { delayMs = (count: number) => reconnectDelayMs(count, Math.random()) } = options;
   let cursors: WatchCursors = {
     policies: NO_CURSOR,
@@ -54,19 +66,32 @@ export async function* watchAgent(
     ...options.cursors,
   };
   let failures = 0;
+  let pagesFirst = false;
   const isOver = (): boolean => signal.aborted;
   while (!isOver()) {
-    const call = source.open(cursors);
+    const call = source.open({
+      ...cursors,
+      ...(summaries && { summaries: { salt: summaries.salt, pagesFirst } }),
+    });
     const cancel = (): void => call.cancel();
     signal.addEventListener('abort', cancel);
     try {
+      let waitMs = delayMs(1);
       for await (const report of reports(call, source.agent, silenceMs)) {
+        if (report.summary !== undefined && (await summaries?.accept(report.summary)) !== true) {
+          if (pagesFirst)
+            throw new AgentCallError('incompatible', `agent ${source.agent}: it sends no pages of policies`);
+          pagesFirst = true;
+          waitMs = 0;
+          break;
+        }
+        if (report.policies?.more === false) pagesFirst = false;
         failures = 0;
         yield { kind: 'report', report };
         cursors = advance(cursors, report);
       }
       // The agent ends a watch after some time, so that its client connects with a new certificate.
-      await pause(delayMs(1), signal);
+      await pause(waitMs, signal);
     } catch (cause) {
       if (isOver()) return;
       const error = toAgentCallError(source.agent, cause);
@@ -84,7 +109,7 @@ export async function* watchAgent(
 /** The cursors after a report. */
 export function advance(cursors: WatchCursors, report: NodeReport): WatchCursors {
   return {
-    policies: report.policies?.cursor ?? cursors.policies,
+    policies: report.policies?.cursor ?? report.summary?.cursor ?? cursors.policies,
     violations: report.violations?.cursor ?? cursors.violations,
     observations: report.observations?.cursor ?? cursors.observations,
   };

@@ -8,14 +8,15 @@ import type {
 import { createMappedCodec, createMessageCodec, createMethod } from './message-codec.ts';
 import { bindingFromWire, bindingToWire, podFromWire, podToWire } from './pod-codec.ts';
 import { policiesFromWire, policiesToWire } from './policy-codec.ts';
-import { cursorFromWire, cursorToWire, reportCodec } from './report-codec.ts';
+import { cursorFromWire, cursorToWire } from './cursor-codec.ts';
+import { reportCodec } from './report-codec.ts';
 import {
   NO_CURSOR,
   type Cursor,
   type ReportedBinding,
   type ReportedPod,
   type ReportedPolicy,
-  type WatchCursors,
+  type WatchRequest,
 } from './reported.ts';
 
 /** Full name of the service in proto/agent.proto. */
@@ -68,15 +69,19 @@ export interface BindingListPage {
 }
 
 const PACKAGE = 'runtimeenforcer.agent.v1';
+const MAX_SALT_CHARACTERS = 64;
 
-const watchRequest = createMappedCodec<WireWatchRequest, WatchCursors>(
+const watchRequest = createMappedCodec<WireWatchRequest, WatchRequest>(
   `${PACKAGE}.WatchRequest`,
-  ({ policies, violations, observations }) => ({
+  ({ policies, violations, observations, summaries }) => ({
+    summarySalt: summaries?.salt ?? '',
+    pagesFirst: summaries?.pagesFirst ?? false,
     policies: cursorToWire(policies),
     violations: cursorToWire(violations),
     observations: cursorToWire(observations),
   }),
-  ({ policies, violations, observations }) => ({
+  ({ policies, violations, observations, summarySalt: salt, pagesFirst }) => ({
+    ...(salt !== '' && salt.length <= MAX_SALT_CHARACTERS && { summaries: { salt, pagesFirst } }),
     policies: cursorFromWire(policies),
     violations: cursorFromWire(violations),
     observations: cursorFromWire(observations),

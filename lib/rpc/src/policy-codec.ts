@@ -1,8 +1,10 @@
 import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
 import { POLICY_DIGEST_BYTES } from '@runtime-enforcer/api/policy/policy-digest';
-import type { WirePolicyStatus } from './gen/messages.ts';
+import { cursorFromWire, cursorToWire } from './cursor-codec.ts';
+import type { WirePolicyStatus, WirePolicySummary } from './gen/messages.ts';
 import { nameOfNumber, wireText } from './message-codec.ts';
-import type { ReportedPolicy } from './reported.ts';
+import { versionFromWire, versionToWire } from './policy-version.ts';
+import type { PolicySummary, ReportedPolicy } from './reported.ts';
 
 /** By the numbers of the enums, 0 for unspecified. */
 const STATES = ['unknown', 'ready', 'error', 'retained'] as const;
@@ -65,4 +67,20 @@ export function policiesFromWire(
       .filter(([key]) => key.length <= MAX_KEY_CHARACTERS)
       .map(([key, policy]) => [key, policyFromWire(policy)]),
   );
+}
+
+export function summaryToWire({ cursor, version, exceptions }: PolicySummary): WirePolicySummary {
+  return {
+    cursor: cursorToWire(cursor),
+    version: versionToWire(version),
+    exceptions: policiesToWire(exceptions),
+  };
+}
+
+export function summaryFromWire({ cursor, version, exceptions }: WirePolicySummary): PolicySummary {
+  return {
+    cursor: cursorFromWire(cursor),
+    version: versionFromWire(version),
+    exceptions: policiesFromWire(exceptions),
+  };
 }

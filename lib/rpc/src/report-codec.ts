@@ -13,7 +13,6 @@ import type {
   WireReport,
   WireViolationEntry,
   WireViolationPage,
-  WireCursor,
   WireViolationRecord,
   WireObservation,
 } from './gen/messages.ts';
@@ -27,7 +26,8 @@ import {
   wireText,
   type WireLong,
 } from './message-codec.ts';
-import { policiesFromWire, policiesToWire } from './policy-codec.ts';
+import { cursorFromWire, cursorToWire } from './cursor-codec.ts';
+import { policiesFromWire, policiesToWire, summaryFromWire, summaryToWire } from './policy-codec.ts';
 import { type PolicyEntryPool, createPolicyEntryPool, type PolicyPageEntries } from './policy-entry-pool.ts';
 import {
   type NodeReport,
@@ -37,8 +37,6 @@ import {
   type ReportedPolicies,
   type ReportedPolicy,
   type ReportedViolation,
-  NO_CURSOR,
-  type Cursor,
   FOREIGN_ROOT_FEATURE,
 } from './reported.ts';
 
@@ -54,8 +52,8 @@ const MESSAGE = 'runtimeenforcer.agent.v1.Report';
 /** Number of the policies' page in a report, and of an entry in that page. */
 const POLICIES_FIELD = 2;
 const ENTRY_FIELD = 3;
-/** Field numbers of the pages of violations and observations. */
-const LOG_PAGE_FIELDS: ReadonlySet<number> = new Set([3, 4]);
+/** Field numbers of the pages of violations and observations, and of the summary. */
+const OTHER_PAGE_FIELDS: ReadonlySet<number> = new Set([3, 4, 5]);
 /** Two bytes on the wire decode to an entry of hundreds of bytes. An agent's page holds a tenth of this limit. */
 const MAX_PAGE_FIELDS = 10_000;
 
@@ -86,7 +84,7 @@ export function readReport(bytes: Uint8Array, pool: PolicyEntryPool): NodeReport
       else others.push(bytes.subarray(start, end));
     });
     const rest = joined(others);
-    const fields = countLogPageFields(rest);
+    const fields = countOtherPageFields(rest);
     return {
       ...codec.decode(rest),
       ...(pages.length > 0 && { policies: readPolicies(joined(pages), pool, fields) }),
@@ -96,10 +94,10 @@ export function readReport(bytes: Uint8Array, pool: PolicyEntryPool): NodeReport
   }
 }
 
-function countLogPageFields(report: Uint8Array): number {
+function countOtherPageFields(report: Uint8Array): number {
   let fields = 0;
   eachField(report, (number, _start, content, end) => {
-    if (LOG_PAGE_FIELDS.has(number)) fields = countFields(report.subarray(content, end), fields);
+    if (OTHER_PAGE_FIELDS.has(number)) fields = countFields(report.subarray(content, end), fields);
   });
   return fields;
 }
@@ -149,10 +147,11 @@ function joined(parts: readonly Uint8Array[]): Buffer {
   return Buffer.from(first.buffer, first.byteOffset, first.byteLength);
 }
 
-function reportToWire({ node, policies, violations, observations }: NodeReport): WireReport {
+function reportToWire({ node, policies, summary, violations, observations }: NodeReport): WireReport {
   return {
     node: node === undefined ? null : nodeToWire(node),
     policies: policies === undefined ? null : policyPageToWire(policies),
+    summary: summary === undefined ? null : summaryToWire(summary),
     violations:
       violations === undefined
         ? null
@@ -173,9 +172,10 @@ function reportToWire({ node, policies, violations, observations }: NodeReport):
 }
 
 /** Converts everything but the policies. */
-function reportFromWire({ node, violations, observations }: WireReport): NodeReport {
+function reportFromWire({ node, summary, violations, observations }: WireReport): NodeReport {
   return {
     ...(node && { node: nodeFromWire(node) }),
+    ...(summary && { summary: summaryFromWire(summary) }),
     ...(violations && { violations: pageFromWire(violations, violationEntryFromWire) }),
     ...(observations && { observations: pageFromWire(observations, observationEntryFromWire) }),
   };
@@ -271,20 +271,6 @@ function entryOf<T>(
 
 function invalid(field: string, message: string, expected: string): Parsed<never> {
   return { ok: false, errors: [fieldError([field], { message, expected })] };
-}
-
-/** Longest valid incarnation; an agent's has 36 characters. */
-const MAX_INCARNATION_CHARACTERS = 128;
-
-export function cursorToWire({ incarnation, sequence }: Cursor): WireCursor {
-  return { incarnation: wireText(incarnation), sequence };
-}
-
-/** An invalid cursor counts as none. */
-export function cursorFromWire(cursor: WireCursor | null): Cursor {
-  if (cursor === null || cursor.incarnation.length > MAX_INCARNATION_CHARACTERS) return NO_CURSOR;
-  const sequence = Number(cursor.sequence);
-  return Number.isSafeInteger(sequence) ? { incarnation: cursor.incarnation, sequence } : NO_CURSOR;
 }
 
 function violationToWire(reported: ReportedViolation): WireViolationRecord {

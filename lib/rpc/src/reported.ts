@@ -17,6 +17,11 @@ export interface WatchCursors {
   readonly observations: Cursor;
 }
 
+export interface WatchRequest extends WatchCursors {
+  /** Absent if the reader takes no summaries. With `pagesFirst` it takes them once it is up to date. */
+  readonly summaries?: { readonly salt: string; readonly pagesFirst: boolean };
+}
+
 /** The state of an agent and of enforcement on its node. */
 export interface NodeState {
   readonly nodeName: string;
@@ -83,10 +88,20 @@ export interface ReportedPolicies {
   readonly more: boolean;
 }
 
+/** The state of all policies on a node: those of a version are ready, the exceptions are not, and there are no others. */
+export interface PolicySummary {
+  readonly cursor: Cursor;
+  /** See policy-version.ts. */
+  readonly version: bigint;
+  /** By `namespace/name`. */
+  readonly exceptions: ReadonlyMap<string, ReportedPolicy>;
+}
+
 /** The changes on a node since the previous report. An empty report is a heartbeat. */
 export interface NodeReport {
   readonly node?: NodeState;
   readonly policies?: ReportedPolicies;
+  readonly summary?: PolicySummary;
   readonly violations?: ReportedPage<ReportedViolation>;
   readonly observations?: ReportedPage<NodeObservation>;
 }

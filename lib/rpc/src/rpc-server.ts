@@ -24,7 +24,7 @@ import {
   type PolicyListRequest,
 } from './observer-service.ts';
 import type { RpcLog } from './refusal-log.ts';
-import type { NodeReport, WatchCursors } from './reported.ts';
+import type { NodeReport, WatchRequest } from './reported.ts';
 import { createTlsListener, type ListenerCounters } from './tls-listener.ts';
 
 /** The handlers of the service. Callers are already authenticated. */
@@ -34,7 +34,7 @@ export interface ObserverHandlers {
    * @param send resolves when the report is flushed, and rejects when the client has disconnected
    */
   watch(
-    cursors: WatchCursors,
+    request: WatchRequest,
     send: (report: NodeReport) => Promise<void>,
     signal: AbortSignal,
   ): Promise<void>;
@@ -140,7 +140,7 @@ export function createRpcServer(options: RpcServerOptions): RpcServer {
   const health = createHealthService(OBSERVER_SERVICE);
   const watches = new Set<AbortController>();
 
-  const watch: handleServerStreamingCall<WatchCursors, NodeReport> = (call) => {
+  const watch: handleServerStreamingCall<WatchRequest, NodeReport> = (call) => {
     const ended = new AbortController();
     const { signal } = ended;
     const timer = setTimeout(() => ended.abort(), watchMs * (0.9 + 0.2 * Math.random()));

@@ -166,9 +166,13 @@ export async function createControllerFixture(plane: ControlPlane): Promise<Cont
 async function bundleController(): Promise<readonly string[]> {
   const directory = await createRunDirectory();
   await bundleProgram(CONTROLLER, directory);
+  return controllerCommand(join(directory, `${CONTROLLER.name}.mjs`));
+}
+
+/** Runs a bundle with the environment of the image. */
+export function controllerCommand(bundle: string, nodeFlags = CONTROLLER.nodeFlags ?? []): readonly string[] {
   const environment = Object.entries(NODE_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
-  const program = [...(CONTROLLER.nodeFlags ?? []), join(directory, `${CONTROLLER.name}.mjs`)];
-  return ['env', ...environment, process.execPath, ...program];
+  return ['env', ...environment, process.execPath, ...nodeFlags, bundle];
 }
 
 async function statusOf(port: number, path: string): Promise<number | undefined> {

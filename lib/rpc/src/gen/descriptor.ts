@@ -77,6 +77,16 @@ export const descriptor = {
                     "observations": {
                       "type": "Cursor",
                       "id": 3
+                    },
+                    "summarySalt": {
+                      "type": "string",
+                      "id": 4,
+                      "protoName": "summary_salt"
+                    },
+                    "pagesFirst": {
+                      "type": "bool",
+                      "id": 5,
+                      "protoName": "pages_first"
                     }
                   }
                 },
@@ -97,6 +107,10 @@ export const descriptor = {
                     "observations": {
                       "type": "ObservationPage",
                       "id": 4
+                    },
+                    "summary": {
+                      "type": "PolicySummary",
+                      "id": 5
                     }
                   }
                 },
@@ -177,6 +191,23 @@ export const descriptor = {
                     "more": {
                       "type": "bool",
                       "id": 5
+                    }
+                  }
+                },
+                "PolicySummary": {
+                  "fields": {
+                    "cursor": {
+                      "type": "Cursor",
+                      "id": 1
+                    },
+                    "version": {
+                      "type": "bytes",
+                      "id": 2
+                    },
+                    "exceptions": {
+                      "keyType": "string",
+                      "type": "PolicyStatus",
+                      "id": 3
                     }
                   }
                 },

@@ -14,6 +14,8 @@ export interface WireWatchRequest {
   readonly policies: WireCursor | null;
   readonly violations: WireCursor | null;
   readonly observations: WireCursor | null;
+  readonly summarySalt: string;
+  readonly pagesFirst: boolean;
 }
 
 export interface WireReport {
@@ -21,6 +23,7 @@ export interface WireReport {
   readonly policies: WirePolicyPage | null;
   readonly violations: WireViolationPage | null;
   readonly observations: WireObservationPage | null;
+  readonly summary: WirePolicySummary | null;
 }
 
 export interface WireNodeState {
@@ -43,6 +46,12 @@ export interface WirePolicyPage {
   readonly policies: Readonly<Record<string, WirePolicyStatus>>;
   readonly removed: readonly string[];
   readonly more: boolean;
+}
+
+export interface WirePolicySummary {
+  readonly cursor: WireCursor | null;
+  readonly version: Uint8Array;
+  readonly exceptions: Readonly<Record<string, WirePolicyStatus>>;
 }
 
 export interface WirePolicyStatus {

@@ -1,0 +1,26 @@
+import { hash } from 'node:crypto';
+import type { ReportedPolicy } from './reported.ts';
+
+export const VERSION_BYTES = 16;
+
+/**
+ * What one ready policy contributes to a version. The version of a set of policies is the XOR of their terms, so it
+ * depends only on the contents of the set, and an edit updates it in constant time.
+ *
+ * @param salt secret of the controller. With it, a tenant could write policies whose terms cancel out.
+ */
+export function versionTerm(
+  salt: string,
+  key: string,
+  { mode, digest }: Pick<ReportedPolicy, 'mode' | 'digest'>,
+): bigint {
+  return BigInt(`0x${hash('sha256', `${salt} ${key} ${mode} ${digest}`).slice(0, 2 * VERSION_BYTES)}`);
+}
+
+export function versionToWire(version: bigint): Uint8Array {
+  return Buffer.from(version.toString(16).padStart(2 * VERSION_BYTES, '0'), 'hex');
+}
+
+export function versionFromWire(bytes: Uint8Array): bigint {
+  return BigInt(`0x0${Buffer.from(bytes.subarray(0, VERSION_BYTES)).toString('hex')}`);
+}
