@@ -4,6 +4,7 @@ import {
   containerFieldPath,
 } from '@runtime-enforcer/api/resources/container-event';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -131,7 +132,7 @@ export function createPodNotices(parts: {
     violation(violation) {
       if (violation.overflow === true || !takeToken(violation)) return;
       const { namespace, podName: name, containerName, containerId } = violation;
-      const { executablePath, action, policyName } = violation;
+      const { executablePath, action, policyName, caller } = violation;
       const what = `${quote(executablePath)} in container ${shownName(containerName)}`;
       const by = `is not allowed by policy ${shownName(policyName)}`;
       const { podUid: uid = '', allPodsPolicies } = parts.container(containerId) ?? {};
@@ -139,7 +140,8 @@ export function createPodNotices(parts: {
       // Another policy of the container may have denied the same exec.
       const outcome = allPodsPolicies === undefined ? 'it was not denied' : 'this policy did not deny it';
       const cause = describeRemedy(violation);
-      const end = cause === undefined ? '.' : `. Cause: ${cause}.`;
+      const starter = caller === undefined ? '' : ` Started by ${describeCaller(caller)}.`;
+      const end = `.${starter}${cause === undefined ? '' : ` Cause: ${cause}.`}`;
       if (action === 'protect') note(pod, 'ExecutableDenied', `${what} ${by} and was denied${end}`);
       else note(pod, 'ExecutableNotAllowed', `${what} ${by}; ${outcome}${end}`);
     },

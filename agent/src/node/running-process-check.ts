@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { displayExecutable } from '@runtime-enforcer/api/paths/executable-path';
+import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { decide } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
@@ -105,7 +106,13 @@ export function createRunningProcessCheck(parts: {
       // Thousands of processes times 1,000 patterns would block the event loop.
       await pace();
       const mountNamespace = otherMountNamespace ? 'other' : 'own';
-      const attempt = { ...file, container: container.containerName, mountNamespace } as const;
+      // Who started a running process is unknown, so no condition is held against it.
+      const attempt = {
+        ...file,
+        container: container.containerName,
+        mountNamespace,
+        caller: FIRST_PROGRAM,
+      } as const;
       const decision = decide(spec, attempt, pathBytesMax);
       if (decision.outcome !== 'violation') continue;
       const before = previous && decide(previous, attempt, pathBytesMax);

@@ -1,7 +1,9 @@
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { displayExecutable, type ExecutableKind } from '@runtime-enforcer/api/paths/executable-path';
 import {
+  MAX_CALLER_CHARACTERS,
   toExecFacts,
+  violationVariant,
   type ExecFacts,
   type ViolationAction,
   type ViolationReason,
@@ -12,7 +14,15 @@ import type { NodeViolation } from './node-violation.ts';
 
 /** Limit of distinct violations per container. Further ones are counted without a path. */
 export const MAX_VIOLATIONS_PER_CONTAINER = 100;
-/** Counters of the kernel that are tracked for one container: a violation has one for each version of the allow-list. */
+/**
+ * Limits of the entries that differ from another one only in caller or arguments: of one executable, and of the container.
+ * They have their own quota, so that changing arguments cannot displace other executables. Further occurrences are counted
+ * without their arguments, and then without their caller.
+ */
+export const MAX_VARIANTS = { withArguments: 8, withCaller: 16, perContainer: 100 } as const;
+/** The previous agent has applied the limits to what it left. */
+const NO_LIMITS = { withArguments: Infinity, withCaller: Infinity, perContainer: Infinity };
+/** Counters of the kernel that are tracked for one container: a violation has one for each allow-list, caller and command. */
 const MAX_KEYS_PER_CONTAINER = 4 * MAX_VIOLATIONS_PER_CONTAINER;
 /** Violations without a record are reported after this many readings, because their record may still arrive. */
 const READINGS_WITHOUT_RECORD = 2;
@@ -73,6 +83,8 @@ export interface ContainerViolations {
 
 export function createContainerViolations(container: ContainerFields): ContainerViolations {
   const entries = new Map<string, Entry>();
+  /** The number of entries of each executable. */
+  const variants = new Map<string, number>();
   const counted = new Map<RecordKey, Counted>();
   let latestAction: ViolationAction = 'monitor';
   let total = 0n;
@@ -87,27 +99,55 @@ export function createContainerViolations(container: ContainerFields): Container
     return total > sum ? total - sum : 0n;
   };
 
-  const entryFor = (occurrence: Occurrence, inTotal: boolean): Entry | undefined => {
-    const id = JSON.stringify([occurrence.action, occurrence.executablePath, inTotal]);
-    const known = entries.get(id);
-    if (known !== undefined || entries.size >= MAX_VIOLATIONS_PER_CONTAINER) return known;
-    const entry: Entry = {
-      count: 0n,
-      firstMs: occurrence.timeMs,
-      lastMs: occurrence.timeMs,
-      latest: occurrence,
-      key: undefined,
-      inTotal,
-      changed: false,
-    };
-    entries.set(id, entry);
-    return entry;
+  const entryFor = (
+    occurrence: Occurrence,
+    inTotal: boolean,
+    limits: typeof NO_LIMITS = MAX_VARIANTS,
+  ): Entry | undefined => {
+    const executable = JSON.stringify([occurrence.action, occurrence.executablePath, inTotal]);
+    const siblings = variants.get(executable) ?? 0;
+    if (siblings === 0 && variants.size >= MAX_VIOLATIONS_PER_CONTAINER) return undefined;
+    const isFull = siblings > 0 && entries.size - variants.size >= limits.perContainer;
+    for (const reduce of REDUCTIONS) {
+      const latest = reduce(occurrence);
+      const variant = violationVariant(latest);
+      const id = `${executable}${JSON.stringify(variant)}`;
+      const known = entries.get(id);
+      if (known !== undefined) return known;
+      const limit = latest.arguments === undefined ? limits.withCaller : limits.withArguments;
+      const isLast = variant.length === 0 || reduce === withoutCaller;
+      if (!isLast && (isFull || siblings >= limit)) continue;
+      const { timeMs } = occurrence;
+      const entry = {
+        count: 0n,
+        firstMs: timeMs,
+        lastMs: timeMs,
+        latest,
+        key: undefined,
+        inTotal,
+        changed: false,
+      };
+      entries.set(id, entry);
+      variants.set(executable, siblings + 1);
+      return entry;
+    }
+    return undefined;
+  };
+
+  /** When the table is full, a key replaces the oldest one that is not the latest of an entry. */
+  const remember = (key: RecordKey, value: Counted): void => {
+    if (counted.size >= MAX_KEYS_PER_CONTAINER) {
+      const spare = counted.entries().find(([each, { entry }]) => entry?.key !== each);
+      if (spare === undefined) return;
+      counted.delete(spare[0]);
+    }
+    counted.set(key, value);
   };
 
   const add = (entry: Entry, occurrence: Occurrence, count: bigint): void => {
     entry.count += count;
     entry.firstMs = Math.min(entry.firstMs, occurrence.timeMs);
-    if (occurrence.timeMs >= entry.lastMs) entry.latest = occurrence;
+    if (occurrence.timeMs >= entry.lastMs) entry.latest = reduceTo(entry, occurrence);
     entry.lastMs = Math.max(entry.lastMs, occurrence.timeMs);
     entry.changed = true;
   };
@@ -141,7 +181,7 @@ export function createContainerViolations(container: ContainerFields): Container
         // A second record of a known key: the kernel has evicted its counter and started again.
         add(entry, occurrence, 1n);
         if (known !== undefined) known.count = 1n;
-        else if (counted.size < MAX_KEYS_PER_CONTAINER) counted.set(event.key, { entry, count: 1n });
+        else remember(event.key, { entry, count: 1n });
       } else {
         known.entry = entry;
         add(entry, occurrence, known.count ?? 1n);
@@ -190,7 +230,7 @@ export function createContainerViolations(container: ContainerFields): Container
         ...(uid !== undefined && { uid }),
         ...(parentName !== undefined && { parentName }),
       };
-      const entry = entryFor(occurrence, recordKey !== undefined);
+      const entry = entryFor(occurrence, recordKey !== undefined, NO_LIMITS);
       if (entry === undefined) return;
       entry.count = BigInt(violation.occurrences);
       entry.firstMs = Date.parse(violation.firstObservedTimestamp);
@@ -244,7 +284,8 @@ export function toContainerFields(container: BoundContainer, nodeName: string): 
 }
 
 function toOccurrence(event: ExecEvent): Occurrence {
-  const { mode, reason, origin, pid, uid, parentCommand, timeMs, path } = event;
+  const { mode, reason, origin, pid, uid, parentCommand, timeMs, path, caller = '' } = event;
+  const isLong = caller.length > MAX_CALLER_CHARACTERS;
   return {
     executablePath: displayExecutable(path, EXECUTABLE_KINDS[reason ?? 'Unlisted'] ?? 'file'),
     action: mode ?? 'monitor',
@@ -254,7 +295,28 @@ function toOccurrence(event: ExecEvent): Occurrence {
     parentName: parentCommand,
     timeMs,
     ...toExecFacts(event),
+    ...(isLong && { caller: `${caller.slice(0, MAX_CALLER_CHARACTERS - 1).toWellFormed()}…` }),
   };
+}
+
+const REDUCTIONS = [(occurrence: Occurrence) => occurrence, withoutArguments, withoutCaller];
+
+function withoutArguments({ arguments: _all, argumentsTruncated: _cut, ...others }: Occurrence): Occurrence {
+  return others;
+}
+
+function withoutCaller(occurrence: Occurrence): Occurrence {
+  const { caller: _path, callerChanged: _changed, ...others } = withoutArguments(occurrence);
+  return others;
+}
+
+/** The occurrence without the facts that its entry has left out, so that the identity of the entry stays. */
+function reduceTo({ latest }: Entry, occurrence: Occurrence): Occurrence {
+  const wanted = JSON.stringify(violationVariant(latest));
+  const fitting = REDUCTIONS.values()
+    .map((reduce) => reduce(occurrence))
+    .find((each) => JSON.stringify(violationVariant(each)) === wanted);
+  return fitting ?? { ...latest, timeMs: occurrence.timeMs };
 }
 
 const EXECUTABLE_KINDS: Partial<Record<ViolationReason, ExecutableKind>> = {

@@ -1,4 +1,9 @@
-import { VIOLATION_ACTIONS, hasValidFacts, type Violation } from '@runtime-enforcer/api/resources/violation';
+import {
+  VIOLATION_ACTIONS,
+  hasValidFacts,
+  violationVariant,
+  type Violation,
+} from '@runtime-enforcer/api/resources/violation';
 import type { RecordKey } from '../kernel/enforcer.ts';
 
 /**
@@ -27,9 +32,17 @@ export function nodeViolationKey({
   executablePath,
   recordKey,
   overflow,
+  ...facts
 }: NodeViolation): string {
   if (overflow === true) return JSON.stringify([containerId, policyName]);
-  return JSON.stringify([containerId, policyName, action, executablePath, recordKey === undefined ? 0 : 1]);
+  return JSON.stringify([
+    containerId,
+    policyName,
+    action,
+    executablePath,
+    recordKey === undefined ? 0 : 1,
+    ...violationVariant(facts),
+  ]);
 }
 
 /** Validates a value that was read from disk. Returns undefined if it is not a violation. */

@@ -13,7 +13,7 @@ const VIOLATION_EVENT = 'policy_violation';
  */
 export function toViolationEvent(violation: NodeViolation, occurrences: number): ExportedEvent {
   const { podUid, pid, uid, parentName, image, overflow } = violation;
-  const { arguments: _, ...facts } = toExecFacts(violation);
+  const { arguments: command, ...facts } = toExecFacts(violation);
   return {
     name: VIOLATION_EVENT,
     severity: 'WARN',
@@ -26,6 +26,7 @@ export function toViolationEvent(violation: NodeViolation, occurrences: number):
       'container.id': violation.containerId,
       ...(image !== undefined && { 'container.image.name': image }),
       ...facts,
+      ...(command !== undefined && { 'process.command_args': [...command] }),
       ...(overflow === true && { overflow }),
       count: occurrences,
     },

@@ -4,8 +4,9 @@ import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent, SeenEntry } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
 import { createViolationTracker } from './violation-tracker.ts';
-import type { NodeViolation } from './node-violation.ts';
-import { MAX_VIOLATIONS_PER_CONTAINER } from './container-violations.ts';
+import { toViolationEvent } from './violation-export.ts';
+import { nodeViolationKey, type NodeViolation } from './node-violation.ts';
+import { MAX_VARIANTS, MAX_VIOLATIONS_PER_CONTAINER } from './container-violations.ts';
 
 const CONTAINER = fakeContainer({ policy: 'shop/web' });
 
@@ -292,4 +293,69 @@ it('counts the violations of each policy of a container apart, also after a rest
     ['web', 2],
     ['all', 5],
   ]);
+});
+
+describe('callers and arguments', () => {
+  const latestOf = (written: readonly NodeViolation[]) => [
+    ...new Map(written.map((each) => [nodeViolationKey(each), each])).values(),
+  ];
+
+  it('separate violations only for a condition, or if arguments are recorded', () => {
+    const { tracker, written, counts } = createTrackerWithLines();
+    tracker.events([
+      event('a', '/id', { caller: '/one' }),
+      event('b', '/id', { caller: `/${'x'.repeat(4_000)}` }),
+      event('c', '/sh', { caller: '/one', reason: 'Caller' }),
+      event('d', '/sh', { caller: 'Runtime', reason: 'Command' }),
+      event('e', '/ls', { caller: '/one', arguments: ['ls'] }),
+      event('f', '/ls', { caller: '/one', arguments: ['ls', '-l'] }),
+    ]);
+    counts(6n);
+    const latest = latestOf(written);
+    expect(latest.map(({ occurrences }) => occurrences)).toEqual([2, 1, 1, 1, 1]);
+    expect(latest[0]?.caller).toMatch(/^\/x{510}…$/);
+    expect(latest.map((each) => toViolationEvent(each, 1).attributes).at(-1)).toMatchObject({
+      caller: '/one',
+      'process.command_args': ['ls', '-l'],
+    });
+  });
+
+  it('cannot displace other violations, and every occurrence stays counted after a restart', () => {
+    const flood = Array.from({ length: 2_000 }, (_, index) =>
+      event(`k${index}`, `/sh${index % 20}`, {
+        reason: 'Caller',
+        caller: `/c${index % 700}`,
+        arguments: [`${index}`],
+      }),
+    );
+    const { tracker, written, counts } = createTrackerWithLines();
+    tracker.events([...flood, event('id', '/id', { caller: '/c', arguments: ['id'] })]);
+    counts(2_005n, [fakeSeen(CONTAINER, 'id', 5n)]);
+    const latest = latestOf(written);
+    expect(latest.length).toBeLessThanOrEqual(2 * 21 + MAX_VARIANTS.perContainer);
+    expect(latest.find((each) => each.executablePath === '/id')).toMatchObject({
+      arguments: ['id'],
+      occurrences: 5,
+    });
+    expect(latest.reduce((sum, { occurrences }) => sum + occurrences, 0)).toBe(2_005);
+
+    const next = createTrackerWithLines(latest.toReversed());
+    next.tracker.events([event('new', '/sh0', { reason: 'Caller', caller: '/new', arguments: ['new'] })]);
+    next.counts(2_006n);
+    next.counts(2_006n);
+    const all = latestOf([...latest, ...next.written]);
+    expect(all).toHaveLength(latest.length);
+    expect(all.reduce((sum, { occurrences }) => sum + occurrences, 0)).toBe(2_006);
+  });
+
+  it('keeps the caller when one executable has too many commands', () => {
+    const { tracker, written } = createTrackerWithLines();
+    for (let index = 0; index < 20; index++)
+      tracker.events([
+        event(`k${index}`, '/sh', { reason: 'Caller', caller: '/app', arguments: [`${index}`] }),
+      ]);
+    expect(written).toHaveLength(MAX_VARIANTS.withArguments + 1);
+    expect(written.at(-1)).toMatchObject({ caller: '/app' });
+    expect(written.at(-1)).not.toHaveProperty('arguments');
+  });
 });

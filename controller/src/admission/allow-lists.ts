@@ -1,6 +1,6 @@
 import { rulesByContainer, containerRules } from '@runtime-enforcer/api/resources/container-rules';
 import { checkRuleLimits } from '@runtime-enforcer/api/resources/rule-limits';
-import { LIST_NAMES, LISTS } from '@runtime-enforcer/api/resources/rule-settings';
+import { LIST_NAMES, SETTINGS } from '@runtime-enforcer/api/resources/rule-settings';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import {
@@ -20,8 +20,8 @@ import {
 const allRules = objectOf({ rulesByContainer, defaultRules: containerRules }, {});
 
 /**
- * Denies invalid patterns in a policy or proposal, and warns about paths that probably name no file. The limits of
- * patterns exceed what the API server lets a schema check.
+ * Denies invalid patterns and commands in a policy or proposal, and warns about paths that probably name no file. Their
+ * limits exceed what the API server lets a schema check.
  */
 export function reviewAllowLists({ object }: Pick<AdmissionRequest, 'object'>): AdmissionVerdict {
   const rules = fieldOf(object?.['spec'], 'rulesByContainer') ?? {};
@@ -37,9 +37,13 @@ export function reviewAllowLists({ object }: Pick<AdmissionRequest, 'object'>): 
   }
   // Other errors are reported in the policy's status.
   for (const place of [['defaultRules'], ...Object.keys(rules).map((name) => ['rulesByContainer', name])]) {
-    for (const field of LIST_NAMES.filter((name) => name !== 'allowed')) {
+    for (const field of [...LIST_NAMES.filter((name) => name !== 'allowed'), 'allowedCommands' as const]) {
       const at = ['spec', ...place, 'executables', field];
-      LISTS[field].check(at.reduce<unknown>((json, name) => fieldOf(json, name), object) ?? [], at, findings);
+      SETTINGS[field].check(
+        at.reduce<unknown>((json, name) => fieldOf(json, name), object) ?? [],
+        at,
+        findings,
+      );
     }
     const [error] = findings.errors;
     if (error !== undefined) return refused(422, formatFieldError(error), { field: error.path });

@@ -27,7 +27,7 @@ import {
 import { reviewAllowLists } from './allow-lists.ts';
 import type { KnownPolicies } from './known-policies.ts';
 
-const ALLOWING: readonly SettingName[] = ['imageFiles', 'allowed', 'allowedPatterns'];
+const ALLOWING: readonly SettingName[] = ['imageFiles', 'allowed', 'allowedPatterns', 'allowedInScripts'];
 const ALLOWS_NOTHING =
   'spec.executables allows no executable, so no container can start in protect mode; set imageFiles: All';
 

@@ -1,9 +1,10 @@
 import { toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
 import type { StatusOutcome } from '@runtime-enforcer/api/status/merge-status';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type {
   AcknowledgedViolation,
   WorkloadPolicyStatus,
@@ -39,9 +40,10 @@ export function recordPolicyEvents(
     const verb = first.action === 'protect' ? 'was denied' : 'is not allowed';
     const more = firsts.size > 1 ? `, and ${firsts.size - 1} more new violations` : '';
     const cause = describeRemedy(first);
-    const { executablePath, containerName, podName, matchedUsers } = first;
+    const { executablePath, containerName, podName, matchedUsers, caller } = first;
     const what = `${executablePath || 'an executable'} ${verb} in container ${containerName}`;
     const details =
+      (caller === undefined ? '' : `, started by ${describeCaller(caller)}`) +
       (cause === undefined ? '' : ` (${cause})`) +
       (matchedUsers === undefined ? '' : `, likely run by ${matchedUsers.join(' or ')}`);
     record('Warning', 'PolicyViolation', `${what} of pod ${podName}${details}${more}`);
@@ -121,6 +123,6 @@ export function toAcknowledgedEvent(
 }
 
 /** Violations of different replicas are equal if these fields are. */
-function kindOf({ containerName, executablePath, action }: ViolationRecord): string {
-  return JSON.stringify([containerName, executablePath, action]);
+function kindOf({ containerName, executablePath, action, reason, caller }: ViolationRecord): string {
+  return JSON.stringify([containerName, executablePath, action, isConditionReason(reason) && caller]);
 }

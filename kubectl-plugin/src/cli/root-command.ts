@@ -54,7 +54,10 @@ export const ROOT: CommandSpec = {
       ],
       examples: [
         ['violations -w', 'Watch for violations'],
-        ['violations --policy deploy-web --since 1h -o wide', 'Include reason, origin, parent and node'],
+        [
+          'violations --policy deploy-web --since 1h -o wide',
+          'Include reason, origin, parent, node and caller',
+        ],
       ],
       load: async () => (await import('../commands/violations.ts')).listViolations,
     },
@@ -91,14 +94,27 @@ export const ROOT: CommandSpec = {
     {
       name: 'explain',
       summary: 'Explain whether a container may start an executable',
-      details: 'Exits with 3 if the exec is a violation.',
-      operands: [{ name: 'POD', completes: 'pods' }, { name: 'EXECUTABLE' }],
+      details:
+        'For conditions, the command follows --, as in kubectl exec. Exits with 3 if the exec is a violation.',
+      operands: [
+        { name: 'POD', completes: 'pods' },
+        { name: 'EXECUTABLE' },
+        { name: 'COMMAND', optional: true, repeated: true },
+      ],
       options: [
         { flags: '-c, --container <name>', help: 'the container', completes: 'podContainers' },
         { flags: '--changed', help: 'assume that the file was changed or created in the container' },
+        {
+          flags: '--caller <who>',
+          help: 'the path of the calling program, FirstProgram, or Runtime for probes, hooks and kubectl exec',
+          completes: ['FirstProgram', 'Runtime'],
+        },
         outputOption(...DATA_FORMATS),
       ],
-      examples: [['explain web-7d4b9-x2x4l /bin/sh', 'Show each step of the decision']],
+      examples: [
+        ['explain web-7d4b9-x2x4l /bin/sh', 'Show each step of the decision'],
+        ['explain db-0 /usr/bin/dash --caller Runtime -- sh -c pg_isready', 'Decide a probe'],
+      ],
       load: async () => (await import('../commands/explain.ts')).explain,
     },
     {

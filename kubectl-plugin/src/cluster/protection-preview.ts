@@ -1,3 +1,4 @@
+import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isProductPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { containerMode, rulesOf } from '@runtime-enforcer/api/policy/binding';
@@ -98,7 +99,13 @@ function findViolations(pod: Pod, spec: WorkloadPolicySpec): readonly SpecViolat
 
 function isViolation(spec: WorkloadPolicySpec, { path, loadedAs, mount }: VolumeStart): boolean {
   const parsed = parseExecutablePath(path);
-  const facts = { fileState: 'Volume', loadedAs, readOnlyVolume: mount.isReadOnly } as const;
+  // Conditions never stop the first program, so this asks only whether the file may run at all.
+  const facts = {
+    fileState: 'Volume',
+    loadedAs,
+    readOnlyVolume: mount.isReadOnly,
+    caller: FIRST_PROGRAM,
+  } as const;
   return parsed.ok && decidePath(spec, mount.container, parsed.value, facts).outcome === 'violation';
 }
 

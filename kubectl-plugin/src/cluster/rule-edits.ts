@@ -5,7 +5,12 @@ import {
 } from '@runtime-enforcer/api/resources/container-rules';
 import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '@runtime-enforcer/api/resources/limits';
+import { isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
+import {
+  MAX_COMMANDS_PER_CONTAINER,
+  MAX_CONTAINERS,
+  MAX_PATHS_PER_CONTAINER,
+} from '@runtime-enforcer/api/resources/limits';
 import { PATTERN_LIMITS, findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
@@ -86,6 +91,10 @@ function refusalError(refusal: RulesRefusal, policy: string, container: string):
         `policy ${quote(policy)} has reached the limit of ${MAX_CONTAINERS} containers`,
         "change its default rules instead, with the container name '*'",
       );
+    case 'tooManyCommands':
+      return new PluginError(
+        `container ${quote(container)} would exceed ${MAX_COMMANDS_PER_CONTAINER} commands`,
+      );
     case 'tooManyPaths':
       return new PluginError(`container ${quote(container)} would exceed ${MAX_PATHS_PER_CONTAINER} paths`);
     case 'tooManyPatterns':
@@ -129,9 +138,11 @@ export function* changeWarnings(
     yield* describeRisks(settings);
     return;
   }
-  const { allowedPatterns, imageFiles } =
-    (rules.get(container) ?? rules.get(OTHER_CONTAINERS))?.executables ?? {};
+  const current = (rules.get(container) ?? rules.get(OTHER_CONTAINERS))?.executables;
+  const { allowedPatterns, imageFiles } = current ?? {};
   for (const path of settings.allowed ?? []) {
+    if (isRestrictedPath(current, path))
+      yield `scripts may still start ${path}; remove its entry with: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
     if (imageFiles === 'All')
       yield `imageFiles: All still allows ${path} if it is a file of the image; forbid it with: policy set POLICY CONTAINER ${shellWord(`denied+=${path}`)}`;
     const pattern = findPattern(allowedPatterns, lookedUpInVolume(path).path);

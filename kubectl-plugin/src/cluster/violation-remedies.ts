@@ -12,6 +12,8 @@ import type { RuleChange } from './rule-edits.ts';
 
 /** An entry that this many containers need goes into `defaultRules`. */
 const SHARED_BY = 3;
+/** In `defaultRules` these would change what other containers may do with their programs. */
+const UNSHARED = [...SWITCH_NAMES, 'allowedInScripts', 'allowedCommands'];
 const MAX_NOTES = 10;
 /** The lists that `policy allow` writes, with the options that select them. */
 const LISTING_OPTIONS = new Map([
@@ -44,7 +46,7 @@ export function planRemedies(
 ): RemedyPlan {
   const unresolved = new Set<string>();
   const advice = new Set<string>();
-  const needs = violations.flatMap((violation) => {
+  const all = violations.flatMap((violation) => {
     const { containerName: container, executablePath } = violation;
     const remedy = findRemedy(policy.spec, violation);
     if (remedy.kind === 'allowed') return [];
@@ -58,10 +60,21 @@ export function planRemedies(
       ? [{ container, settings: remedy.settings }]
       : [];
   });
+  // A program that the application needs too must not be restricted for the sake of a script.
+  const keysOf = (container: string, entries: readonly string[] = []) =>
+    entries.map((each) => `${container} ${each}`);
+  const listed = new Set(
+    all.flatMap(({ container, settings: { allowed = [], allowedPatterns = [] } }) =>
+      keysOf(container, [...allowed, ...allowedPatterns]),
+    ),
+  );
+  const needs = all.filter(
+    ({ container, settings }) => !keysOf(container, settings.allowedInScripts).some((key) => listed.has(key)),
+  );
   const sharers = Map.groupBy(
     needs.filter(
       ({ container, settings }) =>
-        followsDefault(policy, container) && SWITCH_NAMES.every((name) => !(name in settings)),
+        followsDefault(policy, container) && UNSHARED.every((name) => !(name in settings)),
     ),
     ({ settings }) => JSON.stringify(settings),
   );

@@ -1,9 +1,16 @@
+import { isDeepStrictEqual } from 'node:util';
+import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
+import { findDebugAccess } from '@runtime-enforcer/api/policy/debug-container';
+import { toCallFacts, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { execCaller, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
+import { handlerCommandsOf } from '@runtime-enforcer/api/resources/handler-commands';
+import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { type ExplainedOutcome, explainExec } from '@runtime-enforcer/api/policy/explain';
 import { describeRemedy, findRemedy } from '@runtime-enforcer/api/policy/remedy';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
 import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { reportError } from '../base/error-text.ts';
@@ -22,6 +29,7 @@ import {
   POLICIES,
   policyOf,
 } from '../cluster/objects.ts';
+import { describeDebugAccess } from '../cluster/debug-advice.ts';
 import { uncheckedReason } from '../cluster/pod-protection.ts';
 import { kernelPaths, mountOf } from '../cluster/pod-volumes.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../cluster/protection-facts.ts';
@@ -43,8 +51,8 @@ const VERDICTS = {
   unbound: 'The pod is not bound to any policy of its own.',
 } as const satisfies Record<ExplainedOutcome, string>;
 
-/** `explain POD PATH`: explains the decision for an exec. Exit code 3 for a violation. */
-export const explain: RunCommand = async (context, [podOperand = '', pathText = ''], options) => {
+/** `explain POD PATH [-- COMMAND]`: explains the decision for an exec. Exit code 3 for a violation. */
+export const explain: RunCommand = async (context, [podOperand = '', pathText = '', ...command], options) => {
   const { terminal, connect } = context;
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const podName = podOperand.replace(/^(pod|pods|po)\//, '');
@@ -52,6 +60,7 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
   const given = UNLISTABLE.test(pathText) ? pathText : parseExecutableArgument(pathText);
   // Unlike /bin, this is a link in practically every image.
   const path = given.replace(/^\/var\/run\//, '/run/');
+  const caller = parseCaller(options.text('caller'));
   const connection = await connect();
   const { client, namespace } = connection;
   const pod = await getObject(client, PODS, { namespace, name: podName });
@@ -63,10 +72,16 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
     findAgents(client),
     findContainerEvents(client, namespace),
   ]);
-  const { objections, ...explanation } = explainExec({
-    podName,
+  const subject = {
     labels,
     isProductPod: isProductPod({ namespace, labels }, productNamespaces),
+    nowMs: context.now().getTime(),
+  };
+  const { objections, ...explanation } = explainExec({
+    ...subject,
+    podName,
+    caller,
+    command: command.length === 0 ? undefined : command,
     nodeName: nodeName === '' ? undefined : nodeName,
     agent: agentNodes === undefined ? 'unknown' : agentNodes.has(nodeName) ? 'ready' : 'none',
     container,
@@ -75,9 +90,8 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
     volume: mountOf(pod.spec, container, path),
     ...(options.flag('changed') && { fileState: 'Modified' }),
     policies,
-    nowMs: context.now().getTime(),
   });
-  const { steps, sameName, nodeIssue, assumption } = explanation;
+  const { steps, sameName, nodeIssue, assumption, callerAssumption } = explanation;
   // The policy does not decide in a container that the agent cannot check, such as one under gVisor.
   const isUnlisted = explanation.outcome === 'denied' || explanation.outcome === 'reported';
   const unchecked = isUnlisted ? uncheckedReason(pod, container, events) : undefined;
@@ -97,12 +111,14 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
   }
   for (const { question, answer } of steps) terminal.write(`${escapeUnprintable(`${question} ${answer}`)}\n`);
   const { green, red, yellow } = terminal.colors;
-  const paint =
-    (outcome === 'allowed' && assumption === undefined) || outcome === 'unrestricted' ? green : yellow;
-  const decided =
-    assumption === undefined
-      ? VERDICTS[outcome]
-      : `It depends on the file: the exec passes if ${assumption}.`;
+  const doubts = [
+    ...(assumption === undefined ? [] : [`It depends on the file: the exec passes if ${assumption}.`]),
+    ...(callerAssumption === undefined
+      ? []
+      : [`It depends on the caller: the exec passes if ${callerAssumption}.`]),
+  ];
+  const paint = (outcome === 'allowed' && doubts.length === 0) || outcome === 'unrestricted' ? green : yellow;
+  const decided = doubts.join(' ') || VERDICTS[outcome];
   const verdict = unchecked === undefined ? decided : `The exec is not checked. ${unchecked}`;
   terminal.write(`\n${(outcome === 'denied' ? red : paint)(escapeUnprintable(verdict))}\n`);
   if (nodeIssue !== undefined) {
@@ -111,6 +127,11 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
   if (sameName.length > 0) {
     const listed = sameName.map(escapeUnprintable).join(', ');
     terminal.note(`The allow-list contains ${listed}. The kernel resolves symbolic links; see realpath.`);
+  }
+  if (outcome === 'denied' && objections.some(({ exec }) => mayBeKubectlExec(exec, pod))) {
+    const access = findDebugAccess(subject, policies);
+    for (const line of describeDebugAccess(access, { namespace, podName, container }))
+      terminal.note(escapeUnprintable(line));
   }
   for (const { policy: name, exec } of isViolation && sameName.length === 0 ? objections : []) {
     const policy = policies.find(({ metadata }) => metadata.name === name);
@@ -123,6 +144,20 @@ export const explain: RunCommand = async (context, [podOperand = '', pathText = 
   }
   return exitCode;
 };
+
+function parseCaller(text: string | undefined): string | undefined {
+  if (text === undefined) return undefined;
+  const parsed = parseWith(execCaller, text);
+  if (parsed.ok) return parsed.value;
+  throw new UsageError(`--caller: ${parsed.errors.map(formatFieldError).join('; ')}`);
+}
+
+/** The runtime also starts probes and hooks, which only their commands distinguish. */
+function mayBeKubectlExec(exec: RecordedExec, pod: Pod): boolean {
+  const { caller, command } = toCallFacts(exec);
+  const handlers = handlerCommandsOf(containersOf(pod.spec).get(exec.containerName));
+  return caller === RUNTIME && !handlers.values().some((each) => isDeepStrictEqual(each, command));
+}
 
 /** The policies of the namespace, or only the named one for a user who may not list them. */
 async function readPolicies(

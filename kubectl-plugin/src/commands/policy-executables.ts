@@ -106,8 +106,10 @@ function reviewAllowed(
   const futile = [
     ...allowed.map((path) => {
       const decision = decidePath(after.spec, container, path);
-      if (decision.outcome === 'violation' && decision.reason === 'Denied')
-        return whyFutile(after, [{ containerName: container, executablePath: path }]);
+      if (decision.outcome === 'violation' && (decision.reason === 'Denied' || decision.reason === 'Caller'))
+        return decision.reason === 'Denied'
+          ? whyFutile(after, [{ containerName: container, executablePath: path }])
+          : whyRestricted(container, path);
       return whyFutile(
         after,
         own.filter((each) => listablePath(each) === path),
@@ -135,6 +137,11 @@ function reviewAllowed(
       : [`the name ${path} looks generated; the pattern ${pattern} would match the next one too`];
   });
   return [...problems.map(({ why }) => why), ...generated];
+}
+
+function whyRestricted(containerName: string, executablePath: string) {
+  const why = `listing ${executablePath} does not allow it: allowedInScripts overrides allowed; to let every program start it, first run: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
+  return { why, exec: { containerName, executablePath } };
 }
 
 /** Undefined unless there are execs, and all of them stay violations. */

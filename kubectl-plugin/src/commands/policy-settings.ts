@@ -7,7 +7,8 @@ import {
 } from '@runtime-enforcer/api/resources/rule-settings';
 import { executables } from '@runtime-enforcer/api/resources/container-rules';
 import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
-import { parseWith } from '@runtime-enforcer/api/schema/validators';
+import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
+import { isObject, parseWith } from '@runtime-enforcer/api/schema/validators';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -26,13 +27,28 @@ function parseChange(container: string, text: string): RuleChange {
     return { verb: value === 'true' ? 'extend' : 'detach', container, settings: {} };
   if (Object.hasOwn(SWITCHES, name) && operator === '=')
     return { verb: 'allow', container, settings: parseSetting(name, value) };
-  if (Object.hasOwn(LISTS, name) && operator !== '=') {
-    const settings = parseSetting(name, [parseExecutableArgument(value)]);
+  if ((Object.hasOwn(LISTS, name) || name === 'allowedCommands') && operator !== '=') {
+    const settings = parseSetting(name, [
+      name === 'allowedCommands' ? parseCommand(value) : parseExecutableArgument(value),
+    ]);
     return { verb: operator === '+=' ? 'allow' : 'deny', container, settings };
   }
   throw new UsageError(
     `invalid setting ${quote(text)}`,
-    `write NAME=VALUE for ${SWITCH_NAMES.join(', ')}, extendsDefault; or NAME+=ENTRY or NAME-=ENTRY for ${LIST_NAMES.join(', ')}`,
+    `write NAME=VALUE for ${SWITCH_NAMES.join(', ')}, extendsDefault; or NAME+=ENTRY or NAME-=ENTRY for ${LIST_NAMES.join(', ')}, allowedCommands`,
+  );
+}
+
+/** Reads an entry of `allowedCommands`, or only its arguments, as JSON or YAML. */
+function parseCommand(text: string): unknown {
+  const read = readYaml(Buffer.from(text));
+  const [document, second] = read.ok ? read.documents : [];
+  const entry = second === undefined ? document?.data : undefined;
+  if (Array.isArray(entry)) return { command: entry };
+  if (isObject(entry)) return entry;
+  throw new UsageError(
+    `invalid command ${quote(text)}`,
+    `write a list of arguments, such as 'allowedCommands+=[sh, -c, "pg_isready -q"]', or {command: [...], startedBy: Anyone}`,
   );
 }
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { describeOpenings } from '@runtime-enforcer/api/policy/remedy';
+import { describeOpenings, formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import { allRules, HOST_FILES, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -133,11 +133,15 @@ function* findWarnings(
   const known = new Set(pathWarnings(before.spec));
   yield* pathWarnings(after.spec).filter((warning) => !known.has(warning));
   yield* describePolicyLosses(before.spec, after.spec);
-  for (const {
-    verb,
-    settings: { allowedPatterns = [], allowedLibraries = [] },
-  } of changes)
-    if (verb === 'allow') yield* describeOpenings({ allowedPatterns, allowedLibraries });
+  for (const { settings } of changes.filter(({ verb }) => verb === 'allow')) {
+    const {
+      allowedPatterns = [],
+      allowedLibraries = [],
+      allowedInScripts = [],
+      violationArguments = 'Omit',
+    } = settings;
+    yield* describeOpenings({ allowedPatterns, allowedLibraries, allowedInScripts, violationArguments });
+  }
   const unreached = [...after.spec.rulesByContainer.keys()].filter((name) => !followsDefault(after, name));
   if (unreached.length > 0 && changes.some(({ container }) => container === OTHER_CONTAINERS))
     yield `'*' does not reach the containers with their own rules: ${unreached.join(', ')}`;
@@ -151,6 +155,6 @@ function formatEntries(settings: Settings = {}): string {
     ...(otherMountNamespaces === 'unchecked' && { otherMountNamespaces }),
   });
   const entries = [...allowed, ...allowedPatterns, ...(foreignRoot === 'Allow' ? [HOST_FILES] : [])];
-  const parts = [entries.join(', '), ...more.map(([name, value]) => `${name}: ${[value].flat().join(', ')}`)];
+  const parts = [entries.join(', '), ...more.map(([name, value]) => formatSettings({ [name]: value }))];
   return parts.filter((part) => part !== '').join('; ') || '(nothing is allowed)';
 }

@@ -1,3 +1,4 @@
+import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { type PolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -120,6 +121,10 @@ function describeRules(terminal: Terminal, rules: RulesByContainer): void {
       terminal.write(`  pattern ${escapeUnprintable(pattern)}\n`);
     for (const library of executables.allowedLibraries ?? [])
       terminal.write(`  library ${escapeUnprintable(library)}\n`);
+    for (const entry of executables.allowedInScripts?.toSorted() ?? [])
+      terminal.write(`  in scripts ${escapeUnprintable(entry)}\n`);
+    for (const entry of executables.allowedCommands ?? [])
+      terminal.write(`  command ${formatCommand(entry)}\n`);
     for (const entry of executables.denied ?? []) terminal.write(`  denied ${escapeUnprintable(entry)}\n`);
   }
   for (const warning of pathWarnings({ rulesByContainer: rules }))

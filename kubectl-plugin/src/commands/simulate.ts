@@ -9,7 +9,9 @@ import {
   type SimulatedExec,
   type Simulation,
 } from '@runtime-enforcer/api/learning/simulation';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
+import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Connection } from '../cluster/connection.ts';
 import { getObject, getPolicy, getProposal, POLICIES } from '../cluster/objects.ts';
 import { policyStatusOf } from '../cluster/policy-status.ts';
@@ -24,7 +26,7 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { connectionFor, policiesFromFile } from './policy-file.ts';
 import { readRecording } from './violation-recording.ts';
-import { describeExecutable } from './violation-table.ts';
+import { argumentColumns, callerColumns, describeExecutable } from './violation-table.ts';
 
 interface PolicySimulation extends Simulation {
   readonly policy: string;
@@ -66,11 +68,16 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [
     });
     if (isAssumed)
       terminal.note('warning: files whose state was not recorded count as unchanged files of the image');
+    const simulation = simulate(spec, execs);
+    if (simulation.execs.some((exec) => isCallAssumed(spec, exec)))
+      terminal.note(
+        'warning: an exec whose caller or arguments were not recorded counts as meeting no condition; test it with a PolicyTest',
+      );
     simulations.push({
       policy: name,
       ...(namespace !== undefined && namespace !== '' && { namespace }),
       mode: spec.mode,
-      ...simulate(spec, execs),
+      ...simulation,
     });
   }
 
@@ -87,6 +94,13 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [
   }
   return simulations.some(({ violating }) => violating.execs > 0) ? EXIT_FINDING : EXIT_OK;
 };
+
+function isCallAssumed(spec: WorkloadPolicySpec, exec: SimulatedExec): boolean {
+  const { containerName, decision, caller } = exec;
+  const rules = rulesOf(spec, containerName)?.executables;
+  if (decision.outcome !== 'violation' || !isConditionReason(decision.reason)) return false;
+  return caller === undefined || (exec.arguments === undefined && isEnabled(rules, 'allowedCommands'));
+}
 
 function printSimulation(terminal: Terminal, simulation: PolicySimulation, headers: boolean): void {
   const { execs, mode } = simulation;
@@ -105,9 +119,11 @@ function printSimulation(terminal: Terminal, simulation: PolicySimulation, heade
             return decision.action === 'protect' ? red(text) : yellow(text);
           },
         },
+        ...callerColumns(execs, (exec) => exec),
         { title: 'EXECUTABLE', cell: describeExecutable },
+        ...argumentColumns(execs, (exec) => exec),
       ],
-      { headers },
+      { headers, wide: true },
     );
     terminal.write(table);
   }

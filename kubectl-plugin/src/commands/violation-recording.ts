@@ -1,6 +1,6 @@
 import type { CountedExec } from '@runtime-enforcer/api/learning/simulation';
 import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
-import { recordedFacts, type Violation } from '@runtime-enforcer/api/resources/violation';
+import { recordedFacts, violationVariant, type Violation } from '@runtime-enforcer/api/resources/violation';
 import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
 import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -21,7 +21,7 @@ interface Entry {
 
 /**
  * Parses the agent's violation output, which is JSON lines, or the array that `violations -o json` prints. Entries
- * without an `executablePath` are skipped. Counts are cumulative, so the last entry for each container, path and `action`
+ * without an `executablePath` are skipped. Counts are cumulative, so the last entry for each violation
  * wins. An exec that violates several policies counts once.
  *
  * @param policy skips the entries of other policies; an empty namespace matches any
@@ -60,13 +60,15 @@ export function readRecording(
       Object.fromEntries(Object.entries(entry).filter(([, value]) => Boolean(value))),
     );
     if (!facts.ok) throw new PluginError(`${place}: ${facts.errors.map(formatFieldError).join('; ')}`);
-    const { origin: _origin, ...known } = facts.value;
+    const known = facts.value;
     const container =
       textOf(entry.containerId) || (entry.podName ? [entry.namespace, entry.podName, containerName] : place);
     const fileKey = JSON.stringify([container, executablePath]);
     const exec = { containerName, executablePath, occurrences: isCount ? occurrences : 1, ...known };
     // Only the agent's lines repeat a record; they are the ones with a container ID.
-    const key = entry.containerId ? JSON.stringify([fileKey, policyName, entry.action]) : place;
+    const key = entry.containerId
+      ? JSON.stringify([fileKey, policyName, entry.action, ...violationVariant(known)])
+      : place;
     execs.set(key, { file: fileKey, policyName, exec });
   }
   if (entries.length === 0) note?.(`warning: ${escapeUnprintable(file)} is empty`);

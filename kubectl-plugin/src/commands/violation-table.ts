@@ -1,7 +1,12 @@
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
 import type { PolicyViolation } from '@runtime-enforcer/api/status/violation-rows';
 import { formatAge } from '../base/duration.ts';
+import { formatArguments } from '../output/shell-word.ts';
 import type { Column } from '../output/table.ts';
+
+/** `-o json` has all of them. */
+const SHOWN_ARGUMENT_CHARACTERS = 120;
 
 export interface ViolationRow extends PolicyViolation {
   /** The records of the same exec in other policies. */
@@ -11,7 +16,7 @@ export interface ViolationRow extends PolicyViolation {
   readonly acknowledgedBy?: string;
 }
 
-/** The executable comes last because it can be long. Users have a column only if one of the `rows` has any. */
+/** The executable and its arguments come last because they can be long. Users have a column only if one of the `rows` has any. */
 export function violationColumns(
   now: Date,
   rows: readonly ViolationRow[],
@@ -64,8 +69,32 @@ export function violationColumns(
     ...(rows.some(({ record }) => record.matchedUsers !== undefined)
       ? [{ title: 'LIKELY USER', cell: ({ record }: ViolationRow) => record.matchedUsers?.join() ?? '-' }]
       : []),
+    ...callerColumns(rows, ({ record }) => record),
     { title: 'EXECUTABLE', cell: ({ record }) => describeExecutable(record) },
+    ...argumentColumns(rows, ({ record }) => record),
   ];
+}
+
+/** The column of callers, if a row has one. It is wide unless a condition is against one of them. */
+export function callerColumns<Row>(rows: readonly Row[], execOf: (row: Row) => RecordedExec): Column<Row>[] {
+  const execs = rows.map(execOf);
+  if (execs.every(({ caller }) => caller === undefined)) return [];
+  const wide = !execs.some(({ reason }) => isConditionReason(reason));
+  return [{ title: 'CALLER', wide, cell: (row) => execOf(row).caller ?? '-' }];
+}
+
+/** The column of arguments, if a row has any. */
+export function argumentColumns<Row>(
+  rows: readonly Row[],
+  execOf: (row: Row) => RecordedExec,
+): Column<Row>[] {
+  if (rows.every((row) => execOf(row).arguments === undefined)) return [];
+  const cell = (row: Row): string => {
+    const text = formatArguments(execOf(row)) || '-';
+    const isLong = text.length > SHOWN_ARGUMENT_CHARACTERS;
+    return isLong ? `${text.slice(0, SHOWN_ARGUMENT_CHARACTERS).toWellFormed()}…` : text;
+  };
+  return [{ title: 'ARGUMENTS', cell }];
 }
 
 /** The path, followed by how the file was loaded unless it is a program. */

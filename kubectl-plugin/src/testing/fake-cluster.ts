@@ -24,7 +24,7 @@ export interface FakeCluster {
   conflict: (() => void) | undefined;
   /** Runs `kubectl runtime-enforcer LINE` in a context of the namespace `shop`. With `answer`, on a terminal. */
   run(
-    line: string,
+    line: string | readonly string[],
     answer?: string,
   ): Promise<{ readonly code: ExitCode; readonly stdout: string; readonly stderr: string }>;
 }
@@ -77,18 +77,23 @@ export function createFakeCluster(): FakeCluster {
           ),
       });
       try {
-        const code = await runProgram(ROOT, line.split(' '), terminal, (flags) => ({
+        const code = await runProgram(
+          ROOT,
+          typeof line === 'string' ? line.split(' ') : line,
           terminal,
-          flags,
-          interruption: () => new AbortController().signal,
-          now: () => new Date(),
-          connect: async ({ dryRun = false } = {}) =>
-            await Promise.resolve({
-              client: client(dryRun),
-              namespace: flags.namespace ?? NAMESPACE,
-              close: async () => await Promise.resolve(),
-            }),
-        }));
+          (flags) => ({
+            terminal,
+            flags,
+            interruption: () => new AbortController().signal,
+            now: () => new Date(),
+            connect: async ({ dryRun = false } = {}) =>
+              await Promise.resolve({
+                client: client(dryRun),
+                namespace: flags.namespace ?? NAMESPACE,
+                close: async () => await Promise.resolve(),
+              }),
+          }),
+        );
         return { code, stdout, stderr };
       } catch (error) {
         const { text, exitCode } = reportError(error);

@@ -24,7 +24,7 @@ export interface ExportedEvent {
   readonly name: string;
   readonly severity: 'INFO' | 'WARN';
   /** `count`, if present, is the number of occurrences. */
-  readonly attributes: Readonly<Record<string, string | number | boolean>>;
+  readonly attributes: Readonly<Record<string, string | number | boolean | string[]>>;
 }
 
 /** Totals of exported and lost events; `lost` by reason. */

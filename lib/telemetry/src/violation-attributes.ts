@@ -18,6 +18,7 @@ export function toViolationAttributes(violation: Violation): ExportedEvent['attr
     'node.name': nodeName,
     'k8s.node.name': nodeName,
     action: violation.action,
+    ...(violation.caller !== undefined && { caller: violation.caller }),
     ...(workloadName !== undefined && { 'workload.name': workloadName }),
     ...(workloadKind !== undefined && { 'workload.kind': workloadKind }),
     ...(builtIn !== undefined &&

@@ -87,14 +87,14 @@ properties:
         command:
           type: array
           description: >-
-            The program and its arguments as in the pod's spec, compared byte for byte. At most 1,023 bytes, with
+            The program and its arguments as in the pod's spec, compared byte for byte. At most 1,018 bytes, with
             one more for each argument; 506 before Linux 5.11.
           minItems: 1
           maxItems: 32
           x-kubernetes-list-type: atomic
           items:
             type: string
-            maxLength: 1023
+            maxLength: 1018
         startedBy:
           type: string
           description: >-
@@ -240,7 +240,7 @@ properties:
     format: date-time
   occurrences:
     type: integer
-    description: How often the same pod, container, executable and action occurred.
+    description: How often the violation occurred.
     format: int64
     minimum: 0
     default: 1
@@ -287,21 +287,21 @@ properties:
     type: string
     description: >-
       The path of the program that made the call. FirstProgram and Runtime stand for the container runtime, when it
-      starts the container and when it runs a probe, a hook or kubectl exec.
-    maxLength: 16396
+      starts the container and when it runs a probe, a hook or kubectl exec. A longer path is cut and ends with "…".
+    maxLength: 512
   callerChanged:
     type: boolean
     description: The file of the caller was changed in the container, so allowedInScripts did not count for it.
   arguments:
     type: array
     description: >-
-      The program's name and arguments in the latest occurrence, escaped like a path, if violationArguments is
+      The program's name and arguments, escaped like a path, if violationArguments is
       Record. The workload controls these values.
     maxItems: 32
     x-kubernetes-list-type: atomic
     items:
       type: string
-      maxLength: 4092
+      maxLength: 4096
   argumentsTruncated:
     type: boolean
     description: The exec had more arguments, or the last one was longer.

@@ -1,7 +1,9 @@
 import { toFileFacts } from '../resources/file-state.ts';
 import { observationsOfRules, observationKey } from './learned-paths.ts';
 import { type DecidingSpec, type Decision, isCovered } from '../policy/matcher.ts';
-import { decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
+import { rulesOf } from '../policy/binding.ts';
+import { hasConditions } from '../resources/rule-settings.ts';
+import { decideRecorded, toCallFacts, toRecordedCall, type RecordedExec } from '../policy/recorded-exec.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 
@@ -24,13 +26,24 @@ export interface Simulation {
 /** Evaluates recorded execs against a policy, merging equal ones. */
 export function simulate(policy: DecidingSpec, recorded: Iterable<CountedExec>): Simulation {
   const merged = new Map<string, CountedExec>();
-  for (const exec of recorded) {
+  for (const given of recorded) {
+    const {
+      caller: _caller,
+      callerChanged: _changed,
+      arguments: _arguments,
+      argumentsTruncated: _truncated,
+      origin: _origin,
+      ...file
+    } = given;
+    // Without conditions, all calls of a file get the same decision.
+    const exec = hasConditions(rulesOf(policy, given.containerName)?.executables) ? given : file;
     const key = JSON.stringify([
       exec.containerName,
       exec.executablePath,
       exec.reason,
       exec.foreignRoot,
       toFileFacts(exec),
+      toCallFacts(exec),
     ]);
     const known = merged.get(key);
     merged.set(key, known === undefined ? exec : add(known, exec));
@@ -59,6 +72,7 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
       fileState,
       loadedAs,
       readOnlyVolume,
+      ...others
     }) => ({
       containerName,
       executablePath,
@@ -68,6 +82,7 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
       ...(fileState !== undefined && { fileState }),
       ...(loadedAs !== undefined && { loadedAs }),
       ...(readOnlyVolume === true && { readOnlyVolume }),
+      ...toRecordedCall(others),
     }),
   );
 }

@@ -80,6 +80,18 @@ export function displayExecutable(bytes: Uint8Array, kind: ExecutableKind): stri
   }
 }
 
+/** Escapes an argument of a command like a path. */
+export function escapeArgument(argument: string): string {
+  return encode(encoder.encode(argument));
+}
+
+/** Reverses {@link escapeArgument}. Undefined if the bytes are not UTF-8, or the text is not escaped like a path. */
+export function unescapeArgument(text: string): string | undefined {
+  const bytes = decode(text);
+  const argument = bytes instanceof Uint8Array ? decoder.decode(bytes) : undefined;
+  return argument !== undefined && escapeArgument(argument) === text ? argument : undefined;
+}
+
 interface Refusal {
   readonly message: string;
   readonly remedy?: string;

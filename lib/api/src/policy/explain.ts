@@ -1,16 +1,30 @@
-import type { ExecutablePath } from '../paths/executable-path.ts';
+import { escapeArgument, type ExecutablePath } from '../paths/executable-path.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { isChanged, toFileFacts, type FileFacts } from '../resources/file-state.ts';
-import { comparesWithImage, isEnabled, SETTINGS, SWITCH_NAMES } from '../resources/rule-settings.ts';
-import type { ViolationRecord } from '../resources/violation.ts';
+import { describeCaller, RUNTIME, type ExecCaller } from '../resources/exec-origin.ts';
+import {
+  comparesWithImage,
+  hasConditions,
+  isEnabled,
+  SETTINGS,
+  SWITCH_NAMES,
+} from '../resources/rule-settings.ts';
+import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
 import type { NodeIssue } from '../resources/workload-policy-status.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { managerOf, selectAmong, type AppliedPolicy, type PolicySelection } from './applied-policies.ts';
 import { isCanary, monitorWindowOf, readPolicyBinding, rulesOf } from './binding.ts';
 import type { MatcherStep } from './matcher.ts';
-import { asViolation, decideRecorded, type RecordedExec } from './recorded-exec.ts';
+import {
+  asViolation,
+  decideRecorded,
+  toCallFacts,
+  toRecordedCall,
+  type RecordedCall,
+  type RecordedExec,
+} from './recorded-exec.ts';
 
-/** An exec to explain, and its context. Without `fileState`, the pod's own violation of the path describes the file. */
+/** An exec to explain, and its context. Without `fileState`, the pod's own violation of the path describes the file, and without `caller` and `command` also the call. */
 export interface ExplainedExec extends FileFacts {
   readonly podName: string;
   readonly labels: ReadonlyMap<string, string>;
@@ -24,6 +38,8 @@ export interface ExplainedExec extends FileFacts {
   readonly path: string;
   /** The path that the kernel sees if the image has the usual links, such as `/bin`. */
   readonly linkedPath?: string | undefined;
+  readonly caller?: ExecCaller | undefined;
+  readonly command?: readonly string[] | undefined;
   /** The volume that the pod's spec mounts at the path. */
   readonly volume?: { readonly isReadOnly: boolean } | undefined;
   /** Those of the pod's namespace. */
@@ -53,6 +69,8 @@ export interface Explanation {
   readonly outcome: ExplainedOutcome;
   /** The exec passes only under this assumption about the file. */
   readonly assumption?: string;
+  /** The exec passes only under this assumption about who starts it. */
+  readonly callerAssumption?: string;
   readonly steps: readonly ExplainedStep[];
   /** The policies for which it is a violation, each with the exec as it was decided. */
   readonly objections: readonly { readonly policy: string; readonly exec: RecordedExec }[];
@@ -71,7 +89,7 @@ export function explainExec(exec: ExplainedExec): Explanation {
   const { applied } = selection;
   const steps = [...bindingSteps(exec, selection)];
   const own = exec.fileState === undefined ? findOwnViolation(exec) : undefined;
-  const file = describeFile(exec, own?.record);
+  const file = { ...describeFile(exec, own?.record), ...describeCall(exec, own?.record) };
   const answers = applied.map((each, index) => {
     const { spec, metadata } = each.policy;
     const decided = own?.policy === each.policy ? asViolation(file) : file;
@@ -79,11 +97,16 @@ export function explainExec(exec: ExplainedExec): Explanation {
     const decision = decideRecorded(spec, decided, taken);
     steps.push(...policySteps(exec, each, index), ...ruleSteps(exec, each.policy));
     const rules = rulesOf(spec, container)?.executables;
-    if (rules !== undefined) steps.push(...settingSteps(rules, taken, decided, own?.record));
+    if (rules !== undefined)
+      steps.push(
+        ...callerSteps(exec, rules, decided, own?.record),
+        ...settingSteps(rules, taken, decided, own?.record),
+      );
     steps.push(...modeSteps(each.policy, exec));
     const isDenied =
       decision.outcome === 'violation' && decision.action === 'protect' && each.mode === 'protect';
-    return { policy: metadata.name, exec: decided, rules, outcome: decision.outcome, isDenied };
+    const isCondition = decision.outcome === 'violation' && isConditionReason(decision.reason);
+    return { policy: metadata.name, exec: decided, rules, outcome: decision.outcome, isDenied, isCondition };
   });
   const objecting = answers.filter(({ outcome }) => outcome === 'violation');
   const nodeIssue = applied
@@ -94,7 +117,7 @@ export function explainExec(exec: ExplainedExec): Explanation {
   const common = {
     steps,
     objections: objecting.map(({ policy, exec: decided }) => ({ policy, exec: decided })),
-    sameName: (own === undefined ? objecting : [])
+    sameName: (own === undefined ? objecting.filter(({ isCondition }) => !isCondition) : [])
       .flatMap(({ rules }) => rules?.allowed ?? [])
       .filter((listed) => listed !== file.executablePath && listed.endsWith(name)),
     ...(namespaceDefault !== undefined && { namespaceDefault }),
@@ -107,7 +130,13 @@ export function explainExec(exec: ExplainedExec): Explanation {
   if (selection.unresolved !== undefined) return { outcome: 'unbound', ...common };
   if (!answers.some(({ outcome }) => outcome === 'allowed')) return { outcome: 'unrestricted', ...common };
   const assumption = findAssumption(exec, file, applied);
-  return { outcome: 'allowed', ...(assumption !== undefined && { assumption }), ...common };
+  const callerAssumption = exec.caller === undefined ? findCallerAssumption(file, applied) : undefined;
+  return {
+    outcome: 'allowed',
+    ...(assumption !== undefined && { assumption }),
+    ...(callerAssumption !== undefined && { callerAssumption }),
+    ...common,
+  };
 }
 
 /** The latest violation of this file in this container. One that states the file's state is preferred. */
@@ -144,7 +173,8 @@ function describeFile(exec: ExplainedExec, record: ViolationRecord | undefined):
       containerName,
       executablePath: record.executablePath,
       ...facts,
-      ...(reason && { reason }),
+      // These two reasons describe the call, which may be another one.
+      ...(reason && !(isConditionReason(reason) && isCallGiven(exec)) && { reason }),
       ...(foreignRoot && { foreignRoot }),
     };
   }
@@ -156,6 +186,32 @@ function describeFile(exec: ExplainedExec, record: ViolationRecord | undefined):
     ...mounted,
     ...(isMemfd && { reason: 'Memfd' }),
   };
+}
+
+function isCallGiven({ caller, command }: ExplainedExec): boolean {
+  return caller !== undefined || command !== undefined;
+}
+
+function describeCall(exec: ExplainedExec, record: ViolationRecord | undefined): RecordedCall {
+  const { caller, command } = exec;
+  if (!isCallGiven(exec))
+    return record === undefined || record.origin === 'snapshot' ? {} : toRecordedCall(record);
+  return {
+    ...(caller !== undefined && { caller }),
+    ...(command !== undefined && { arguments: command.map(escapeArgument) }),
+  };
+}
+
+function findCallerAssumption(file: RecordedExec, applied: readonly AppliedPolicy[]): string | undefined {
+  const { containerName, executablePath, arguments: given } = file;
+  const bare = { containerName, executablePath, ...toFileFacts(file), ...(given && { arguments: given }) };
+  const isMet = (other: RecordedExec) =>
+    applied
+      .map(({ policy }) => decideRecorded(policy.spec, other))
+      .every((each) => each.outcome !== 'violation' || !isConditionReason(each.reason));
+  if (isMet(bare) && isMet({ ...bare, caller: RUNTIME })) return undefined;
+  const { caller } = toCallFacts(file);
+  return `it is started by ${caller === undefined ? 'a program of the container' : describeCaller(caller)}`;
 }
 
 function findAssumption(
@@ -252,6 +308,22 @@ function* ruleSteps({ container }: ExplainedExec, { spec }: WorkloadPolicy): Gen
   };
 }
 
+function* callerSteps(
+  exec: ExplainedExec,
+  rules: ExecutableRules,
+  file: RecordedExec,
+  record: ViolationRecord | undefined,
+): Generator<ExplainedStep> {
+  if (!hasConditions(rules) || (file.loadedAs ?? 'Program') !== 'Program') return;
+  const { caller } = toCallFacts(file);
+  const source = isCallGiven(exec) || record === undefined ? '' : `, as violation ${record.id} shows`;
+  const answer =
+    caller === undefined
+      ? 'assumed to be a program that is not in allowedInScripts; --caller names another'
+      : describeCaller(caller) + source;
+  yield { question: 'Who starts it?', answer };
+}
+
 function* settingSteps(
   rules: ExecutableRules,
   taken: readonly MatcherStep[],
@@ -272,12 +344,17 @@ function* settingSteps(
     const answer = fileState === undefined ? 'assumed to be; --changed shows the other case' : known + source;
     yield { question: 'Is it an unchanged file of the image?', answer };
   }
-  for (const { setting, holds, pattern } of taken) {
+  for (const { setting, holds, pattern, isOfCaller } of taken) {
     // An absent setting is worth a step only where the file is a special case.
     const isRoutine = setting === 'imageFiles' || !('on' in SETTINGS[setting]);
-    if (rules[setting] === undefined && isRoutine) continue;
-    const answer = pattern === undefined ? (holds ? 'yes' : 'no') : `yes: ${pattern}`;
-    yield { question: SETTINGS[setting].question.replace('PATH', () => executablePath), answer };
+    if (rules[setting] === undefined && isRoutine && setting !== 'allowedCommands') continue;
+    const isUnknown = setting === 'allowedCommands' && file.arguments === undefined;
+    const no = isUnknown ? 'assumed not to be; give the command after --' : 'no';
+    const answer = pattern === undefined ? (holds ? 'yes' : no) : `yes: ${pattern}`;
+    const subject = isOfCaller
+      ? `the caller${file.callerChanged === true ? ' unchanged and' : ''}`
+      : executablePath;
+    yield { question: SETTINGS[setting].question.replace('PATH', () => subject), answer };
   }
 }
 

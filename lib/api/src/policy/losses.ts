@@ -1,5 +1,14 @@
 import type { PolicyMode } from '../resources/container-rules.ts';
-import { entriesOf, isEnabled, SWITCH_NAMES, SWITCHES, type Settings } from '../resources/rule-settings.ts';
+import { findPattern } from '../paths/path-pattern.ts';
+import {
+  entriesOf,
+  isEnabled,
+  isPattern,
+  SWITCH_NAMES,
+  SWITCHES,
+  type ListEntry,
+  type Settings,
+} from '../resources/rule-settings.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { selectAmong } from './applied-policies.ts';
 import { containerMode, isRestricted, rulesOf } from './binding.ts';
@@ -18,6 +27,8 @@ interface Guard {
 }
 
 const SHOWN_ENTRIES = 3;
+/** Further paths count as matched, so that a large policy cannot keep admission busy. */
+const MAX_PATTERN_SEARCHES = 16;
 
 /**
  * What a change of a pod's labels, or of its namespace's policies, takes away: one line for each group of containers
@@ -77,14 +88,39 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
   const denied = [...new Set(before.flatMap(({ settings }) => entriesOf(settings, 'denied')))].filter(
     (entry) => isOpened((settings) => deniedSets.get(settings)?.has(entry) === true),
   );
-  const more = denied.length > SHOWN_ENTRIES ? ` and ${denied.length - SHOWN_ENTRIES} more` : '';
+  const restricts = new Map(
+    [...before, ...after].map(({ settings }) => [settings, createRestrictionTest(settings)]),
+  );
+  const freed = [
+    ...new Set(before.flatMap(({ settings }) => entriesOf(settings, 'allowedInScripts'))),
+  ].filter((entry) => isOpened((settings) => restricts.get(settings)?.(entry) === true));
   return [
     ...losses,
     ...switches.map((name) => `${SWITCHES[name].opens} (${name})`),
-    ...(denied.length > 0
-      ? [`denied no longer has ${denied.slice(0, SHOWN_ENTRIES).join(', ')}${more}`]
-      : []),
+    ...(denied.length > 0 ? [`denied no longer has ${listSome(denied)}`] : []),
+    ...(freed.length > 0 ? [`the application may start ${listSome(freed)} (allowedInScripts)`] : []),
   ];
+}
+
+/** Whether rules keep the files of an entry from the application: they restrict them, or do not allow them at all. */
+function createRestrictionTest(settings: Settings | undefined): (entry: ListEntry) => boolean {
+  const closed = new Set([...entriesOf(settings, 'allowedInScripts'), ...entriesOf(settings, 'denied')]);
+  const { allowed = [], allowedPatterns = [] } = settings ?? {};
+  const listed = new Set<ListEntry>(allowed);
+  let searches = 0;
+  return (entry) => {
+    if (closed.has(entry)) return true;
+    if (isEnabled(settings, 'imageFiles') || listed.has(entry)) return false;
+    if (allowedPatterns.length === 0 && !isPattern(entry)) return true;
+    if (++searches > MAX_PATTERN_SEARCHES) return false;
+    if (!isPattern(entry)) return findPattern(allowedPatterns, entry) === undefined;
+    return allowedPatterns.length === 0 && allowed.every((path) => findPattern([entry], path) === undefined);
+  };
+}
+
+function listSome(entries: readonly string[]): string {
+  const more = entries.length > SHOWN_ENTRIES ? ` and ${entries.length - SHOWN_ENTRIES} more` : '';
+  return `${entries.slice(0, SHOWN_ENTRIES).join(', ')}${more}`;
 }
 
 /** 2 if a policy denies it, 1 if one reports it. */

@@ -64,6 +64,8 @@ export interface MatcherStep {
   readonly setting: SettingName;
   readonly holds: boolean;
   readonly pattern?: string;
+  /** The list was searched for the caller instead. */
+  readonly isOfCaller?: true;
 }
 
 export type DecidingSpec = Pick<
@@ -162,7 +164,8 @@ function createReader(
   maxPathBytes: number,
 ): Reader {
   const take = (step: MatcherStep): boolean => {
-    if (!steps.some(({ setting }) => setting === step.setting)) steps.push(step);
+    if (!steps.some(({ setting, isOfCaller }) => setting === step.setting && isOfCaller === step.isOfCaller))
+      steps.push(step);
     return step.holds;
   };
   return {
@@ -174,7 +177,8 @@ function createReader(
       return take({ setting, holds: entry !== undefined, ...(isMatch && { pattern: entry }) });
     },
     hasConditions: () => hasConditions(rules),
-    isCallerRestricted: () => isRestrictedCaller(rules, attempt),
+    isCallerRestricted: () =>
+      take({ setting: 'allowedInScripts', holds: isRestrictedCaller(rules, attempt), isOfCaller: true }),
     listsCommand: () =>
       take({
         setting: 'allowedCommands',
@@ -186,14 +190,18 @@ function createReader(
   };
 }
 
-/** Whether the caller is a program of `allowedInScripts`, which may start the others. */
+/** Whether `allowedInScripts` has this very path, or a pattern that matches it. */
+export function isRestrictedPath(rules: Settings | undefined, path: ExecutablePath): boolean {
+  return findEntry(rules, 'allowedInScripts', toAttempt('', path)) !== undefined;
+}
+
+/** Whether the caller may start the programs of `allowedInScripts`. */
 function isRestrictedCaller(
   rules: Settings | undefined,
   { caller = '', callerChanged = false }: CallFacts,
 ): boolean {
   const path = parseExecutablePath(caller);
-  if (!path.ok || (callerChanged && isEnabled(rules, 'drift'))) return false;
-  return findEntry(rules, 'allowedInScripts', toAttempt('', path.value)) !== undefined;
+  return path.ok && !(callerChanged && isEnabled(rules, 'drift')) && isRestrictedPath(rules, path.value);
 }
 
 function fitsCommand(entry: AllowedCommand, { caller, command = [] }: CallFacts): boolean {

@@ -1,8 +1,9 @@
 import { quote } from '../schema/field-error.ts';
 import { rulesOf } from './binding.ts';
+import { conditionWarnings } from './condition-warnings.ts';
 import { writtenRules } from './rule-changes.ts';
 import type { ContainerRules } from '../resources/container-rules.ts';
-import { entriesOf, isEnabled, SWITCH_NAMES, SWITCHES } from '../resources/rule-settings.ts';
+import { entriesOf, isEnabled, SWITCH_NAMES, SWITCHES, type ListEntry } from '../resources/rule-settings.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
 /** A variable of Helm, Jinja, envsubst, Kustomize, ERB or Windows. Inner delimiters end a match, which keeps it linear. */
@@ -32,7 +33,7 @@ function* entryWarnings(
   merged: ContainerRules | undefined,
   defaults: ContainerRules | undefined,
 ): Generator<string> {
-  const { allowed, allowedPatterns = [], denied = [], drift } = entry.executables;
+  const { allowed, allowedPatterns = [], allowedInScripts = [], denied = [], drift } = entry.executables;
   const dropped = entry === defaults || entry.extendsDefault === true ? [] : findDropped(entry, defaults);
   if (dropped.length > 0)
     yield `its entry replaces defaultRules and drops ${dropped.join(', ')}; set extendsDefault: true to keep that`;
@@ -43,11 +44,12 @@ function* entryWarnings(
   const link = denied.find((path) => LIKELY_LINK.test(path));
   if (link !== undefined)
     yield `denied sees resolved paths: if ${link} is a link, deny its target; it cannot pick applets of busybox`;
+  yield* conditionWarnings(entry.executables, merged?.executables);
   for (const path of allowed) {
     const mistake = mistakeIn(path);
     if (mistake !== undefined) yield `${path} ${mistake}`;
   }
-  for (const pattern of [...allowedPatterns, ...denied]) {
+  for (const pattern of [...allowedPatterns, ...allowedInScripts, ...denied]) {
     const mistake = pattern.includes('/..') ? DATED : mistakeIn(pattern.replaceAll('*', '_'));
     if (mistake !== undefined) yield `${pattern} ${mistake}`;
   }
@@ -63,8 +65,16 @@ function findDropped({ executables: own }: ContainerRules, defaults: ContainerRu
       own[name] === undefined &&
       !isEnabled(own, name),
   ).map((name) => `${name}: ${SWITCHES[name].on}`);
-  const denied = new Set(own.denied);
-  return entriesOf(base, 'denied').every((entry) => denied.has(entry)) ? switches : [...switches, 'denied'];
+  const [denied, restricted, allowed] = [own.denied, own.allowedInScripts, own.allowed].map(
+    (list) => new Set(list),
+  );
+  const isOpened = (entry: ListEntry) =>
+    restricted?.has(entry) !== true && (isEnabled(own, 'imageFiles') || allowed?.has(entry) === true);
+  return [
+    ...switches,
+    ...(entriesOf(base, 'denied').every((entry) => denied?.has(entry)) ? [] : ['denied']),
+    ...(entriesOf(base, 'allowedInScripts').some(isOpened) ? ['allowedInScripts'] : []),
+  ];
 }
 
 function mistakeIn(path: string): string | undefined {

@@ -1,11 +1,13 @@
 import { rulesOf } from './binding.ts';
 import { POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
+import { formatCommand } from '../resources/allowed-command.ts';
+import { describeCaller, execCaller } from '../resources/exec-origin.ts';
 import { executablePath } from '../resources/rule-settings.ts';
 import { formatFieldPath, type Parsed } from '../schema/field-error.ts';
 import { FILE_FACT_FIELDS } from '../resources/file-state.ts';
 import { API_VERSION } from '../resources/api-names.ts';
 import { dnsLabel } from '../schema/kubernetes-name.ts';
-import { type Decision, decidePath, isCovered } from './matcher.ts';
+import { type Decision, decidePath, isCovered, isRestrictedPath } from './matcher.ts';
 import {
   list,
   mapped,
@@ -38,13 +40,22 @@ export interface PolicyTest {
 }
 
 const MAX_EXECS = 10_000;
+/** Above the limits of `allowedCommands`, because further arguments may follow a listed command. */
+const MAX_ARGUMENTS = 256;
+const MAX_ARGUMENT_CHARACTERS = 16_384;
 const name = text({ max: 253 });
 
 /** `foreignRoot`: the path names a host file. */
 const expectedExec = mapped(
   object(
     { container: dnsLabel, path: executablePath, expect: oneOf(['allow', 'deny']) },
-    { mountNamespace: oneOf(['own', 'other']), foreignRoot: flag, ...FILE_FACT_FIELDS },
+    {
+      mountNamespace: oneOf(['own', 'other']),
+      foreignRoot: flag,
+      ...FILE_FACT_FIELDS,
+      caller: execCaller,
+      command: list(text({ max: MAX_ARGUMENT_CHARACTERS }), { max: MAX_ARGUMENTS }),
+    },
   ),
   (exec) => ({
     ...(exec.readOnlyVolume === true && { fileState: 'Volume' as const }),
@@ -94,11 +105,15 @@ export function runPolicyTest(test: PolicyTest, policy: WorkloadPolicySpec): Pol
     const facts = [exec.fileState, exec.readOnlyVolume === true && 'read-only', exec.loadedAs]
       .filter(Boolean)
       .join(', ');
-    const title = `${container}: ${path}${facts && ` (${facts})`}${place} is ${expect === 'allow' ? 'allowed' : 'denied'}`;
+    const call =
+      (exec.command === undefined ? '' : ` as ${formatCommand({ command: exec.command })}`) +
+      (exec.caller === undefined ? '' : `, started by ${describeCaller(exec.caller)},`);
+    const title = `${container}: ${path}${facts && ` (${facts})`}${place}${call} is ${expect === 'allow' ? 'allowed' : 'denied'}`;
     const answer: ExpectedAnswer = decision.outcome === 'violation' ? 'deny' : 'allow';
     if (answer === expect) return { title };
+    const rules = rulesOf(policy, container)?.executables;
     const isExempt =
-      decision.outcome === 'allowed' && !isCovered(rulesOf(policy, container)?.executables, path);
+      decision.outcome === 'allowed' && !isCovered(rules, path) && !isRestrictedPath(rules, path);
     const why = isExempt
       ? 'the rules allow such a file without listing its path'
       : describe(decision, container);

@@ -1,10 +1,26 @@
-import { parseExecutablePath, type ExecutableKind } from '../paths/executable-path.ts';
+import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
+import { parseExecutablePath, unescapeArgument, type ExecutableKind } from '../paths/executable-path.ts';
 import { toFileFacts, type FileFacts } from '../resources/file-state.ts';
-import { hasValidFacts, isHostFile, type ViolationReason } from '../resources/violation.ts';
-import { decide, toAttempt, type DecidingSpec, type Decision, type MatcherStep } from './matcher.ts';
+import { hasValidFacts, isHostFile, type ExecFacts, type ViolationReason } from '../resources/violation.ts';
+import {
+  decide,
+  toAttempt,
+  type CallFacts,
+  type DecidingSpec,
+  type Decision,
+  type MatcherStep,
+} from './matcher.ts';
+
+/** What a record says about who started an exec, and how. */
+export type RecordedCall = Pick<ExecFacts, (typeof CALL_FACTS)[number]>;
+
+const CALL_FACTS = ['caller', 'callerChanged', 'arguments', 'argumentsTruncated', 'origin'] as const;
+
+/** Stands for an argument that was cut or is not text. No command contains it. */
+export const UNKNOWN_ARGUMENT = '\0';
 
 /** An exec as a violation or an observation describes it. */
-export interface RecordedExec extends FileFacts {
+export interface RecordedExec extends FileFacts, RecordedCall {
   readonly containerName: string;
   /** Display text, also for paths that cannot be allowed, such as a deleted file. */
   readonly executablePath: string;
@@ -40,12 +56,39 @@ export function decideRecorded(policy: DecidingSpec, exec: RecordedExec, steps?:
   const attempt = toAttempt(containerName, isOpaque ? undefined : listablePath(exec), {
     ...(reason === 'Changed' && { fileState: 'Modified' }),
     ...(isUnderstood(exec) && toFileFacts(exec)),
+    ...toCallFacts(exec),
     kind,
     mountNamespace: reason === 'OtherMountNamespace' ? 'other' : 'own',
     foreignRoot: isHostFile(exec),
   });
   const decision = decide(policy, attempt, undefined, steps);
   return decision.outcome === 'violation' && isOpaque && reason ? { ...decision, reason } : decision;
+}
+
+/** Where the record does not name the caller, assumes the one that conditions treat most strictly. */
+export function toCallFacts(exec: RecordedExec): CallFacts {
+  const command = exec.arguments?.map((each) => unescapeArgument(each) ?? UNKNOWN_ARGUMENT);
+  return {
+    caller: exec.caller ?? assumeCaller(exec),
+    callerChanged: exec.callerChanged,
+    command: exec.argumentsTruncated === true ? command?.toSpliced(-1, 1, UNKNOWN_ARGUMENT) : command,
+  };
+}
+
+function assumeCaller({ reason, origin, arguments: given }: RecordedExec): string | undefined {
+  // A process that was found running has passed its exec, so only its file counts.
+  if (origin === 'snapshot') return FIRST_PROGRAM;
+  // Agents that record arguments or enforce conditions always name the runtime. Earlier ones named no caller.
+  const mayBeRuntime =
+    given === undefined && reason !== 'Caller' && (origin === 'exec' || origin === 'probe');
+  return reason === 'Command' || mayBeRuntime ? RUNTIME : undefined;
+}
+
+/** Copies the facts of the call that are set. */
+export function toRecordedCall(source: RecordedCall): RecordedCall {
+  return Object.fromEntries(
+    CALL_FACTS.flatMap((fact) => (source[fact] === undefined ? [] : [[fact, source[fact]]])),
+  );
 }
 
 /** A file that caused a violation is not assumed to be the image's. */

@@ -1,9 +1,11 @@
 import { generatedPattern } from '../paths/generated-name.ts';
 import { findPattern, type PathPattern } from '../paths/path-pattern.ts';
 import { formatCommand } from '../resources/allowed-command.ts';
-import { extendRules, withExecutables } from '../resources/container-rules.ts';
+import { extendRules, withExecutables, type ExecutableRules } from '../resources/container-rules.ts';
 import { isChanged } from '../resources/file-state.ts';
+import { isConditionReason } from '../resources/violation.ts';
 import {
+  hasConditions,
   isEnabled,
   parseMarkedEntry,
   SWITCH_NAMES,
@@ -11,7 +13,9 @@ import {
   type Settings,
 } from '../resources/rule-settings.ts';
 import { rulesOf } from './binding.ts';
+import { conditionalCandidates, describeCondition, describeMissingCommand } from './condition-remedy.ts';
 import type { DecidingSpec } from './matcher.ts';
+import { isShell } from './shell-command.ts';
 import {
   asViolation,
   decideRecorded,
@@ -76,14 +80,23 @@ export function findRemedy(spec: DecidingSpec, violation: RecordedExec): Remedy 
     const rulesByContainer = new Map([[exec.containerName, extendRules(rules, { executables })]]);
     return decideRecorded({ ...spec, rulesByContainer }, exec).outcome !== 'violation';
   });
-  return settings === undefined
-    ? none(`no rule can allow it (${decision.reason})`)
-    : { kind: 'change', settings };
+  if (settings !== undefined) return { kind: 'change', settings };
+  const { reason } = decision;
+  const condition = isConditionReason(reason)
+    ? describeCondition(exec, reason)
+    : reason === 'Unlisted' &&
+      isShell(exec.executablePath) &&
+      'a shell belongs in allowedInScripts, with a command for this caller';
+  const missing = describeMissingCommand(exec);
+  return none(condition && missing ? `${condition}; ${missing}` : `no rule can allow it (${reason})`);
 }
 
 /** From narrow to wide. */
-function candidates(exec: RecordedExec, current: Settings | undefined): Settings[] {
-  const listings = listingsOf(exec);
+function candidates(exec: RecordedExec, current: ExecutableRules | undefined): Settings[] {
+  const listings =
+    current && hasConditions(current)
+      ? conditionalCandidates(exec, current, listingsOf(exec))
+      : listingsOf(exec);
   // Otherwise the checks of mapped files would follow drift.
   const drift: Settings = {
     drift: 'Allow',
@@ -121,7 +134,7 @@ function findDenied(settings: Settings | undefined, exec: RecordedExec): string 
 }
 
 /** What a change sets, such as `allowedLibraries: /tmp/jna*.tmp`. */
-function formatSettings(settings: Settings): string {
+export function formatSettings(settings: Settings): string {
   return Object.entries(settings)
     .map(
       ([name, value]) =>
@@ -142,6 +155,9 @@ export function describeOpenings(settings: Settings): string[] {
   return [
     ...(settings.allowedPatterns ?? []).map((pattern) => `any file that matches ${pattern} may run`),
     ...libraries.map((pattern) => `any file that matches ${pattern} may be loaded as code`),
+    ...(settings.allowedInScripts ?? []).map(
+      (entry) => `${entry} may start every program of allowedInScripts`,
+    ),
     ...weakened.map((name) => SWITCHES[name].opens),
   ];
 }
@@ -155,7 +171,10 @@ export function findAdvice(exec: RecordedExec): string | undefined {
  * The cause and remedy of a violation, as a clause. Undefined if it is allowed now, or needs only its path listed.
  * Without the policy, it assumes the rules that the violation implies.
  */
-export function describeRemedy(exec: RecordedExec, spec = impliedSpec(exec)): string | undefined {
+export function describeRemedy(exec: RecordedExec, policy?: DecidingSpec): string | undefined {
+  // The remedy depends on the policy, and would put arguments into an Event.
+  if (policy === undefined && isConditionReason(exec.reason)) return describeCondition(exec, exec.reason);
+  const spec = policy ?? impliedSpec(exec);
   if (listablePath(exec) === undefined && (exec.reason ?? 'Unlisted') === 'Unlisted') return undefined;
   const remedy = findRemedy(spec, exec);
   if (remedy.kind === 'allowed') return undefined;
@@ -164,15 +183,20 @@ export function describeRemedy(exec: RecordedExec, spec = impliedSpec(exec)): st
   const advice = findAdvice(exec);
   const openings = describeOpenings(remedy.settings);
   const change = `${formatSettings(remedy.settings)}${openings.length > 0 ? `, so that ${openings.join(' and ')}` : ''}`;
-  return `${describeCause(exec, remedy.settings)}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
+  return `${describeCause(spec, exec, remedy.settings)}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
 }
 
-function describeCause({ loadedAs, reason, fileState }: RecordedExec, settings: Settings): string {
+function describeCause(spec: DecidingSpec, exec: RecordedExec, settings: Settings): string {
+  const { loadedAs, reason, fileState } = exec;
+  const decision = decideRecorded(spec, asViolation(exec));
+  if (decision.outcome === 'violation' && isConditionReason(decision.reason))
+    return describeCondition(exec, decision.reason);
   if (settings.foreignRoot !== undefined) return 'it is a host file';
   if (settings.otherMountNamespaces !== undefined) return 'it ran in another mount namespace';
   if (reason === 'Memfd') return 'it is a memory file mapped as executable';
   if (loadedAs === 'Library') return 'it is a library that is not from the image';
-  if (settings.drift === undefined) return 'its name is generated';
+  if (settings.drift === undefined)
+    return settings.allowedInScripts === undefined ? 'its name is generated' : 'it is on no list';
   if (fileState === 'Created') return 'it was created in the container';
   return fileState === 'Metadata'
     ? 'its mode, owner or name was changed in the container'

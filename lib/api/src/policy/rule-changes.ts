@@ -17,10 +17,11 @@ import {
   type Settings,
   type SettingName,
 } from '../resources/rule-settings.ts';
+import { commandKey, formatCommand, type AllowedCommand } from '../resources/allowed-command.ts';
 import { mergedRules } from './binding.ts';
 import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
-import { MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '../resources/limits.ts';
+import { MAX_COMMANDS_PER_CONTAINER, MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '../resources/limits.ts';
 import { findExcessShape, type PathPattern } from '../paths/path-pattern.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
@@ -90,6 +91,7 @@ function settingsOf(rules: ContainerRules | undefined): Readonly<Record<string, 
   return Object.fromEntries([
     ...SWITCH_NAMES.map((name) => [name, switchValue(executables, name)] as const),
     ...lists.map((name) => [name, `[${entriesOf(executables, name).toSorted().join(', ')}]`] as const),
+    ['allowedCommands', `[${(executables.allowedCommands ?? []).map(formatCommand).sort().join(', ')}]`],
     ['mode', mode],
   ]);
 }
@@ -98,6 +100,7 @@ export type RulesRefusal =
   | 'noRules'
   | 'unknownContainer'
   | 'tooManyContainers'
+  | 'tooManyCommands'
   | 'tooManyPaths'
   | 'tooManyPatterns';
 
@@ -131,17 +134,22 @@ export function allowEntries(
   const { entry, effective } = found;
   const wanted = toSettings(entries);
   const lists = LIST_NAMES.map((name) => {
-    const known = new Set(entriesOf(effective.executables, name));
-    return [name, entriesOf(wanted, name).filter((each) => !known.has(each))] as const;
+    const listed = new Set(entriesOf(effective.executables, name));
+    return [name, entriesOf(wanted, name).filter((each) => !listed.has(each))] as const;
   }).filter(([, added]) => added.length > 0);
   const switches = SWITCH_NAMES.filter(
     (name) => ![undefined, effective.executables[name]].includes(wanted[name]),
   );
+  const known = new Set(effective.executables.allowedCommands?.map(commandKey));
+  const commands = (wanted.allowedCommands ?? []).filter((each) => !known.has(commandKey(each)));
   const added: Settings = Object.fromEntries<unknown>([
     ...lists,
+    ...(commands.length > 0 ? [['allowedCommands', commands] as const] : []),
     ...switches.map((name) => [name, wanted[name]] as const),
   ]);
   const result = joinSettings(effective.executables, added);
+  if ((result.allowedCommands?.length ?? 0) > MAX_COMMANDS_PER_CONTAINER)
+    return { ok: false, refusal: 'tooManyCommands' };
   for (const [name] of lists) {
     const all = entriesOf(result, name);
     const hasExcess = name !== 'allowed' && findExcessShape(all.filter(isPattern)) !== undefined;
@@ -152,6 +160,7 @@ export function allowEntries(
   const base = added.otherMountNamespaces === 'deny' ? effective : entry;
   return withEntry(rules, containerName, withExecutables(base, joinSettings(base.executables, added)), [
     ...lists.flatMap(([name, each]) => each.map((one) => describeEntry(name, one))),
+    ...commands.map(describeCommand),
     ...switches.map((name) =>
       name === 'foreignRoot' && wanted[name] === 'Allow' ? HOST_FILES : `${name}: ${wanted[name] ?? ''}`,
     ),
@@ -178,7 +187,14 @@ export function denyEntries(
         changed.push(name === 'foreignRoot' ? HOST_FILES : `${name}: ${value}`);
         return [];
       }
-      if (name === 'allowedCommands') return [[name, value]];
+      if (name === 'allowedCommands') {
+        const keys = new Set(unwanted.allowedCommands?.map(commandKey));
+        const { removed = [], left = [] } = Object.groupBy(executables.allowedCommands ?? [], (each) =>
+          keys.has(commandKey(each)) ? 'removed' : 'left',
+        );
+        changed.push(...removed.map(describeCommand));
+        return left.length > 0 ? [[name, left]] : [];
+      }
       const list = name as ListName;
       const toKey = (each: ListEntry) =>
         list === 'allowed' ? lookedUpInVolume(each as ExecutablePath).path : each;
@@ -248,6 +264,10 @@ function withEntry(
 
 function toSettings({ paths = [], patterns = [], settings = {} }: RuleEntries): Settings {
   return joinSettings(settings, { allowed: paths, allowedPatterns: patterns });
+}
+
+function describeCommand(entry: AllowedCommand): string {
+  return `${formatCommand(entry)} (allowedCommands)`;
 }
 
 function describeEntry(list: ListName, entry: ListEntry): string {

@@ -1,4 +1,4 @@
-import { displayExecutable } from '../paths/executable-path.ts';
+import { escapeArgument } from '../paths/executable-path.ts';
 import { escapeInQuotes } from '../schema/printable-text.ts';
 import { flag, list, object, oneOf, report, text, type Check } from '../schema/validators.ts';
 import { MAX_COMMAND_ARGUMENTS, MAX_COMMAND_BYTES, MAX_PREFIX_ARGUMENTS } from './limits.ts';
@@ -64,23 +64,27 @@ export function commandBytes(command: readonly string[]): number {
 }
 
 /** Equal exactly for entries that allow the same. */
-export function commandKey({
-  command,
-  startedBy = 'Runtime',
-  moreArguments = false,
-}: AllowedCommand): string {
-  return JSON.stringify([command, startedBy, moreArguments]);
+export function commandKey(entry: AllowedCommand): string {
+  return JSON.stringify(withoutCommandDefaults(entry));
 }
 
-/** One line of JSON, which `policy set` reads: only the arguments if the other fields have their defaults. */
-export function formatCommand({ command, startedBy, moreArguments }: AllowedCommand): string {
-  const options = {
+/** The entry without the fields that have their default. */
+export function withoutCommandDefaults({
+  command,
+  startedBy,
+  moreArguments,
+}: AllowedCommand): AllowedCommand {
+  return {
+    command,
     ...(startedBy === 'Anyone' && { startedBy }),
     ...(moreArguments === true && { moreArguments }),
   };
-  return escapeInQuotes(
-    JSON.stringify(Object.keys(options).length === 0 ? command : { command, ...options }),
-  );
+}
+
+/** One line of JSON, which `policy set` reads: only the arguments if the other fields have their defaults. */
+export function formatCommand(entry: AllowedCommand): string {
+  const plain = withoutCommandDefaults(entry);
+  return escapeInQuotes(JSON.stringify(Object.keys(plain).length === 1 ? plain.command : plain));
 }
 
 /** Keeps the first of equal entries. */
@@ -91,7 +95,7 @@ export function uniqueCommands(commands: readonly AllowedCommand[]): AllowedComm
 /** The entries of a command in the allow-list of the kernel, escaped like paths: a mark, each argument with its NUL, an end. */
 export function toCommandEntries({ command, startedBy, moreArguments }: AllowedCommand): string[] {
   const { runtime, program, exact, more } = COMMAND_MARKS;
-  const vector = displayExecutable(encoder.encode(`${command.join('\0')}\0`), 'file');
+  const vector = escapeArgument(`${command.join('\0')}\0`);
   return (startedBy === 'Anyone' ? [runtime, program] : [runtime]).map(
     (mark) => `${mark}${vector}${moreArguments === true ? more : exact}`,
   );

@@ -6,8 +6,8 @@ export const MAX_COMMANDS_PER_CONTAINER = 100;
 /** Arguments of a command or a violation, including the program, and of a command with `moreArguments`. */
 export const MAX_COMMAND_ARGUMENTS = 32;
 export const MAX_PREFIX_ARGUMENTS = 4;
-/** Their size, each with its NUL. */
-export const MAX_COMMAND_BYTES = 1023;
+/** Their size, each with its NUL. With its marks and the number of its allow-list, a command fits a key of 1 KiB. */
+export const MAX_COMMAND_BYTES = 1018;
 /** The lists of all entries that extend `defaultRules`, each with its copy: what one object could hold written out. */
 export const MAX_MERGED_CHARACTERS = 1536 * 1024;
 /** Paths that learning collects in one proposal, all containers together. */

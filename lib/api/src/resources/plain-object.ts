@@ -1,3 +1,4 @@
+import { commandKey, withoutCommandDefaults } from './allowed-command.ts';
 import type { RulesByContainer, ContainerRules } from './container-rules.ts';
 import { entriesOf, LIST_NAMES, SWITCHES } from './rule-settings.ts';
 import { API_VERSION, WORKLOAD_POLICY_KIND, WORKLOAD_POLICY_PROPOSAL_KIND } from './api-names.ts';
@@ -58,6 +59,9 @@ function containerRulesObject({ mode, extendsDefault, executables }: ContainerRu
   const { otherMountNamespaces, ...settings } = executables;
   const lists = LIST_NAMES.filter((name) => executables[name] !== undefined);
   const sorted = Object.fromEntries(lists.map((name) => [name, entriesOf(executables, name).toSorted()]));
+  const allowedCommands = executables.allowedCommands
+    ?.toSorted((one, other) => (commandKey(one) < commandKey(other) ? -1 : 1))
+    .map(withoutCommandDefaults);
   return {
     ...(mode !== undefined && { mode }),
     ...(extendsDefault === true && { extendsDefault }),
@@ -66,6 +70,7 @@ function containerRulesObject({ mode, extendsDefault, executables }: ContainerRu
       ...sorted,
       ...settings,
       ...sorted,
+      ...(allowedCommands && { allowedCommands }),
       ...(otherMountNamespaces !== SWITCHES.otherMountNamespaces.off && { otherMountNamespaces }),
     },
   };

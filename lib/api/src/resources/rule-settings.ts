@@ -1,3 +1,4 @@
+import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import { executablePathBytes, parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
 import {
   findExcessShape,
@@ -218,7 +219,12 @@ export function hasConditions(settings: Settings | undefined): boolean {
 
 /** All lists as the kernel stores them. Commands are among the paths. */
 export function toListEntries(settings: Settings): { paths: ExecutablePath[]; patterns: PathPattern[] } {
-  const entries = { paths: [...(settings.allowed ?? [])], patterns: [...(settings.allowedPatterns ?? [])] };
+  // The kernel takes a plain entry of a path as proof that no entry restricts exactly this path.
+  const restricted = new Set(settings.allowedInScripts);
+  const paths = (settings.allowed ?? []).filter(
+    (path) => restricted.size === 0 || !(restricted.has(path) || restricted.has(lookedUpInVolume(path).path)),
+  );
+  const entries = { paths, patterns: [...(settings.allowedPatterns ?? [])] };
   for (const name of LIST_NAMES) {
     const { mark } = LISTS[name];
     for (const entry of mark === '' ? [] : entriesOf(settings, name)) {

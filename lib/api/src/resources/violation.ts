@@ -1,12 +1,7 @@
 import { MAX_PATH_TEXT_CHARACTERS } from '../paths/executable-path.ts';
 import { EXEC_ORIGINS } from './exec-origin.ts';
 import { FILE_FACT_FIELDS } from './file-state.ts';
-import {
-  MAX_COMMAND_ARGUMENTS,
-  MAX_COMMAND_BYTES,
-  MAX_MATCHED_USERS,
-  MAX_USER_CHARACTERS,
-} from './limits.ts';
+import { MAX_COMMAND_ARGUMENTS, MAX_MATCHED_USERS, MAX_USER_CHARACTERS } from './limits.ts';
 import {
   list,
   mapped,
@@ -68,13 +63,39 @@ export interface Violation extends Omit<ViolationRecord, 'id' | 'matchedUsers'> 
 /** The fields that identify a violation. Within a policy's status, the namespace is implied. */
 export type ViolationIdentity = Pick<
   ViolationRecord,
-  'podName' | 'containerName' | 'executablePath' | 'action'
+  'podName' | 'containerName' | 'executablePath' | 'action' | keyof VariantFacts
 > & { readonly namespace?: string };
 
 /** Equal exactly for repeats of one violation, whatever characters the names hold. */
 export function violationKey(violation: ViolationIdentity): string {
   const { namespace = '', podName, containerName, executablePath, action } = violation;
-  return JSON.stringify([namespace, podName, containerName, executablePath, action]);
+  return JSON.stringify([
+    namespace,
+    podName,
+    containerName,
+    executablePath,
+    action,
+    ...violationVariant(violation),
+  ]);
+}
+
+type VariantFacts = Pick<
+  ExecFacts,
+  'reason' | 'caller' | 'callerChanged' | 'arguments' | 'argumentsTruncated'
+>;
+
+/**
+ * What separates violations of one executable: caller and arguments, where a condition depends on them or arguments are
+ * recorded. Otherwise it is empty, and the caller is that of the latest occurrence.
+ */
+export function violationVariant(facts: VariantFacts): readonly unknown[] {
+  if (facts.arguments === undefined && !isConditionReason(facts.reason)) return [];
+  const { caller = '', callerChanged = false, argumentsTruncated = false } = facts;
+  return [caller, callerChanged, facts.arguments ?? [], argumentsTruncated];
+}
+
+export function isConditionReason(reason: ViolationReason | undefined): reason is 'Caller' | 'Command' {
+  return reason === 'Caller' || reason === 'Command';
 }
 
 /** Whether the latest occurrence was a host file. A container's file of the same path shares the record. */
@@ -105,6 +126,12 @@ export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, 
 /** The longest path plus `/memfd:` or ` (deleted)`. */
 const MAX_DISPLAY_CHARACTERS = MAX_PATH_TEXT_CHARACTERS + 16;
 
+/** The agent cuts a longer path, so that callers cannot fill a status. */
+export const MAX_CALLER_CHARACTERS = 512;
+
+/** The kernel reports at most 1 KiB of arguments, and an escaped byte takes four characters. */
+const MAX_ARGUMENT_CHARACTERS = 4096;
+
 const name = text({ max: 253 });
 
 const required = {
@@ -124,11 +151,11 @@ const facts = {
   ...FILE_FACT_FIELDS,
   origin: oneOf(EXEC_ORIGINS),
   /** An `ExecCaller`. Absent if the kernel could not name it. */
-  caller: text({ max: MAX_DISPLAY_CHARACTERS }),
+  caller: text({ max: MAX_CALLER_CHARACTERS }),
   /** The caller's file is in `allowedInScripts`, but was changed in the container, and `drift` is `Deny`. */
   callerChanged: flag,
   /** The argument vector, each argument escaped like a path. Only with `violationArguments: Record`. */
-  arguments: list(text({ max: 4 * MAX_COMMAND_BYTES }), { max: MAX_COMMAND_ARGUMENTS }),
+  arguments: list(text({ max: MAX_ARGUMENT_CHARACTERS }), { max: MAX_COMMAND_ARGUMENTS }),
   /** The exec had more arguments, or the last one was longer. */
   argumentsTruncated: flag,
 };

@@ -13,7 +13,13 @@ import type { WorkloadPolicyStatus } from '../resources/workload-policy-status.t
 /** Counts saturate here, which leaves safe integers for further ids. */
 const MAX_COUNT = 2 ** 52;
 
-const RULE_REASONS: ReadonlySet<string> = new Set(['Unlisted', 'UnlistedContainer', 'Denied']);
+const RULE_REASONS: ReadonlySet<string> = new Set([
+  'Unlisted',
+  'UnlistedContainer',
+  'Denied',
+  'Caller',
+  'Command',
+]);
 
 /** A cumulative entry of a violation log: its occurrences minus `previousCount` are new. */
 export interface ViolationLogEntry {

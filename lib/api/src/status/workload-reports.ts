@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
 import { API_VERSION, PRODUCT, WORKLOAD_POLICY_KIND } from '../resources/api-names.ts';
 import type { OwnerReference } from '../resources/object-meta.ts';
-import type { ViolationRecord } from '../resources/violation.ts';
+import { describeCaller } from '../resources/exec-origin.ts';
+import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadType } from '../resources/workload-type.ts';
 import { statusMessage } from './status-message.ts';
 import { withinBytes } from './violation-status.ts';
@@ -35,7 +36,7 @@ interface Finding extends ViolationRecord {
 
 /**
  * One report for each workload of a namespace that has active violations, with one result for each policy, container,
- * executable and action. Results have no counts and no pods, so a repeat changes nothing and causes no notification.
+ * executable and action, and for the caller if a condition is against it. Results have no counts and no pods, so a repeat changes nothing and causes no notification.
  */
 export function toWorkloadReports(
   namespace: string,
@@ -50,8 +51,18 @@ export function toWorkloadReports(
   const byWorkload = Map.groupBy(findings, (finding) => JSON.stringify(workloadOf(finding)));
   return Array.from(byWorkload, ([key, group]) => {
     const { kind, name } = JSON.parse(key) as ReturnType<typeof workloadOf>;
-    const byResult = Map.groupBy(group, ({ policy, containerName, executablePath, action }) =>
-      hash([namespace, key, policy.name, containerName, executablePath, action]),
+    const byResult = Map.groupBy(
+      group,
+      ({ policy, containerName, executablePath, action, reason, caller = '' }) =>
+        hash([
+          namespace,
+          key,
+          policy.name,
+          containerName,
+          executablePath,
+          action,
+          ...(isConditionReason(reason) ? [caller] : []),
+        ]),
     );
     const results = Array.from(byResult).flatMap(([id, [first, ...others]]) =>
       first === undefined ? [] : [toResult(id, first, others)],
@@ -89,7 +100,7 @@ function workloadOf({ workloadKind: kind, workloadName: name, podName }: Violati
 }
 
 function toResult(resultID: string, first: Finding, others: readonly Finding[]) {
-  const { policy, containerName, executablePath, action, reason = 'Unlisted' } = first;
+  const { policy, containerName, executablePath, action, reason = 'Unlisted', caller } = first;
   const isDenied = action === 'protect';
   const users = new Set([first, ...others].flatMap(({ matchedUsers = [] }) => matchedUsers));
   return {
@@ -100,13 +111,14 @@ function toResult(resultID: string, first: Finding, others: readonly Finding[]) 
     result: isDenied ? 'fail' : 'warn',
     severity: isDenied ? 'high' : 'medium',
     message: statusMessage(
-      `${executablePath || 'an executable'} ${isDenied ? 'was denied' : 'is not allowed'} in container ${containerName}`,
+      `${executablePath || 'an executable'} ${isDenied ? 'was denied' : 'is not allowed'} in container ${containerName}${caller === undefined ? '' : `, started by ${describeCaller(caller)}`}`,
     ),
     timestamp: { seconds: Math.floor(Date.parse(first.firstObservedTimestamp) / 1_000), nanos: 0 },
     properties: {
       resultID,
       container: containerName,
       executable: statusMessage(executablePath),
+      ...(caller !== undefined && { caller: statusMessage(caller) }),
       ...(users.size > 0 && { matchedUsers: statusMessage([...users].sort().join(', ')) }),
     },
   };

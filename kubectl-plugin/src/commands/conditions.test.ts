@@ -1,0 +1,187 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { execFileSync } from 'node:child_process';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { PODS, POLICIES } from '../cluster/objects.ts';
+import { createFakeCluster, type FakeCluster } from '../testing/fake-cluster.ts';
+
+const [SERVER, SHELL] = ['/usr/bin/postgres', '/usr/bin/dash'];
+const RULES = { allowed: [SERVER], allowedInScripts: [SHELL], unlistedCommands: 'Deny', drift: 'Deny' };
+const POLICY = {
+  apiVersion: API_VERSION,
+  kind: 'WorkloadPolicy',
+  metadata: { name: 'db' },
+  spec: { mode: 'protect', rulesByContainer: { app: { executables: RULES } } },
+};
+const INJECTED = {
+  reason: 'Caller',
+  caller: SERVER,
+  arguments: ['sh', '-c', String.raw`echo 'a' "\x1b[2J"\\`],
+};
+
+function clusterWith(violations: readonly object[] = [], spec: object = {}) {
+  const cluster = createFakeCluster();
+  const record = {
+    executablePath: SHELL,
+    fileState: 'Image',
+    podName: 'db-0',
+    containerName: 'app',
+    nodeName: 'node-1',
+    action: 'protect',
+    lastObservedTimestamp: '2026-01-01T00:00:00Z',
+  };
+  cluster.put(POLICIES, {
+    ...POLICY,
+    spec: { ...POLICY.spec, ...spec },
+    status: { violations: violations.map((each, id) => ({ id, ...record, ...each })) },
+  });
+  cluster.put(PODS, {
+    metadata: { name: 'db-0', labels: { [POLICY_LABEL]: 'db' } },
+    spec: { containers: [{ name: 'app', livenessProbe: { exec: { command: ['sh', '-c', 'ready'] } } }] },
+  });
+  return cluster;
+}
+
+/** Runs the first suggested command, split into words by a real shell. */
+async function follow(cluster: FakeCluster, text: string) {
+  const [, line = ''] = /kubectl runtime-enforcer (policy .*?)(?: --wait)?$/m.exec(text) ?? [];
+  const words = execFileSync('sh', ['-c', String.raw`printf '%s\0' ${line}`], { encoding: 'utf8' });
+  expect((await cluster.run(words.split('\0').slice(0, -1))).stdout).toContain('Successfully updated');
+}
+
+describe('a violation of a condition', () => {
+  it.each(['violations', `explain db-0 ${SHELL}`])(
+    'is resolved by the command that "%s" prints',
+    async (line) => {
+      const cluster = clusterWith([INJECTED]);
+      expect((await cluster.run('simulate db')).stdout).toMatch(/denied \(Caller\) +\/usr\/bin\/postgres/);
+      await follow(cluster, (await cluster.run(line)).stderr);
+      const allowedCommands = [{ command: ['sh', '-c', `echo 'a' "\u001b[2J"\\`], startedBy: 'Anyone' }];
+      expect(cluster.get(POLICIES, 'db')).toMatchObject({
+        spec: { rulesByContainer: { app: { executables: { ...RULES, allowedCommands } } } },
+      });
+      expect((await cluster.run('simulate db')).code).toBe(0);
+      expect((await cluster.run('policy show db')).stdout).toContain(String.raw`\u001b[2J`);
+    },
+  );
+
+  it('is listed with its caller and bounded arguments that stay text', async () => {
+    const long = { ...INJECTED, arguments: ['sh', '\u001b[2J\n', 'x'.repeat(900)], argumentsTruncated: true };
+    const { stdout } = await clusterWith([long]).run('violations');
+    expect(stdout).toMatch(
+      /CALLER +EXECUTABLE +ARGUMENTS\n.* \/usr\/bin\/postgres +\/usr\/bin\/dash +sh '\\u\{1b\}\[2J\\u\{a\}' x{100,120}…\n$/,
+    );
+  });
+
+  it('is not resolved by an interactive shell, or by listing the path', async () => {
+    const cluster = clusterWith([{ reason: 'Command', caller: 'Runtime', arguments: ['sh'] }]);
+    expect((await cluster.run('policy allow db --from-violations')).stdout).toContain(
+      'no violation was resolved',
+    );
+    expect((await cluster.run(`policy allow db app ${SHELL}`)).stderr).toContain(
+      'allowedInScripts overrides allowed',
+    );
+    expect((await cluster.run(`policy deny db app ${SHELL}`)).stderr).toContain('scripts may still start');
+    expect(cluster.get(POLICIES, 'db')?.['spec']).toEqual(POLICY.spec);
+  });
+
+  it('does not restrict a program that the application starts too', async () => {
+    const date = { executablePath: '/usr/bin/date', reason: 'Unlisted' };
+    const cluster = clusterWith([
+      { ...date, caller: SHELL },
+      { ...date, caller: SERVER, podName: 'db-1' },
+    ]);
+    await cluster.run('policy allow db --from-violations');
+    expect((await cluster.run('simulate db')).code).toBe(0);
+  });
+});
+
+describe('explain', () => {
+  it.each([
+    [SERVER, 0, 'It depends on the caller: the exec passes if it is started by a program of the container.'],
+    [`${SERVER} --caller Runtime`, 3, 'assumed not to be; give the command after --'],
+    [SHELL, 3, 'Is the caller in allowedInScripts? no'],
+    [`${SHELL} --caller ${SHELL}`, 0, 'Is the caller in allowedInScripts? yes'],
+    [`${SHELL} --caller FirstProgram`, 0, 'Who starts it? the runtime as the first program'],
+    [`${SHELL} --caller runtime`, 2, 'FirstProgram or Runtime'],
+  ])('%s exits with %i', async (operands, code, text) => {
+    const result = await clusterWith().run(`explain db-0 ${operands}`);
+    expect(result.stdout + result.stderr).toContain(text);
+    expect(result.code).toBe(code);
+  });
+
+  const EXEC = `explain db-0 ${SHELL} --caller Runtime -- sh -c id`;
+
+  it('offers kubectl debug first, except for a probe', async () => {
+    const cluster = clusterWith();
+    expect((await cluster.run(EXEC)).stderr).toMatch(
+      /^Instead of kubectl exec.*\n {2}kubectl debug -it db-0 -n \w+ --image=busybox --target=app\nCause.*\nTo allow it/,
+    );
+    const probe = EXEC.replace(/id$/, 'ready');
+    const { stderr } = await cluster.run(probe);
+    expect(stderr).not.toContain('kubectl debug');
+    await follow(cluster, stderr);
+    expect((await cluster.run(probe)).code).toBe(0);
+    expect((await cluster.run(EXEC)).code).toBe(3);
+  });
+
+  it.each([{ unlistedContainers: 'deny' }, { defaultRules: { executables: RULES } }])(
+    'says what kubectl debug needs (%#)',
+    async (spec) => {
+      const cluster = clusterWith([], spec);
+      await follow(cluster, (await cluster.run(EXEC)).stderr);
+      expect((await cluster.run(EXEC)).stderr).toMatch(
+        /ephemeralcontainers:\n {2}kubectl debug .* --container=debug\n/,
+      );
+    },
+  );
+
+  it('does not offer kubectl debug where its shell is denied', async () => {
+    const defaultRules = { executables: { imageFiles: 'All', denied: ['/bin/sh'] } };
+    expect((await clusterWith([], { defaultRules }).run(EXEC)).stderr).toContain(
+      'kubectl debug cannot replace',
+    );
+  });
+});
+
+it('policy set adds and removes commands, and says what that opens', async () => {
+  const cluster = clusterWith();
+  const set = async (...settings: string[]) => await cluster.run(['policy', 'set', 'db', 'app', ...settings]);
+  const added = await set(
+    'allowedCommands+={command: [sh, -c], moreArguments: true}',
+    'violationArguments=Record',
+  );
+  expect(added.stderr).toMatch(/a shell that runs anything[^]*can hold secrets/);
+  await set('allowedCommands-={"moreArguments": true, "command": ["sh", "-c"], "startedBy": "Runtime"}');
+  expect(JSON.stringify(cluster.get(POLICIES, 'db')?.['spec'])).not.toContain('allowedCommands');
+  expect((await set('allowedCommands+=sh -c id')).stderr).toContain('write a list of arguments');
+  expect((await set(`allowedInScripts-=${SHELL}`, `allowed+=${SHELL}`)).stderr).toContain(
+    `the application may start ${SHELL}`,
+  );
+});
+
+it('a PolicyTest takes callers and commands', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'conditions-'));
+  onTestFinished(async () => await rm(directory, { recursive: true }));
+  const exec = { container: 'app', path: SHELL };
+  const execs = [
+    { ...exec, expect: 'deny' },
+    { ...exec, caller: 'FirstProgram', expect: 'allow' },
+    { ...exec, caller: 'Runtime', command: ['sh', '-c', 'id'], expect: 'allow' },
+  ];
+  const test = {
+    apiVersion: API_VERSION,
+    kind: 'PolicyTest',
+    metadata: { name: 'db' },
+    policy: 'db.yaml',
+    execs,
+  };
+  await writeFile(join(directory, 'db.yaml'), JSON.stringify(POLICY));
+  await writeFile(join(directory, 'test.yaml'), JSON.stringify(test));
+  const { stdout, code } = await createFakeCluster().run(['test', directory]);
+  expect(stdout).toContain('as ["sh","-c","id"], started by the runtime, is allowed');
+  expect(stdout.match(/execs\[\d\].*/g)).toEqual(['execs[2]: the exec is a violation (Command)']);
+  expect(code).toBe(3);
+});

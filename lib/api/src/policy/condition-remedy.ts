@@ -1,0 +1,80 @@
+import { parseExecutablePath } from '../paths/executable-path.ts';
+import { findCommandProblem, type AllowedCommand } from '../resources/allowed-command.ts';
+import type { ExecutableRules } from '../resources/container-rules.ts';
+import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
+import { parseMarkedEntry, type ListEntry, type Settings } from '../resources/rule-settings.ts';
+import { isCovered, isRestrictedPath } from './matcher.ts';
+import { listablePath, toCallFacts, UNKNOWN_ARGUMENT, type RecordedExec } from './recorded-exec.ts';
+import { isLauncher, isOpenShell, isShell } from './shell-command.ts';
+
+/**
+ * The changes that may let an exec pass under rules with conditions, from narrow to wide. None of them opens a shell
+ * to every caller.
+ * @param listings the changes that put the file on the allow-list
+ */
+export function conditionalCandidates(
+  exec: RecordedExec,
+  rules: ExecutableRules,
+  listings: readonly Settings[],
+): Settings[] {
+  const path = listablePath(exec);
+  if (path === undefined || exec.loadedAs === 'Library') return [...listings];
+  const entry = toCommand(exec);
+  const commands = typeof entry === 'string' ? [] : [{ allowedCommands: [entry] }];
+  const isNew = !isCovered(rules, path) && !isRestrictedPath(rules, path);
+  const pattern = listings.flatMap(({ allowedPatterns = [] }) => allowedPatterns).at(0);
+  const restricted = isNew && belongsToScripts(exec, rules) ? toRestriction(pattern ?? path) : [];
+  const withCommand = (others: readonly Settings[]) =>
+    others.flatMap((each) => commands.map((command) => ({ ...each, ...command })));
+  const { caller = '' } = exec;
+  // An interpreter or a wrapper that is not restricted breaks the chain of scripts.
+  const callers = isLauncher(caller) ? toRestriction(caller) : [];
+  return [
+    ...commands,
+    ...restricted,
+    // The application's own programs get varying arguments, which no command would fit.
+    ...(isShell(path) || caller === RUNTIME ? withCommand(restricted) : []),
+    ...(isShell(path) ? [] : [...listings, ...withCommand(listings)]),
+    ...callers,
+  ];
+}
+
+/** The application must not be restricted, because it could then start every restricted program. */
+function belongsToScripts({ executablePath: path, caller }: RecordedExec, { allowed }: ExecutableRules) {
+  if (isShell(path)) return true;
+  if (caller === FIRST_PROGRAM) return isLauncher(path);
+  const nameOf = (each: string) => each.slice(each.lastIndexOf('/')).replace(/[-.\d]{1,16}$/, '');
+  return !allowed.some((each) => nameOf(each) === nameOf(path));
+}
+
+function toRestriction(text: string): { allowedInScripts: ListEntry[] }[] {
+  const entry = parseMarkedEntry(text);
+  return entry.ok ? [{ allowedInScripts: [entry.value] }] : [];
+}
+
+/** The entry of `allowedCommands` for exactly this exec, or a clause that says why there is none. */
+function toCommand(exec: RecordedExec): AllowedCommand | string {
+  const { caller, command } = toCallFacts(exec);
+  if (command === undefined)
+    return 'its arguments are not known; add its command to allowedCommands, or set violationArguments: Record to see it';
+  if (command.includes(UNKNOWN_ARGUMENT) || findCommandProblem({ command }) !== undefined)
+    return 'its command is too long for allowedCommands, or is not text; move it into a script of the image';
+  if (isOpenShell({ command }, exec.executablePath))
+    return 'its command is a shell that runs whatever it is given, so listing it would lift the conditions';
+  return { command, ...(caller !== RUNTIME && { startedBy: 'Anyone' }) };
+}
+
+/** Why no candidate helps against a condition, as a clause. */
+export function describeMissingCommand(exec: RecordedExec): string | undefined {
+  const entry = toCommand(exec);
+  return typeof entry === 'string' ? entry : undefined;
+}
+
+/** Which condition an exec did not meet, as a clause. It never quotes arguments. */
+export function describeCondition(exec: RecordedExec, reason: 'Caller' | 'Command'): string {
+  if (reason === 'Command') return 'a probe, a hook or kubectl exec may start it only with a listed command';
+  const { caller = '' } = exec;
+  const name = parseExecutablePath(caller).ok ? `its caller ${caller}` : 'its caller';
+  const state = exec.callerChanged === true ? 'was changed in the container' : 'is not';
+  return `it is in allowedInScripts, and ${name} ${state}`;
+}

@@ -1,0 +1,57 @@
+import { commandBytes, formatCommand, type AllowedCommand } from '../resources/allowed-command.ts';
+import { entriesOf, hasConditions, isEnabled, type Settings } from '../resources/rule-settings.ts';
+import { isOpenShell } from './shell-command.ts';
+
+/** The longest command that a kernel before Linux 5.11 can compare. */
+const PORTABLE_COMMAND_BYTES = 506;
+const SHOWN_CHARACTERS = 60;
+const LOADER = /\/ld-[^/]*$/;
+
+/**
+ * Yields a warning for each way in which conditions do less than they seem to.
+ * @param own the settings as they are written
+ * @param merged with those of `defaultRules`, if the entry extends them
+ */
+export function* conditionWarnings(own: Settings, merged: Settings | undefined): Generator<string> {
+  const restricted = entriesOf(merged, 'allowedInScripts');
+  // What an entry only inherits has been reported for defaultRules.
+  const isWeakenedBy = (name: 'drift' | 'imageFiles') =>
+    restricted.length > 0 && (isEnabled(own, 'allowedInScripts') || own[name] !== undefined);
+  if (isWeakenedBy('drift') && !isEnabled(merged, 'drift'))
+    yield 'without drift: Deny, a program that moves its file to a path of allowedInScripts may start all of them';
+  if (isWeakenedBy('imageFiles') && isEnabled(merged, 'imageFiles')) {
+    if (!restricted.some((entry) => LOADER.test(entry)))
+      yield 'with imageFiles: All, the dynamic loader and hard links run a program of allowedInScripts for anyone; list them there too';
+    const link = entriesOf(own, 'allowedInScripts').find((entry) => /\/a?sh$/.test(entry));
+    if (link !== undefined)
+      yield `allowedInScripts sees resolved paths: if ${link} is a symbolic link, list its target`;
+  } else if (isEnabled(own, 'allowedInScripts')) {
+    const loader = entriesOf(merged, 'allowed').find(
+      (path) => LOADER.test(path) && !restricted.includes(path),
+    );
+    if (loader !== undefined) yield `${loader} runs a program of allowedInScripts for anyone; move it there`;
+  }
+  if (isEnabled(own, 'allowedCommands') && !hasConditions(merged))
+    yield 'allowedCommands has no effect without allowedInScripts or unlistedCommands: Deny';
+  for (const entry of own.allowedCommands ?? []) {
+    const mistake = mistakeIn(entry);
+    if (mistake === undefined) continue;
+    const text = formatCommand({ command: entry.command });
+    const shown =
+      text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS).toWellFormed()}…` : text;
+    yield `the command ${shown} ${mistake}`;
+  }
+}
+
+function mistakeIn(entry: AllowedCommand): string | undefined {
+  const { command, startedBy } = entry;
+  if (isOpenShell(entry))
+    return `gives ${startedBy === 'Anyone' ? 'the application and ' : ''}kubectl exec a shell that runs anything`;
+  if (command.length === 1 && command.join().includes(' -'))
+    return 'is a single argument; write each argument as an item of the list';
+  const bytes = commandBytes(command);
+  if (bytes > PORTABLE_COMMAND_BYTES)
+    return `has ${bytes} bytes; nodes before Linux 5.11 take at most ${PORTABLE_COMMAND_BYTES}`;
+  const variable = startedBy === 'Anyone' ? undefined : /\$\([A-Z_][A-Z0-9_]*\)/.exec(command.join(' '))?.[0];
+  return variable && `contains ${variable}; the kubelet expands it in a probe, so list its value`;
+}

@@ -1,0 +1,50 @@
+import type { ExecutablePath } from '../paths/executable-path.ts';
+import type { PathPattern } from '../paths/path-pattern.ts';
+import { extendRules } from '../resources/container-rules.ts';
+import { FIRST_PROGRAM } from '../resources/exec-origin.ts';
+import type { Settings } from '../resources/rule-settings.ts';
+import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import { selectAmong, type SelectedContainer } from './applied-policies.ts';
+import { rulesOf } from './binding.ts';
+import { decidePath, type DecidingSpec } from './matcher.ts';
+
+/** The name under which a policy lets a debug container run. */
+export const DEBUG_CONTAINER = 'debug';
+export const DEBUG_SETTINGS: Settings = { allowedPatterns: ['/**' as PathPattern] };
+/** Like the names that `kubectl debug` generates. */
+const GENERATED_NAME = 'debugger-x7k2p';
+/** In the image busybox, each applet is a hard link. */
+const [SHELL, TOOL] = ['/bin/sh', '/bin/ps'] as ExecutablePath[];
+
+export type DebugAccess =
+  | { readonly kind: 'open' }
+  /** It runs as {@link DEBUG_CONTAINER}, once `policies` have {@link DEBUG_SETTINGS} for that container. */
+  | { readonly kind: 'named'; readonly policies: readonly WorkloadPolicy[] }
+  /** The policy denies it under any name. */
+  | { readonly kind: 'closed'; readonly policy: string };
+
+/** What a pod's policies need so that `kubectl debug --image=busybox` gets a shell that starts tools. */
+export function findDebugAccess(
+  pod: Omit<SelectedContainer, 'container'>,
+  policies: readonly WorkloadPolicy[],
+): DebugAccess {
+  const denying = (container: string) =>
+    selectAmong({ ...pod, container }, policies)
+      .applied.filter(({ policy, mode }) => mode === 'protect' && !runsShell(policy.spec, container))
+      .map(({ policy }) => policy);
+  if (denying(GENERATED_NAME).length === 0) return { kind: 'open' };
+  const needed = denying(DEBUG_CONTAINER);
+  const closed = needed.find(({ spec }) => {
+    const rules = extendRules(rulesOf(spec, DEBUG_CONTAINER), { executables: DEBUG_SETTINGS });
+    return !runsShell({ ...spec, rulesByContainer: new Map([[DEBUG_CONTAINER, rules]]) }, DEBUG_CONTAINER);
+  });
+  return closed ? { kind: 'closed', policy: closed.metadata.name } : { kind: 'named', policies: needed };
+}
+
+/** `kubectl debug` attaches to the first program, so `unlistedCommands` does not concern it. */
+function runsShell(spec: DecidingSpec, container: string): boolean {
+  return [
+    decidePath(spec, container, SHELL, { caller: FIRST_PROGRAM }),
+    decidePath(spec, container, TOOL, { caller: SHELL }),
+  ].every(({ outcome }) => outcome !== 'violation');
+}
