@@ -103,6 +103,60 @@ spec:
                       foreignRoot:
                         type: boolean
                         description: It is a file of the host. Its path starts with /proc/1/root.
+                      callers:
+                        type: array
+                        description: Who started the executable. Missing if it was only found running, or was learned by an earlier version.
+                        maxItems: 16
+                        x-kubernetes-list-type: atomic
+                        items:
+                          type: object
+                          required:
+                            - caller
+                          properties:
+                            caller:
+                              type: string
+                              description: The file that the calling process ran, FirstProgram or Runtime. Unknown replaces all files if one has no usable path, or if they exceed a limit.
+                              maxLength: 240
+                            outside:
+                              type: boolean
+                              description: The exec descends from a probe, a hook or kubectl exec.
+                            commands:
+                              type: array
+                              description: The arguments of all its execs, if each was PROGRAM -c TEXT and the agents record commands.
+                              maxItems: 8
+                              x-kubernetes-list-type: atomic
+                              items:
+                                type: array
+                                maxItems: 4
+                                x-kubernetes-list-type: atomic
+                                items:
+                                  type: string
+                                  maxLength: 506
+                            textVaries:
+                              type: boolean
+                              description: Its texts differ or cannot be listed, and were dropped.
+                      processes:
+                        type: array
+                        description: The files that kept running in the containers of which the executable was the first program.
+                        maxItems: 16
+                        x-kubernetes-list-type: atomic
+                        items:
+                          type: object
+                          required:
+                            - executablePath
+                            - time
+                          properties:
+                            executablePath:
+                              type: string
+                              description: For a script, its interpreter.
+                              maxLength: 240
+                            time:
+                              type: string
+                              description: When an agent last found that it had begun, or ceased, to run.
+                              format: date-time
+                            exited:
+                              type: boolean
+                              description: It ended while another program kept running.
                       pods:
                         type: array
                         description: The first pods in which the executable was observed.

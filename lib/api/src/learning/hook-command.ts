@@ -84,7 +84,8 @@ export function programsOfCommand([program, ...rest]: readonly unknown[]): strin
   const option = rest.findIndex(
     (word) => typeof word === 'string' && /^-[a-z]+$/.test(word) && word.includes('c'),
   );
-  const script = isShell && option >= 0 ? rest[option + 1] : undefined;
+  // Newer C libraries run `sh -c -- TEXT`.
+  const script = isShell && option >= 0 ? rest[option + (rest[option + 1] === '--' ? 2 : 1)] : undefined;
   return typeof script === 'string' ? [program, ...programsOfScript(script)] : [program];
 }
 
@@ -110,9 +111,13 @@ export function isProgramOf(command: string, path: ExecutablePath): boolean {
   if (command === path) return true;
   const name = baseName(command);
   const file = baseName(path);
-  if (file === name || MULTI_CALL.has(file)) return true;
+  if (file === name || isMultiCall(path)) return true;
   if (name === 'sh') return SHELLS.has(file);
   return name !== '' && file.startsWith(name) && VERSION.test(file.slice(name.length));
+}
+
+export function isMultiCall(path: string): boolean {
+  return MULTI_CALL.has(baseName(path));
 }
 
 function baseName(path: string): string {

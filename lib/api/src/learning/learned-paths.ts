@@ -1,5 +1,10 @@
 import { setCondition } from '../resources/condition.ts';
-import { type RulesByContainer, withExecutables } from '../resources/container-rules.ts';
+import {
+  type ExecutableRules,
+  type RulesByContainer,
+  withExecutables,
+} from '../resources/container-rules.ts';
+import { entriesOf, isPattern } from '../resources/rule-settings.ts';
 import { withoutDatedDirectory } from '../paths/dated-directory.ts';
 import type { ExecOrigin } from '../resources/exec-origin.ts';
 import {
@@ -17,6 +22,7 @@ import {
   MAX_OBSERVED_HOST_FILES,
   MAX_OBSERVED_IMAGES,
 } from '../resources/limits.ts';
+import { mergeCallers, mergeProcesses } from './callers.ts';
 import { isCovered } from '../policy/matcher.ts';
 import type { OwnerReference } from '../resources/object-meta.ts';
 import { earlier, later } from '../schema/timestamp.ts';
@@ -25,7 +31,10 @@ import type { Observation, WorkloadPolicyProposal } from '../resources/workload-
 const encoder = new TextEncoder();
 
 /** The optional fields of an observation. */
-export type ExecTraits = Pick<Observation, 'images' | 'firstProcess' | 'foreignRoot'>;
+export type ExecTraits = Pick<
+  Observation,
+  'images' | 'firstProcess' | 'foreignRoot' | 'callers' | 'processes'
+>;
 
 /** Execs of one executable in one container that learning saw. */
 export interface LearnedExec extends ExecTraits {
@@ -33,6 +42,7 @@ export interface LearnedExec extends ExecTraits {
   readonly path: Uint8Array;
   readonly kind: ExecutableKind;
   readonly origin: ExecOrigin;
+  /** 0: only adds traits to an existing observation. */
   readonly count: number;
   /** RFC 3339. */
   readonly firstSeen: string;
@@ -103,16 +113,18 @@ export function learn(proposal: WorkloadPolicyProposal, execs: Iterable<LearnedE
       refused.push({ exec, reason: 'unlistable' });
       continue;
     }
-    const outcome = exec.foreignRoot === true ? 'host' : rules.add(containerName, path);
+    const observation = observationOf(exec, path);
+    const key = observationKey(observation);
+    const known = observations.get(key);
+    if (exec.count === 0 && known === undefined) continue;
+    const addsPath = exec.foreignRoot !== true && exec.count > 0;
+    const outcome = addsPath ? rules.add(containerName, path) : undefined;
     if (outcome === 'full') {
       refused.push({ exec, reason: 'full' });
       conditions = setCondition(conditions, FULL, exec.lastSeen);
       continue;
     }
     if (outcome === 'added') added.push({ containerName, executablePath: path });
-    const observation = observationOf(exec, path);
-    const key = observationKey(observation);
-    const known = observations.get(key);
     observations.set(key, known === undefined ? observation : mergeObservation(known, observation));
   }
 
@@ -181,7 +193,7 @@ export function boundedObservations(
 /** Combines traits, oldest first, within the limits of an observation. Omits what is empty or false. */
 export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
   const images = new Set<string>();
-  const merged: { images?: string[]; firstProcess?: true; foreignRoot?: true } = {};
+  const merged: { -readonly [Trait in keyof ExecTraits]: ExecTraits[Trait] } = {};
   for (const traits of all) {
     for (const image of traits.images ?? [])
       if (image !== '' && image.length <= MAX_IMAGE_CHARACTERS) images.add(image);
@@ -189,6 +201,10 @@ export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
   if (images.size > 0) merged.images = [...images].slice(-MAX_OBSERVED_IMAGES);
   if (all.some(({ firstProcess }) => firstProcess === true)) merged.firstProcess = true;
   if (all.some(({ foreignRoot }) => foreignRoot === true)) merged.foreignRoot = true;
+  const callers = all.flatMap((traits) => traits.callers ?? []);
+  if (callers.length > 0) merged.callers = mergeCallers(callers);
+  const processes = all.flatMap((traits) => traits.processes ?? []);
+  if (processes.length > 0) merged.processes = mergeProcesses(processes);
   return merged;
 }
 
@@ -240,11 +256,12 @@ export function observationsOfRules({
 }: Pick<WorkloadPolicyProposal, 'spec' | 'status'>): ReadonlyMap<string, Observation> {
   const listed = new Map<string, ExecutablePath>();
   for (const [containerName, { executables }] of spec.rulesByContainer) {
-    for (const path of executables.allowed) {
+    const paths = listedPaths(executables);
+    for (const path of paths) {
       const short = `${containerName} ${withoutDatedDirectory(path) ?? path}`;
       if (!listed.has(short)) listed.set(short, path);
     }
-    for (const path of executables.allowed) listed.set(`${containerName} ${path}`, path);
+    for (const path of paths) listed.set(`${containerName} ${path}`, path);
   }
   const observations = new Map<string, Observation>();
   for (const observation of status?.observations ?? []) {
@@ -258,6 +275,14 @@ export function observationsOfRules({
     observations.set(observationKey(own), known === undefined ? own : mergeObservation(known, own));
   }
   return observations;
+}
+
+/** The single paths of `allowed` and `allowedInScripts`. */
+export function listedPaths(rules: ExecutableRules): readonly ExecutablePath[] {
+  const inScripts = entriesOf(rules, 'allowedInScripts').flatMap((entry) =>
+    isPattern(entry) ? [] : [entry],
+  );
+  return [...new Set([...rules.allowed, ...inScripts])];
 }
 
 /** A copy of rules that paths can be added to. */

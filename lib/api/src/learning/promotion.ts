@@ -11,6 +11,8 @@ import {
 import { objectNameError } from '../schema/kubernetes-name.ts';
 import { MAX_MESSAGE_CHARACTERS } from '../resources/limits.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
+import { conditionWarnings, describeConditions } from './condition-texts.ts';
+import { proposeConditions, type Obstacle } from './proposed-conditions.ts';
 import { promotionEvidence } from './promotion-evidence.ts';
 import {
   DEFAULT_UNLISTED_CONTAINERS,
@@ -142,4 +144,33 @@ export function promote(proposal: WorkloadPolicyProposal, mode: PolicyMode): Par
       },
     },
   };
+}
+
+/** A user can remove these obstacles. A container with another one keeps its rules, with a warning. */
+const REPAIRABLE: ReadonlySet<Obstacle['kind']> = new Set(['noCallers', 'noStart', 'noPodSpec']);
+
+/** All texts are safe to print. */
+export type Restriction =
+  | {
+      readonly ok: true;
+      readonly proposal: WorkloadPolicyProposal;
+      /** Lines that state what is closed, each listed command, and the warnings. */
+      readonly notes: readonly string[];
+    }
+  | { readonly ok: false; readonly problems: readonly string[] };
+
+/** Writes the conditions that learning proposes into the rules of a proposal. */
+export function restrictProposal(proposal: WorkloadPolicyProposal, podSpec: unknown): Restriction {
+  const containers = proposeConditions(proposal, podSpec);
+  const blocked = containers.filter(({ obstacle }) => obstacle && REPAIRABLE.has(obstacle.kind));
+  if (blocked.length > 0) return { ok: false, problems: blocked.flatMap(conditionWarnings) };
+  const warnings = containers.flatMap(conditionWarnings);
+  if (containers.every(({ obstacle }) => obstacle !== undefined))
+    return { ok: false, problems: warnings.length > 0 ? warnings : ['the proposal has no containers'] };
+  const rulesByContainer = new Map(proposal.spec.rulesByContainer);
+  for (const { containerName, executables } of containers)
+    if (executables)
+      rulesByContainer.set(containerName, { ...rulesByContainer.get(containerName), executables });
+  const notes = [...containers.flatMap(describeConditions), ...warnings.map((each) => `warning: ${each}`)];
+  return { ok: true, proposal: { ...proposal, spec: { rulesByContainer } }, notes };
 }

@@ -1,6 +1,6 @@
 import { dangerOf, type Danger } from './dangerous-executables.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
-import { FULL_CONDITION, observationsOfRules, type LearnedPath } from './learned-paths.ts';
+import { FULL_CONDITION, listedPaths, observationsOfRules, type LearnedPath } from './learned-paths.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 
 /**
@@ -50,7 +50,7 @@ export function reviewProposal(
     mostNodes.set(containerName, Math.max(mostNodes.get(containerName) ?? 0, nodes.length));
   }
   const paths = [...spec.rulesByContainer].flatMap(([containerName, { executables }]) =>
-    executables.allowed.map((executablePath): ReviewedPath => {
+    listedPaths(executables).map((executablePath): ReviewedPath => {
       const observation = observations.get(`${containerName} ${executablePath}`);
       const danger = dangerOf(executablePath);
       const elsewhere = (mostNodes.get(containerName) ?? 0) > 1;

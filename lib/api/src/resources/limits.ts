@@ -33,6 +33,12 @@ export const MAX_MESSAGE_CHARACTERS = 1024;
 /** Images in one observation. */
 export const MAX_OBSERVED_IMAGES = 3;
 export const MAX_IMAGE_CHARACTERS = 512;
+/** Callers in one observation, the shell texts of one caller, and the files that kept running. */
+export const MAX_OBSERVED_CALLERS = 16;
+export const MAX_OBSERVED_TEXTS = 8;
+export const MAX_OBSERVED_PROCESSES = 16;
+/** Size of a recorded command, as every supported kernel can compare it. */
+export const MAX_OBSERVED_TEXT_BYTES = 506;
 /** Host files of one container that are kept as evidence. */
 export const MAX_OBSERVED_HOST_FILES = 5;
 /** Programs of the probes and hooks of one container. */

@@ -12,7 +12,7 @@ import { allowedCommand, toCommandEntries, uniqueCommands } from './allowed-comm
 import { MAX_COMMANDS_PER_CONTAINER, MAX_PATHS_PER_CONTAINER } from './limits.ts';
 
 /** Below every limit of a pattern, with room for the mark of the entry in the BPF maps. */
-const MAX_MARKED_BYTES = 240;
+export const MAX_MARKED_BYTES = 240;
 
 export type ListEntry = ExecutablePath | PathPattern;
 

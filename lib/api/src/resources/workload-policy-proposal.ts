@@ -1,6 +1,6 @@
 import { conditions } from './condition.ts';
 import { rulesByContainer, type RulesByContainer } from './container-rules.ts';
-import { executablePath } from './rule-settings.ts';
+import { executablePath, MAX_MARKED_BYTES } from './rule-settings.ts';
 import { EXEC_ORIGINS } from './exec-origin.ts';
 import type { Parsed } from '../schema/field-error.ts';
 import { API_VERSION, WORKLOAD_POLICY_PROPOSAL_KIND } from './api-names.ts';
@@ -13,6 +13,10 @@ import {
   MAX_HOOK_COMMANDS,
   MAX_IMAGE_CHARACTERS,
   MAX_OBSERVED_IMAGES,
+  MAX_OBSERVED_CALLERS,
+  MAX_OBSERVED_PROCESSES,
+  MAX_OBSERVED_TEXTS,
+  MAX_OBSERVED_TEXT_BYTES,
 } from './limits.ts';
 import { mergePositions } from './merge-position.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
@@ -59,6 +63,33 @@ const hookCommand = object(
 
 export const hookCommandList = list(hookCommand, { max: MAX_HOOK_COMMANDS });
 
+/** One caller of a program. With neither `commands` nor `textVaries`, at least one exec had no recorded text. */
+export type ObservedCaller = ValueOf<typeof observedCaller>;
+
+const programText = text({ max: MAX_MARKED_BYTES });
+/** `PROGRAM -c -- TEXT` */
+const textCommand = list(text({ max: MAX_OBSERVED_TEXT_BYTES }), { max: 4 });
+
+const observedCaller = object(
+  {
+    /** An `ExecCaller`, or `Unknown`. */
+    caller: programText,
+  },
+  {
+    /** The exec descends from a probe, a hook or `kubectl exec`. */
+    outside: flag,
+    /** The arguments of all its execs. */
+    commands: list<readonly string[]>(textCommand, { max: MAX_OBSERVED_TEXTS }),
+    /** Its texts differ or cannot be listed, and were dropped. */
+    textVaries: flag,
+  },
+);
+
+/** A file that processes kept running, and when that was found to begin or, with `exited`, to end. */
+export type ObservedProcess = ValueOf<typeof observedProcess>;
+
+const observedProcess = object({ executablePath: programText, time: timestamp }, { exited: flag });
+
 const names = list(text({ max: 253 }), { max: MAX_OBSERVED_NAMES, key: (name) => name });
 
 export const observation = withDefaults(
@@ -81,6 +112,10 @@ export const observation = withDefaults(
       firstProcess: flag,
       /** It is a host file. Its path starts with `/proc/1/root`, and it is in no allow-list. */
       foreignRoot: flag,
+      /** Absent if it was only found running, or if an earlier agent reported it. */
+      callers: list(observedCaller, { max: MAX_OBSERVED_CALLERS }),
+      /** What kept running in the containers of which it was the first program. */
+      processes: list(observedProcess, { max: MAX_OBSERVED_PROCESSES }),
     },
   ),
   { origins: [], pods: [], nodes: [] },

@@ -232,6 +232,22 @@ export const proposalObject = record(
             images: names,
             firstProcess: fc.boolean(),
             foreignRoot: fc.boolean(),
+            callers: fc.array(
+              record(
+                {
+                  caller: fc.string(),
+                  outside: fc.boolean(),
+                  commands: fc.array(fc.array(fc.string(), { maxLength: 4 }), { maxLength: 2 }),
+                  textVaries: fc.boolean(),
+                },
+                ['caller'],
+              ),
+              { maxLength: 2 },
+            ),
+            processes: fc.array(
+              record({ executablePath: fc.string(), time, exited: fc.boolean() }, ['executablePath', 'time']),
+              { maxLength: 2 },
+            ),
           },
           ['containerName', 'executablePath', 'count', 'firstSeen', 'lastSeen'],
         ),

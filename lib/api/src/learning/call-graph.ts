@@ -1,0 +1,105 @@
+import type { ExecutablePath } from '../paths/executable-path.ts';
+import { RUNTIME } from '../resources/exec-origin.ts';
+import type { HookCommand, ObservedCaller } from '../resources/workload-policy-proposal.ts';
+import { isMultiCall, isProgramOf, programsOfCommand } from './hook-command.ts';
+import { isLauncher, isShell, runsText } from './program-roles.ts';
+
+/** A program with one of its callers. A caller is a file: for a script, its interpreter. */
+export interface Call extends ObservedCaller {
+  readonly path: ExecutablePath;
+}
+
+/** The probes and hooks of a container. */
+export interface Handlers {
+  readonly commands: readonly (readonly string[])[];
+  /** Their programs, as an agent resolved them. */
+  readonly resolved: readonly HookCommand[];
+  /** What the runtime started for them, or for `kubectl exec`. */
+  readonly started: readonly ExecutablePath[];
+}
+
+export function isProgram(caller: string): caller is ExecutablePath {
+  return caller.startsWith('/');
+}
+
+/** The programs that take part in calls, as callers too. */
+export function programsOf(calls: readonly Call[]): ReadonlySet<ExecutablePath> {
+  return new Set(calls.flatMap(({ caller, path }) => (isProgram(caller) ? [caller, path] : [path])));
+}
+
+/** The roots and all that they start, each with the call that reaches it first. */
+export function reachFrom(
+  roots: Iterable<string>,
+  calls: readonly Call[],
+): ReadonlyMap<string, Call | undefined> {
+  const byCaller = Map.groupBy(calls, ({ caller }) => caller);
+  const reached = new Map<string, Call | undefined>(Array.from(roots, (root) => [root, undefined]));
+  for (const caller of reached.keys())
+    for (const call of byCaller.get(caller) ?? []) if (!reached.has(call.path)) reached.set(call.path, call);
+  return reached;
+}
+
+/** The files among `paths` that a command word can be. A multi-call binary counts only if no other does. */
+export function filesOf(word: string, paths: readonly ExecutablePath[]): readonly ExecutablePath[] {
+  const files = paths.filter((path) => isProgramOf(word, path));
+  return files.every(isMultiCall) ? files : files.filter((path) => !isMultiCall(path));
+}
+
+/** The calls among `paths` that the commands of probes and hooks name, whether they ran or not. */
+export function declaredCalls(
+  { commands, resolved, started }: Handlers,
+  paths: readonly ExecutablePath[],
+): Call[] {
+  const resolve = (word: string): readonly ExecutablePath[] => {
+    const file = resolvedFile(word, resolved);
+    return file === undefined ? filesOf(word, paths) : paths.filter((path) => path === file);
+  };
+  return commands.flatMap((command) => {
+    const [first = [], ...named] = programsOfCommand(command).map(resolve);
+    // `sh` can be any shell, unless the runtime has started one.
+    const seen = first.filter((path) => started.includes(path));
+    return (seen.length > 0 ? seen : first).flatMap((program): Call[] => [
+      { path: program, caller: RUNTIME, outside: true },
+      ...named.flat().map((path) => ({ path, caller: program, outside: true })),
+    ]);
+  });
+}
+
+/**
+ * Removes the calls that only a person can have caused. To the kernel, a probe and `kubectl exec` look alike, so a call
+ * stays if a probe or hook can have led to it.
+ */
+export function withoutPersonalCalls(calls: readonly Call[], handlers: Handlers): Call[] {
+  const outside = calls.filter((call) => call.outside === true);
+  const { started } = handlers;
+  const declared = declaredCalls(handlers, started).filter(({ caller }) => caller === RUNTIME);
+  // A command that is a link to a file of another name can be any of them.
+  const isAmbiguous = handlers.commands.some(
+    ([word = '']) =>
+      resolvedFile(word, handlers.resolved) === undefined &&
+      !filesOf(word, started).some((path) => isShell(word) || !isMultiCall(path)),
+  );
+  const ofHandlers = new Set(isAmbiguous ? started : declared.map(({ path }) => path));
+  const personal = reachFrom(
+    started.filter((path) => !ofHandlers.has(path)),
+    outside,
+  );
+  const hasHandlers = handlers.commands.length > 0;
+  const own = new Set<string>(calls.filter((call) => call.outside !== true).map(({ path }) => path));
+  // Any probe can be a script. In a shared pid namespace, a daemon of the container looks as if it came from outside.
+  const mayBeNeeded = (caller: string): boolean =>
+    personal.has(caller)
+      ? hasHandlers && (runsText(caller) || isLauncher(caller))
+      : hasHandlers || own.has(caller);
+  const callers = outside.map(({ caller }) => caller).filter((each) => isProgram(each) && mayBeNeeded(each));
+  const needed = reachFrom([...ofHandlers, ...callers], outside);
+  return calls.filter(
+    (call) =>
+      call.outside !== true ||
+      (call.caller === RUNTIME ? ofHandlers.has(call.path) : needed.has(call.caller)),
+  );
+}
+
+function resolvedFile(word: string, resolved: readonly HookCommand[]): string | undefined {
+  return resolved.find(({ command }) => command === word)?.executablePath;
+}

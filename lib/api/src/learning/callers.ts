@@ -1,0 +1,113 @@
+import { commandBytes } from '../resources/allowed-command.ts';
+import { FIRST_PROGRAM, RUNTIME, type ExecCaller, type ExecOrigin } from '../resources/exec-origin.ts';
+import {
+  MAX_OBSERVED_CALLERS,
+  MAX_OBSERVED_PROCESSES,
+  MAX_OBSERVED_TEXT_BYTES,
+  MAX_OBSERVED_TEXTS,
+} from '../resources/limits.ts';
+import { isPattern, parseMarkedEntry } from '../resources/rule-settings.ts';
+import type { ObservedCaller, ObservedProcess } from '../resources/workload-policy-proposal.ts';
+import { programsOfCommand } from './hook-command.ts';
+import { isLauncher, isShell, runsText } from './program-roles.ts';
+
+/** A caller has no path that a policy can restrict, or the callers exceed a limit. It replaces all programs. */
+export const UNKNOWN_CALLER = 'Unknown';
+
+/** JSON size of the callers of one observation. */
+const MAX_CALLER_BYTES = 3 * 1024;
+
+/** One exec, as the kernel reports it. */
+export interface ReportedCall {
+  readonly path: string;
+  readonly caller: ExecCaller | undefined;
+  readonly origin: ExecOrigin;
+  /** The arguments of `PROGRAM -c TEXT`. `unreadable`: they are truncated or not UTF-8. */
+  readonly command?: readonly string[] | 'unreadable' | undefined;
+}
+
+/**
+ * What learning keeps of an exec. It keeps a text only where the application can have started a shell. Below an exec
+ * from outside, or a shell, a person can have typed it.
+ */
+export function toObservedCaller({ path, caller, origin, command }: ReportedCall): ObservedCaller {
+  if (caller === FIRST_PROGRAM) return { caller };
+  if (caller === RUNTIME) return { caller, outside: true };
+  if (caller === undefined || !isRestrictable(caller)) return { caller: UNKNOWN_CALLER };
+  if (origin === 'exec') return { caller, outside: true };
+  if (command === undefined || origin !== 'entrypoint' || isLauncher(caller) || !runsText(path))
+    return { caller };
+  return command === 'unreadable' || commandBytes(command) > MAX_OBSERVED_TEXT_BYTES
+    ? { caller, textVaries: true }
+    : { caller, commands: [command] };
+}
+
+/** Whether `allowedInScripts` can name exactly this file. */
+export function isRestrictable(path: string): boolean {
+  const entry = parseMarkedEntry(path);
+  return entry.ok && !isPattern(entry.value);
+}
+
+export function hasUnknownCaller(callers: readonly ObservedCaller[] = []): boolean {
+  return callers.some(({ caller }) => caller === UNKNOWN_CALLER);
+}
+
+/** Merges the callers of one program. Within the limits, the result depends neither on the order nor on repeats. */
+export function mergeCallers(callers: readonly ObservedCaller[]): readonly ObservedCaller[] {
+  const groups = Map.groupBy(callers, ({ caller, outside = false }) => `${caller} ${outside}`);
+  const merged = sortedValues(groups).map((group) => group.reduce(mergeTexts));
+  const isOver =
+    merged.length > MAX_OBSERVED_CALLERS || Buffer.byteLength(JSON.stringify(merged)) > MAX_CALLER_BYTES;
+  if (!isOver && !hasUnknownCaller(merged)) return merged;
+  const ofRuntime = [{ caller: FIRST_PROGRAM }, { caller: RUNTIME, outside: true }].filter(({ caller }) =>
+    merged.some((each) => each.caller === caller),
+  );
+  return [...ofRuntime, { caller: UNKNOWN_CALLER }];
+}
+
+/** No list of texts covers an exec without a recorded text, or texts that vary. The texts are then dropped. */
+function mergeTexts(one: ObservedCaller, other: ObservedCaller): ObservedCaller {
+  const call = { caller: one.caller, ...(one.outside === true && { outside: true }) };
+  const both = [one, other];
+  if (both.some(({ commands, textVaries }) => commands === undefined && textVaries !== true)) return call;
+  const byText = new Map(
+    both.flatMap(({ commands = [] }) => commands).map((each) => [each.join('\0'), each]),
+  );
+  const commands = sortedValues(byText);
+  return both.some(({ textVaries }) => textVaries === true) || isVarying(commands)
+    ? { ...call, textVaries: true }
+    : { ...call, commands };
+}
+
+/** Two texts that start the same program differ in its arguments. Erlang names each of its `sh -s` after its user. */
+function isVarying(commands: readonly (readonly string[])[]): boolean {
+  const programs = commands.filter((each) => !readsInput(each)).map((each) => programsOfCommand(each)[1]);
+  return commands.length > MAX_OBSERVED_TEXTS || new Set(programs).size < programs.length;
+}
+
+/** Whether the text of a command starts a shell that takes its commands from standard input. */
+export function readsInput(command: readonly string[]): boolean {
+  const [, program = ''] = programsOfCommand(command);
+  const text = command.at(-1) ?? '';
+  return isShell(program) && (text.includes(`${program} -s`) || text.trimEnd().endsWith(program));
+}
+
+/** Keeps the latest report of each file, and of those the latest. The result does not depend on the order. */
+export function mergeProcesses(processes: readonly ObservedProcess[]): readonly ObservedProcess[] {
+  const latestFirst = processes.toSorted(
+    (one, other) =>
+      Date.parse(other.time) - Date.parse(one.time) ||
+      Number(one.exited ?? false) - Number(other.exited ?? false) ||
+      compare(one.executablePath, other.executablePath),
+  );
+  const byFile = Map.groupBy(latestFirst, ({ executablePath }) => executablePath);
+  return [...byFile.values()].flatMap((reports) => reports.slice(0, 1)).slice(0, MAX_OBSERVED_PROCESSES);
+}
+
+function sortedValues<T>(map: ReadonlyMap<string, T>): T[] {
+  return [...map].toSorted(([one], [other]) => compare(one, other)).map(([, value]) => value);
+}
+
+function compare(one: string, other: string): number {
+  return Number(one > other) - Number(one < other);
+}

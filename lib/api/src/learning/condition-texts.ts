@@ -1,0 +1,93 @@
+import { formatCommand } from '../resources/allowed-command.ts';
+import { entriesOf } from '../resources/rule-settings.ts';
+import { escapeUnprintable } from '../schema/printable-text.ts';
+import { dangerOf } from './dangerous-executables.ts';
+import type { ProgramTree } from './program-tree.ts';
+import type { ConditionFinding, ContainerConditions, Obstacle } from './proposed-conditions.ts';
+
+// What the plugin, its page and the agent print about proposed conditions. All texts are safe to print.
+
+const SHOWN_PATHS = 3;
+
+export const TREE_TITLES = {
+  startUp: 'start-up',
+  probes: 'probes and hooks',
+  application: 'application',
+} as const satisfies Record<keyof ProgramTree, string>;
+
+/** What the conditions take from the application and from `kubectl exec`, as the object of "close". */
+export function describeClosed({ containerName, executables }: ContainerConditions): string | undefined {
+  if (executables === undefined) return undefined;
+  const rank = (path: string): number => Number(dangerOf(path) === undefined);
+  const paths = entriesOf(executables, 'allowedInScripts').toSorted((one, other) => rank(one) - rank(other));
+  const programs = paths.length === 0 ? '' : `${listSome(paths)} to the application, and `;
+  return escapeUnprintable(`${programs}container ${containerName} to kubectl exec`);
+}
+
+/** What writing the conditions does, with each command that they list. */
+export function describeConditions(container: ContainerConditions): string[] {
+  const closed = describeClosed(container);
+  const commands = container.executables?.allowedCommands ?? [];
+  return closed === undefined
+    ? []
+    : [`Closing ${closed}.`, ...commands.map((each) => `  except for the command ${formatCommand(each)}`)];
+}
+
+/** Why a container gets no conditions, or what they leave open or may break. */
+export function conditionWarnings({ containerName, obstacle, findings }: ContainerConditions): string[] {
+  const texts = obstacle === undefined ? findings.map(describeFinding) : [describeObstacle(obstacle)];
+  return texts.map((text) => escapeUnprintable(`container ${containerName}: ${text}`));
+}
+
+export function listSome(paths: readonly string[]): string {
+  const more = paths.length > SHOWN_PATHS ? ` and ${paths.length - SHOWN_PATHS} more` : '';
+  return `${paths.slice(0, SHOWN_PATHS).join(', ')}${more}`;
+}
+
+function describeObstacle(obstacle: Obstacle): string {
+  switch (obstacle.kind) {
+    case 'noCallers':
+      return `an earlier version learned ${listSome(obstacle.paths)} without callers; complete the upgrade, delete the proposal and restart the workload`;
+    case 'noStart':
+      return 'no start was seen, so the programs of start-up are not known; restart the workload';
+    case 'noPodSpec':
+      return "the commands of its probes and hooks are not known without the workload's pod spec; kubectl must be able to read the workload, and agent promote needs --workload";
+    case 'injected':
+      return "it is not restricted: the workload's pod spec does not have it, so its probes and hooks are not known";
+    case 'hostFiles':
+      return 'it is not restricted: it runs programs of the host, which look like the container runtime';
+    case 'tooManyCommands':
+      return 'it is not restricted: it needs more commands than a policy can list';
+  }
+}
+
+const SHELL_CAUSES = {
+  varies: 'with texts that vary',
+  notRecorded:
+    'and no text was recorded; for a constant "-c TEXT", enable learning.commands (--learn-commands), delete the proposal and restart the workload',
+  outside: 'below a probe, a hook or kubectl exec, where texts are never recorded',
+  launcher: 'and the application may start that',
+} as const;
+
+function describeFinding(finding: ConditionFinding): string {
+  switch (finding.kind) {
+    case 'noApplication':
+      return 'the application was not identified among the running processes, so only shells, launchers and probes are restricted';
+    case 'openShell':
+      return `${finding.path} stays allowed, with all that it starts: ${finding.neededBy} runs it ${SHELL_CAUSES[finding.cause]}`;
+    case 'inputShell':
+      return `${formatCommand(finding)} starts a shell that reads its input, so the application can still run script programs through it`;
+    case 'longCommand':
+      return `a probe or hook is too long to compare, so kubectl exec may run every command that begins with ${formatCommand(finding)}`;
+    case 'keepsRunning':
+      return `a process keeps running ${finding.paths.join(', ')}, and may start every script program; if that is the application, conditions do not confine it`;
+    case 'leftOut':
+      return `left out, because only kubectl exec ran them: ${finding.paths.join(', ')}`;
+    case 'unattributed':
+      return `kept, because a probe or hook may need them; remove those that a person ran with kubectl exec: ${finding.paths.join(', ')}`;
+    case 'unknownCaller':
+      return `their callers are not known, so they stay allowed, and cannot start script programs: ${finding.paths.join(', ')}`;
+    case 'writable':
+      return `drift: Deny stops them if the container wrote them outside a volume: ${finding.paths.join(', ')}`;
+  }
+}

@@ -1,0 +1,117 @@
+import type { ExecutablePath } from '../paths/executable-path.ts';
+import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
+import { type Call, filesOf, isProgram, programsOf } from './call-graph.ts';
+import { programsOfCommand } from './hook-command.ts';
+
+/** A program with those that it starts. Within a part of the tree, only one of its nodes has children. */
+export interface ProgramNode {
+  readonly executablePath: ExecutablePath;
+  /** The conditions put it into `allowedInScripts`. */
+  readonly restricted: boolean;
+  /** It runs a script. The kernel names the interpreter as the caller, and not the script. */
+  readonly interpreter?: true;
+  readonly keepsRunning?: true;
+  /** The commands that the conditions list for this call. */
+  readonly commands: readonly (readonly string[])[];
+  readonly children: readonly ProgramNode[];
+}
+
+export interface ProgramTree {
+  readonly startUp: readonly ProgramNode[];
+  /** Probes and hooks. */
+  readonly probes: readonly ProgramNode[];
+  readonly application: readonly ProgramNode[];
+}
+
+interface TreeFacts {
+  readonly calls: readonly Call[];
+  readonly running: ReadonlySet<ExecutablePath>;
+  readonly application: ReadonlySet<ExecutablePath>;
+  readonly restricted: ReadonlySet<ExecutablePath>;
+  readonly commandsOf: (call: Call) => readonly (readonly string[])[];
+}
+
+/** Arranges the calls of a container so that each appears at least once. */
+export function createProgramTree(facts: TreeFacts): ProgramTree {
+  const { calls, application, restricted, commandsOf } = facts;
+  const { inside = [], outside = [] } = Object.groupBy(calls, (call) =>
+    call.outside === true ? 'outside' : 'inside',
+  );
+  const shown = new Set<Call>();
+
+  // A restricted shell runs only its commands for the application. Its other calls belong to start-up.
+  const programs = [...programsOf(inside)];
+  const ofCommands = new Set(
+    inside.flatMap((call) =>
+      commandsOf(call)
+        .flatMap((command) => programsOfCommand(command).slice(1))
+        .flatMap((word) => filesOf(word, programs).map((path) => `${call.path}\0${path}`)),
+    ),
+  );
+  const ofApplication = inside.filter(
+    ({ caller, path }) =>
+      isProgram(caller) && (!restricted.has(caller) || ofCommands.has(`${caller}\0${path}`)),
+  );
+  const children = new Set(ofApplication.filter((each) => each.caller !== each.path).map(({ path }) => path));
+  const applicationPart = createPart(facts, ofApplication, shown);
+  const applicationNodes = [...application]
+    .toSorted((one, other) => Number(children.has(one)) - Number(children.has(other)))
+    .flatMap((path) => applicationPart.root(path));
+
+  const ofStartUp = inside.filter(({ caller }) => !(isProgram(caller) && application.has(caller)));
+  return {
+    startUp: createPart(facts, ofStartUp, shown).from(FIRST_PROGRAM),
+    probes: createPart(facts, outside, shown).from(RUNTIME),
+    application: applicationNodes,
+  };
+}
+
+/** Expands each program once, and adds the calls that it draws to `shown`. */
+function createPart(
+  { running, restricted, commandsOf }: TreeFacts,
+  calls: readonly Call[],
+  shown: Set<Call>,
+) {
+  const byCaller = Map.groupBy(calls, ({ caller }) => caller);
+  const expanded = new Set<string>();
+
+  const toNode = (path: ExecutablePath, children: readonly ProgramNode[], call?: Call): ProgramNode => ({
+    executablePath: path,
+    restricted: restricted.has(path),
+    ...(running.has(path) && { keepsRunning: true }),
+    commands: call === undefined ? [] : commandsOf(call),
+    children,
+  });
+
+  const childrenOf = (caller: string): ProgramNode[] => {
+    const own = byCaller.get(caller) ?? [];
+    // A program is expanded where it is nearest to the root.
+    const first = own.filter(({ path }) => !expanded.has(path));
+    for (const { path } of first) expanded.add(path);
+    return own.map((call) => {
+      shown.add(call);
+      return toNode(call.path, first.includes(call) ? childrenOf(call.path) : [], call);
+    });
+  };
+
+  const root = (path: ExecutablePath): ProgramNode[] => {
+    if (expanded.has(path)) return [];
+    expanded.add(path);
+    return [toNode(path, childrenOf(path))];
+  };
+
+  /** What the runtime starts, and then the interpreters, which nothing in this part starts. */
+  const from = (runtime: string): ProgramNode[] => {
+    const nodes = childrenOf(runtime);
+    const left = calls.filter((call) => !shown.has(call));
+    const started = new Set<string>(left.map(({ path }) => path));
+    const interpreters = left
+      .map(({ caller }) => caller)
+      .filter(isProgram)
+      .toSorted((one, other) => Number(started.has(one)) - Number(started.has(other)))
+      .flatMap(root);
+    return [...nodes, ...interpreters.map((node): ProgramNode => ({ ...node, interpreter: true }))];
+  };
+
+  return { root, from };
+}

@@ -1,0 +1,268 @@
+import type { ExecutablePath } from '../paths/executable-path.ts';
+import { findPattern } from '../paths/path-pattern.ts';
+import { allowedCommand, uniqueCommands, type AllowedCommand } from '../resources/allowed-command.ts';
+import type { ExecutableRules } from '../resources/container-rules.ts';
+import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
+import { handlerCommandsOf } from '../resources/handler-commands.ts';
+import {
+  MAX_COMMANDS_PER_CONTAINER,
+  MAX_OBSERVED_PROCESSES,
+  MAX_PREFIX_ARGUMENTS,
+} from '../resources/limits.ts';
+import { entriesOf, isEnabled, isPattern } from '../resources/rule-settings.ts';
+import type {
+  Observation,
+  ObservedCaller,
+  WorkloadPolicyProposal,
+} from '../resources/workload-policy-proposal.ts';
+import { parseWith } from '../schema/validators.ts';
+import {
+  type Call,
+  declaredCalls,
+  type Handlers,
+  isProgram,
+  programsOf,
+  reachFrom,
+  withoutPersonalCalls,
+} from './call-graph.ts';
+import { isRestrictable, mergeProcesses, readsInput, UNKNOWN_CALLER } from './callers.ts';
+import { containersOf } from './hook-command.ts';
+import { listedPaths } from './learned-paths.ts';
+import { isLauncher, isShell } from './program-roles.ts';
+import { createProgramTree, type ProgramTree } from './program-tree.ts';
+import { isWorldWritable } from './proposal-review.ts';
+
+/**
+ * Why a container gets no conditions. `noCallers`: an earlier agent learned these paths. `noStart`: its start was not
+ * observed. `noPodSpec`: it may have probes or hooks, and the pod's spec is unknown. `injected`: the same for a container
+ * that the spec does not have. `hostFiles`: programs of the host look like the runtime.
+ */
+export type Obstacle =
+  | { readonly kind: 'noCallers'; readonly paths: readonly ExecutablePath[] }
+  | { readonly kind: 'noStart' | 'noPodSpec' | 'injected' | 'hostFiles' | 'tooManyCommands' };
+
+/** What a user should know before applying the conditions. condition-texts.ts explains each kind. */
+export type ConditionFinding =
+  | {
+      readonly kind: 'openShell';
+      readonly path: ExecutablePath;
+      readonly neededBy: string;
+      readonly cause: 'varies' | 'notRecorded' | 'outside' | 'launcher';
+    }
+  | { readonly kind: 'inputShell' | 'longCommand'; readonly command: readonly string[] }
+  | {
+      readonly kind: 'leftOut' | 'unattributed' | 'unknownCaller' | 'keepsRunning' | 'writable';
+      readonly paths: readonly ExecutablePath[];
+    }
+  | { readonly kind: 'noApplication' };
+
+export type ContainerConditions = {
+  readonly containerName: string;
+  readonly tree: ProgramTree;
+  readonly findings: readonly ConditionFinding[];
+} & (
+  | { readonly executables: ExecutableRules; readonly obstacle?: undefined }
+  | { readonly executables?: undefined; readonly obstacle: Obstacle }
+);
+
+/** What learning and the pod's spec say about one container. */
+interface ContainerFacts {
+  readonly rules: ExecutableRules;
+  readonly listed: readonly ExecutablePath[];
+  readonly observations: readonly Observation[];
+  readonly handlers: Handlers;
+}
+
+/**
+ * Derives, for each container, who runs what, and the rules that keep the programs of start-up, probes and hooks from the
+ * application and from `kubectl exec`. Every learned exec passes them, except those that only a person can have caused.
+ */
+export function proposeConditions(
+  { spec, status }: WorkloadPolicyProposal,
+  podSpec: unknown,
+): readonly ContainerConditions[] {
+  const containers = containersOf(podSpec);
+  return [...spec.rulesByContainer].map(([containerName, { executables: rules }]) => {
+    const isOwn = (each: { readonly containerName: string }) => each.containerName === containerName;
+    const observations = (status?.observations ?? []).filter(isOwn);
+    const facts: ContainerFacts = {
+      rules,
+      listed: listedPaths(rules),
+      observations,
+      handlers: {
+        commands: [...handlerCommandsOf(containers.get(containerName)).values()],
+        resolved: status?.hookCommands?.find(isOwn)?.commands ?? [],
+        started: calledBy(RUNTIME, observations),
+      },
+    };
+    const { tree, executables, findings } = deriveConditions(facts);
+    const missingSpec = containers.size === 0 ? 'noPodSpec' : 'injected';
+    const obstacle = findObstacle(
+      facts,
+      executables,
+      containers.has(containerName) ? undefined : missingSpec,
+    );
+    return obstacle === undefined
+      ? { containerName, tree, findings, executables }
+      : { containerName, tree, findings: [], obstacle };
+  });
+}
+
+function calledBy(wanted: string, observations: readonly Observation[]): ExecutablePath[] {
+  return observations
+    .filter(({ callers }) => callers?.some(({ caller }) => caller === wanted))
+    .map(({ executablePath }) => executablePath);
+}
+
+function findObstacle(
+  { rules, listed, observations, handlers }: ContainerFacts,
+  { allowedCommands = [] }: ExecutableRules,
+  missingSpec: 'noPodSpec' | 'injected' | undefined,
+): Obstacle | undefined {
+  if (isEnabled(rules, 'foreignRoot') || observations.some(({ foreignRoot }) => foreignRoot === true))
+    return { kind: 'hostFiles' };
+  const paths = observations
+    .filter(({ callers, origins }) => callers === undefined && origins.some((each) => each !== 'snapshot'))
+    .map(({ executablePath }) => executablePath)
+    .filter((path) => listed.includes(path));
+  if (paths.length > 0) return { kind: 'noCallers', paths };
+  if (calledBy(FIRST_PROGRAM, observations).length === 0) return { kind: 'noStart' };
+  const mayHaveHandlers = handlers.resolved.length > 0 || handlers.started.length > 0;
+  if (missingSpec !== undefined && mayHaveHandlers) return { kind: missingSpec };
+  return allowedCommands.length > MAX_COMMANDS_PER_CONTAINER ? { kind: 'tooManyCommands' } : undefined;
+}
+
+function deriveConditions(facts: ContainerFacts) {
+  const { rules, listed, observations, handlers } = facts;
+  const isMatched = (path: ExecutablePath): boolean =>
+    !listed.includes(path) && findPattern(rules.allowedPatterns, path) !== undefined;
+  const observed = observations
+    .filter(({ executablePath: path }) => listed.includes(path) || isMatched(path))
+    .flatMap(({ executablePath: path, callers = [] }) => callers.map((each) => toCall(path, each)));
+  const declared = declaredCalls(handlers, listed);
+  const kept = [...withoutPersonalCalls(observed, handlers), ...declared];
+  const calls = [...new Map(kept.map((each) => [callKey(each), each])).values()];
+  const programs = programsOf(calls);
+  const ownPrograms = programsOf(calls.filter(({ outside }) => outside !== true));
+
+  const processes = mergeProcesses(observations.flatMap((each) => each.processes ?? []));
+  const running = new Set(
+    processes.flatMap(({ executablePath: path, exited }) =>
+      exited !== true && isProgram(path) ? [path] : [],
+    ),
+  );
+  const application = new Set([...running].filter((path) => !isLauncher(path)));
+  const isApplicationKnown = application.size > 0 && processes.length < MAX_OBSERVED_PROCESSES;
+
+  // A program that may be the application, or whose callers are not all known, stays open, and so does all that it starts.
+  const wasCalled = new Set(observed.map(({ path }) => path));
+  const neverCalled = rules.allowed.filter((path) => !wasCalled.has(path));
+  const withoutCaller = [
+    ...neverCalled.filter((path) => !programs.has(path)),
+    ...calls.filter(({ caller }) => caller === UNKNOWN_CALLER).map(({ path }) => path),
+  ];
+  const open = reachFrom(
+    [
+      ...application,
+      ...(isApplicationKnown ? [] : [...ownPrograms].filter((path) => !isLauncher(path))),
+      ...withoutCaller,
+      ...[...programs].filter((path) => isMatched(path) || !isRestrictable(path)),
+    ],
+    calls.filter(({ commands }) => commands === undefined),
+  );
+  const restricted = new Set([...programs].filter((path) => !open.has(path)));
+  const needed = new Set([...calls.map(({ path }) => path), ...neverCalled]);
+  const leftOut = listed.filter((path) => wasCalled.has(path) && !needed.has(path) && !restricted.has(path));
+
+  const textsOf = ({ caller, path, commands = [] }: Call) =>
+    open.has(caller) && restricted.has(path) ? commands : [];
+  const texts = uniqueCommands(calls.flatMap(textsOf).map((command) => ({ command, startedBy: 'Anyone' })));
+  const ofHandlers = handlers.commands.map(toHandlerEntry);
+  const allowedCommands = uniqueCommands([...(rules.allowedCommands ?? []), ...ofHandlers, ...texts]);
+  const allowed = listed.filter((path) => needed.has(path) && open.has(path));
+  const keptInScripts = entriesOf(rules, 'allowedInScripts').filter(
+    (entry) => isPattern(entry) || !(open.has(entry) || leftOut.includes(entry)),
+  );
+  const allowedInScripts = [...new Set([...keptInScripts, ...restricted])];
+  const { allowedInScripts: _previous, ...others } = rules;
+  const executables: ExecutableRules = {
+    ...others,
+    allowed,
+    ...(allowedInScripts.length > 0 && { allowedInScripts }),
+    ...(allowedCommands.length > 0 && { allowedCommands }),
+    unlistedCommands: 'Deny',
+    // Otherwise a program could rename its file to a restricted path.
+    drift: 'Deny',
+    // `drift` would deny libraries too, of which learning knows nothing.
+    ...(!isEnabled(rules, 'libraries') && { libraries: 'Allow' }),
+  };
+
+  const named = programsOf(declared);
+  const findings: ConditionFinding[] = [
+    ...(isApplicationKnown ? [] : [{ kind: 'noApplication' } as const]),
+    ...[...open.values()].flatMap((call) => (call && isShell(call.path) ? [toOpenShell(call)] : [])),
+    ...texts
+      .filter(({ command }) => readsInput(command))
+      .map(({ command }) => ({ kind: 'inputShell', command }) as const),
+    ...ofHandlers
+      .filter(({ moreArguments }) => moreArguments === true)
+      .map(({ command }) => ({ kind: 'longCommand', command }) as const),
+    ...(
+      [
+        ['keepsRunning', [...running].filter((path) => restricted.has(path) && isShell(path))],
+        ['leftOut', leftOut],
+        ['unattributed', [...programs].filter((path) => !ownPrograms.has(path) && !named.has(path))],
+        ['unknownCaller', withoutCaller],
+        ['writable', [...allowed, ...restricted].filter(isWorldWritable)],
+      ] as const
+    ).flatMap(([kind, paths]) => (paths.length > 0 ? [{ kind, paths }] : [])),
+  ];
+
+  const commandsOf = (call: Call) =>
+    call.caller === RUNTIME ? commandsStarting(call.path, handlers, listed) : textsOf(call);
+  const tree = createProgramTree({ calls, running, application, restricted, commandsOf });
+  return { tree, executables, findings };
+}
+
+/** Agents are not trusted: a caller or text that no policy can hold counts as unknown. */
+function toCall(path: ExecutablePath, observed: ObservedCaller): Call {
+  const { commands = [], ...call } = observed;
+  const { caller } = call;
+  if (caller !== FIRST_PROGRAM && caller !== RUNTIME && !isRestrictable(caller))
+    return { path, caller: UNKNOWN_CALLER };
+  const isValid = commands.length > 0 && commands.every((command) => isListable({ command }));
+  return { ...call, path, ...(caller === RUNTIME && { outside: true }), ...(isValid && { commands }) };
+}
+
+function callKey({ path, caller, outside = false }: Call): string {
+  return JSON.stringify([path, caller, outside]);
+}
+
+function isListable(entry: AllowedCommand): boolean {
+  return parseWith(allowedCommand, entry).ok;
+}
+
+/** A command that the kernel cannot compare as a whole is listed by its first arguments. */
+function toHandlerEntry(command: readonly string[]): AllowedCommand {
+  const prefixes = Array.from({ length: MAX_PREFIX_ARGUMENTS }, (_, dropped) => ({
+    command: command.slice(0, MAX_PREFIX_ARGUMENTS - dropped),
+    moreArguments: true,
+  }));
+  return [{ command }, ...prefixes].find(isListable) ?? { command };
+}
+
+function commandsStarting(path: ExecutablePath, handlers: Handlers, listed: readonly ExecutablePath[]) {
+  const commands = handlers.commands.filter((command) =>
+    declaredCalls({ ...handlers, commands: [command.slice(0, 1)] }, listed).some(
+      (call) => call.path === path,
+    ),
+  );
+  return uniqueCommands(commands.map((command) => ({ command }))).map(({ command }) => command);
+}
+
+function toOpenShell({ path, caller, outside, textVaries }: Call): ConditionFinding {
+  const finding = { kind: 'openShell', path, neededBy: caller } as const;
+  if (isLauncher(caller)) return { ...finding, cause: 'launcher' };
+  if (outside === true) return { ...finding, cause: 'outside' };
+  return { ...finding, cause: textVaries === true ? 'varies' : 'notRecorded' };
+}
