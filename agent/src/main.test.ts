@@ -2,6 +2,8 @@ import { spawn } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { formatProposal } from '@runtime-enforcer/api/resources/policy-document';
+import { CHAINS, learnChain, podSpecOf } from '@runtime-enforcer/api/testing/learned-chains';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 const MAIN = join(import.meta.dirname, 'main.ts');
@@ -140,6 +142,23 @@ describe('agent promote', () => {
     );
     expect(written.stdout).toBe(`shop/deploy-web written to ${output} in mode protect\n`);
     expect(await readFile(output, 'utf8')).toContain('mode: protect');
+  });
+
+  it('writes conditions with --restrict, and takes the probes from --workload', async () => {
+    const [file, workload] = [join(directory, 'valkey.yaml'), join(directory, 'workload.json')];
+    await writeFile(file, formatProposal(learnChain(CHAINS.valkey)));
+    await writeFile(workload, JSON.stringify({ spec: { template: { spec: podSpecOf(CHAINS.valkey) } } }));
+    const restrict = ['promote', file, '--mode', 'protect', '--restrict'];
+    const [given, missing, wrong] = await Promise.all([
+      agent([...restrict, '--workload', workload]),
+      agent(restrict),
+      agent([...restrict, '--workload', file]),
+    ]);
+    expect(given.stdout).toMatch(/allowedInScripts:[^]*\/bin\/dash[^]*valkey-cli ping[^]*drift: Deny/);
+    expect(given.stderr).toMatch(/^Closing \/bin\/dash, /);
+    expect(missing.stderr).toContain('agent promote needs --workload');
+    expect(wrong.stderr).toContain('has 0 pods or workloads with containers; expected one');
+    expect([given.code, missing.code, wrong.code]).toEqual([0, 1, 1]);
   });
 
   it.each<[string, string, RegExp]>([

@@ -20,7 +20,7 @@ async function run(command: Command): Promise<number> {
       return print(`${PRODUCT_VERSION}\n`);
     case 'promote': {
       const { promoteFile } = await import('./commands/promote.ts');
-      return print(await promoteFile(command.file, command.mode, command.output));
+      return print(await promoteFile(command, (line) => process.stderr.write(`${line}\n`)));
     }
     case 'run': {
       const { runAgent } = await import('./commands/run.ts');

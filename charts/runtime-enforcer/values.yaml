@@ -184,6 +184,7 @@ debugger:
 
 learning:
   enabled: true
+  commands: false
   namespaceSelector:
     matchExpressions:
       - key: kubernetes.io/metadata.name

@@ -28,6 +28,7 @@ const COUNTERS = {
   learned_workloads_refused: 'observed containers whose workload can have no proposal',
   learned_containers_lost: 'containers not learned because their pod was deleted before the lookup',
   learned_paths_lost: 'executables not learned because of a deleted pod or workload, or a full queue',
+  learned_callers_lost: 'learned executables whose callers have no usable path or exceed a limit',
   learning_lookup_failures: 'failed API requests of the learner',
   observations_refused: 'observations dropped because of the limit per node',
   proposal_writes: 'proposals written with new paths',

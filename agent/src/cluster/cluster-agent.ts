@@ -101,6 +101,7 @@ export function createClusterAgent(parts: {
           nodeName,
           selector: cluster.learningSelector,
           customWorkloads: cluster.customWorkloads,
+          learnCommands: options.learnCommands,
           observations,
           log,
           counters,

@@ -1,8 +1,9 @@
 import { UsageError } from '@runtime-enforcer/api/base/errors';
-import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
 import { formatFlags, parseFlags } from '@runtime-enforcer/flags/command-line';
 import { CLUSTER_FLAGS } from '../options/cluster-options.ts';
 import { NODE_FLAGS, readRunOptions, type RunOptions, STANDALONE_FLAGS } from '../options/run-options.ts';
+import type { PromoteOptions } from './promote.ts';
 
 const OVERRIDES = ['monitor', 'off', 'clear'] as const;
 const STATE_FLAG = { 'state-dir': NODE_FLAGS['state-dir'] };
@@ -21,6 +22,11 @@ export const COMMANDS = {
     flags: {
       mode: { value: POLICY_MODES.join('|'), help: 'mode of the policies' },
       output: { value: 'FILE', help: 'output file; - is standard output', default: '-' },
+      restrict: { help: 'keep the programs of start-up, probes and hooks from the application' },
+      workload: {
+        value: 'FILE',
+        help: 'manifest of the pod or workload, for the probes and hooks of --restrict',
+      },
     },
   },
   override: {
@@ -43,7 +49,7 @@ export type Command =
   | { readonly name: 'run'; readonly options: RunOptions }
   | { readonly name: 'check'; readonly nriSocketPath: string }
   | { readonly name: 'status'; readonly stateDirectory: string; readonly format: 'text' | 'json' }
-  | { readonly name: 'promote'; readonly file: string; readonly mode: PolicyMode; readonly output: string }
+  | ({ readonly name: 'promote' } & PromoteOptions)
   | { readonly name: 'override'; readonly mode: (typeof OVERRIDES)[number] }
   | { readonly name: 'release' | 'resume'; readonly stateDirectory: string };
 
@@ -68,7 +74,12 @@ export function readCommand(args: readonly string[], environment: NodeJS.Process
     case 'promote': {
       const [file] = flags.operands;
       if (file === undefined) throw new UsageError('promote needs a proposal file: agent promote FILE');
-      return { name, file, mode: flags.choice('mode', POLICY_MODES), output: flags.text('output') };
+      const workloadFile = flags.given('workload');
+      const restrict = flags.given('restrict') === undefined ? undefined : { workloadFile };
+      if (workloadFile !== undefined && restrict === undefined)
+        throw new UsageError('--workload needs --restrict');
+      const mode = flags.choice('mode', POLICY_MODES);
+      return { name, file, mode, output: flags.text('output'), ...(restrict && { restrict }) };
     }
     case 'override':
       return { name, mode: flags.choice('mode', OVERRIDES) };

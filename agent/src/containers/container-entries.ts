@@ -22,12 +22,13 @@ export interface Entry extends Binding {
 
 /** Writes the bindings of containers to the kernel. All changes are synchronous. */
 export function createContainerEntries(
-  parts: Pick<LocatorParts, 'learning' | 'log' | 'countFailure'> & {
+  parts: Pick<LocatorParts, 'learning' | 'learnCommands' | 'log' | 'countFailure'> & {
     readonly slots: ContainerSlots;
     readonly table: PolicyTable;
   },
 ) {
   const { slots, table, learning, log, countFailure } = parts;
+  const learned = { learn: true, ...(parts.learnCommands === true && { learnCommands: true }) };
   const entries = new Map<string, Entry>();
   const bySlot = new Map<string, BoundContainer>();
   const ended: string[] = [];
@@ -43,9 +44,14 @@ export function createContainerEntries(
         ? { policyId, canary: isCanary(labels), byDefault: role === 'default' }
         : { policyId, allPods: role },
     );
-    if (first === undefined) return state === 'learning' ? { ...place, policyId: 0, learn: true } : undefined;
+    if (first === undefined) return state === 'learning' ? { ...place, policyId: 0, ...learned } : undefined;
     // A pod without the label is still learned, so that a stricter policy can follow.
-    return { ...place, ...first, further, learn: learning && !labels.has(POLICY_LABEL) };
+    return {
+      ...place,
+      ...first,
+      further,
+      ...(learning && !labels.has(POLICY_LABEL) ? learned : { learn: false }),
+    };
   };
 
   /** Records a container in an existing slot, and takes over the references to its rules. */

@@ -22,6 +22,8 @@ export interface LocatorParts {
   readonly settings: Pick<NodeSettings, 'coverLevels'>;
   /** Whether containers whose pod names no policy are learned. */
   readonly learning: boolean;
+  /** The kernel adds the arguments of `PROGRAM -c TEXT` to the learning records. */
+  readonly learnCommands?: boolean | undefined;
   /** Runtime Enforcer's own pods and the agent's container are never bound. */
   readonly own: AgentPodIdentity;
   readonly log: Logger;

@@ -100,6 +100,7 @@ it(`${ROUNDS * AT_A_TIME} containers that come and go leave nothing behind`, asy
     counters,
     now: () => nowMs,
     isPromoted: () => false,
+    readRunning: async (container) => (await binder.running(container)).programs,
   });
   const reading = createPeriodicReading({
     containers: () => binder.containers(),

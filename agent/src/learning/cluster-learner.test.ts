@@ -72,6 +72,7 @@ async function start(more: { freshMs?: number; writesPerSecond?: number } = {}):
     },
     containers: () => present,
     readRunning: (container) => Promise.resolve(programs.get(container.containerId) ?? []),
+    samplerTimings: { delaysMs: [0], confirmMs: 0 },
     timings: { ...FAST, writer: { ...FAST.writer, ...more } },
   });
   await learner.start();
@@ -195,6 +196,19 @@ describe('learning into proposals', () => {
     expect([allowed().length, learner.state().observations]).toEqual([100, 105]);
   });
 
+  it('reports what keeps running with the first program, and does not count it as an exec', async () => {
+    putDeployment(cluster, { pods: ['web-1'] });
+    await start();
+    const one = container('web-1', { pid: process.pid });
+    const path = Buffer.from('/bin/server');
+    programs.set(one.containerId, [{ pid: process.pid, path, kind: 'file', otherMountNamespace: false }]);
+    learner.events([learned(one, '/entry.sh', { caller: 'FirstProgram' })]);
+    const { value } = await until('the processes', () =>
+      observations.entries().find((each) => each.value.processes),
+    );
+    expect(value).toMatchObject({ count: 1, processes: [{ executablePath: '/bin/server' }] });
+  });
+
   it('reports cumulative observations with pods, origin and node', async () => {
     putDeployment(cluster, { pods: ['web-1', 'web-2'] });
     const probe = { name: 'main', livenessProbe: { exec: { command: ['cat', '/tmp/x'] } } };
@@ -202,7 +216,10 @@ describe('learning into proposals', () => {
     cluster.put('/api/v1/namespaces/shop/pods/web-1', { ...pod, spec: { containers: [probe] } });
     await start();
     const [one, two] = [container('web-1'), container('web-2')];
-    learner.events([learned(one, '/bin/server'), learned(two, '/bin/server', { timeMs: 500 })]);
+    learner.events([
+      learned(one, '/bin/server', { caller: '/bin/tini' }),
+      learned(two, '/bin/server', { timeMs: 500, caller: '/bin/dash' }),
+    ]);
     learner.events([
       learned(one, '/usr/bin/cat', { origin: 'exec' }),
       learned(one, '/usr/bin/id', { origin: 'exec' }),
@@ -227,9 +244,11 @@ describe('learning into proposals', () => {
       firstSeen: '1970-01-01T00:00:00.500Z',
       lastSeen: '1970-01-01T00:01:00.000Z',
       origins: ['entrypoint'],
+      callers: [{ caller: '/bin/dash' }, { caller: '/bin/tini' }],
       pods: ['web-1', 'web-2'],
       nodes: ['node-1'],
     });
+    expect(reporting.counters.value('learned_callers_lost')).toBe(2);
     expect(newest.get('/usr/bin/cat')?.origins).toEqual(['probe']);
     expect(newest.get('/usr/bin/id')?.origins).toEqual(['exec']);
     expect(observations.entries().every(({ ended }) => ended)).toBe(true);

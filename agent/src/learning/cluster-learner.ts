@@ -11,10 +11,8 @@ import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
-import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { type BoundContainer, isLearned } from '../base/bound-container.ts';
 import { resolveCommands } from '../containers/container-files.ts';
-import type { RunningProgram } from '../containers/running-programs.ts';
 import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 import { nextTurn } from '../base/event-loop.ts';
 import { createContainerTracks, type PendingExecs, type Track } from './container-tracks.ts';
@@ -47,8 +45,6 @@ interface ClusterLearnerOptions extends LearnerOptions {
   readonly isPromoted: (namespace: string, proposalName: string) => boolean;
   readonly observations: CumulativeLog<NodeObservation>;
   readonly containers: () => Iterable<BoundContainer>;
-  readonly readRunning: (container: BoundContainer) => Promise<readonly RunningProgram[]>;
-  readonly log: Logger;
   readonly timings?: {
     readonly writer?: Partial<WriterTimings>;
     readonly watches?: Partial<ReflectorTimings>;
@@ -64,7 +60,11 @@ type Target = Extract<PodIdentity, { kind: 'workload' }> & { readonly name: stri
 export function createClusterLearner(options: ClusterLearnerOptions): ClusterLearner {
   const { client, nodeName, selector, isPromoted, containers, readRunning, log, counters } = options;
   const tracks = createContainerTracks({ counters });
-  const recorder = createObservationRecorder({ log: options.observations, nodeName });
+  const recorder = createObservationRecorder({
+    log: options.observations,
+    nodeName,
+    onCallersLost: () => counters.add('learned_callers_lost'),
+  });
   const rejections = createRejectionLog(log);
   /** Paths to reconcile. A new path does not cause a pass over all pending paths of its container. */
   const dirty = new Map<Track, Set<ExecutablePath> | 'all'>();
@@ -180,9 +180,10 @@ export function createClusterLearner(options: ClusterLearnerOptions): ClusterLea
     const { containerName, podName, namespace } = track;
     const learned = { containerName, executablePath: path };
     const isHostFile = execs.foreignRoot === true;
-    const offer = isHostFile
-      ? writer.stateOf(namespace, target.name)
-      : writer.offer(target.name, target.workload, learned);
+    const offer =
+      isHostFile || execs.count === 0
+        ? writer.stateOf(namespace, target.name)
+        : writer.offer(target.name, target.workload, learned);
     if (offer === 'pending') return;
     tracks.drop(track, path);
     if (offer === 'refused') counters.add('learned_paths_refused');

@@ -1,6 +1,6 @@
 import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { mergeTraits } from '@runtime-enforcer/api/learning/learned-paths';
+import { mergeTraits, type ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
 import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { AgentCounters } from '../base/metrics.ts';
@@ -11,7 +11,7 @@ import { podKey } from './workload-identity.ts';
 const MAX_TRACKS = 8_192;
 /** Pending paths of one container. */
 const MAX_PENDING = 4 * MAX_LEARNED_PATHS;
-/** Total length of pending paths, which accumulate while the API server is unavailable. */
+/** Total length of pending paths and their callers, which accumulate while the API server is unavailable. */
 const MAX_CHARACTERS = 16 * 1024 * 1024;
 
 /** The pending execs of one path. */
@@ -65,8 +65,10 @@ export function createContainerTracks({ counters }: { readonly counters: AgentCo
   let pending = 0;
 
   const drop = (track: Track, path: ExecutablePath): void => {
-    if (!track.pending.delete(path)) return;
-    characters -= path.length;
+    const execs = track.pending.get(path);
+    if (execs === undefined) return;
+    track.pending.delete(path);
+    characters -= sizeOf(path, execs);
     pending--;
   };
   const clear = (track: Track): void => {
@@ -109,16 +111,19 @@ export function createContainerTracks({ counters }: { readonly counters: AgentCo
     add(track, path, { origin, count, firstMs, lastMs, ...traits }) {
       if (track.rejected) return false;
       const known = track.pending.get(path);
-      if (known === undefined) {
-        if (track.pending.size >= MAX_PENDING || characters + path.length > MAX_CHARACTERS) {
-          counters.add('learned_paths_lost');
-          return false;
-        }
-        characters += path.length;
-        pending++;
+      const merged = mergeTraits(known ?? {}, traits);
+      const growth = sizeOf(path, merged) - (known === undefined ? 0 : sizeOf(path, known));
+      if (
+        (known === undefined && track.pending.size >= MAX_PENDING) ||
+        characters + growth > MAX_CHARACTERS
+      ) {
+        counters.add('learned_paths_lost');
+        return false;
       }
+      characters += growth;
+      if (known === undefined) pending++;
       track.pending.set(path, {
-        ...mergeTraits(known ?? {}, traits),
+        ...merged,
         origins: known === undefined ? [origin] : new Set([...known.origins, origin]),
         count: (known?.count ?? 0) + count,
         firstMs: Math.min(known?.firstMs ?? firstMs, firstMs),
@@ -162,4 +167,8 @@ export function createContainerTracks({ counters }: { readonly counters: AgentCo
       return pending;
     },
   };
+}
+
+function sizeOf(path: ExecutablePath, { callers }: ExecTraits): number {
+  return path.length + (callers === undefined ? 0 : JSON.stringify(callers).length);
 }

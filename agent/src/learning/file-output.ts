@@ -1,6 +1,8 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
+import { hasUnknownCaller } from '@runtime-enforcer/api/learning/callers';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { executablePathBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -115,6 +117,7 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
     if (listed >= MAX_LEARNED_PATHS) state.full = { untilMs: performance.now() + FULL_CACHE_MS, rules };
     counters.add('proposal_writes');
     counters.add('learned_paths_refused', refused.length);
+    counters.add('learned_callers_lost', Math.max(0, countUnknown(proposal) - countUnknown(current)));
     const paths = added.map(({ containerName, executablePath }) => `${containerName}: ${executablePath}`);
     if (paths.length > 0)
       log.info({ proposal: key, file: file.path, added: paths }, 'proposal has new paths');
@@ -199,4 +202,8 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
       for (const [key, each] of proposals) await write(each).catch((error: unknown) => onFailure(key, error));
     },
   };
+}
+
+function countUnknown({ status }: WorkloadPolicyProposal): number {
+  return status?.observations.filter(({ callers }) => hasUnknownCaller(callers)).length ?? 0;
 }

@@ -10,7 +10,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
-import { createFileLearner, type Learner } from './learner.ts';
+import { createFileLearner, type Learner, type LearnerOptions } from './learner.ts';
 
 let directory: string;
 let reporting: ReturnType<typeof fakeReporting>;
@@ -22,13 +22,15 @@ beforeEach(async () => {
 });
 afterEach(async () => rm(directory, { recursive: true }));
 
-async function started(): Promise<Learner> {
+async function started(more: Partial<LearnerOptions> = {}): Promise<Learner> {
   const learner = createFileLearner({
     directory,
     nodeName: 'node-1',
     ...reporting,
     now: () => 5_000,
+    readRunning: () => Promise.resolve([]),
     isPromoted: (namespace, name) => promoted.has(`${namespace}/${name}`),
+    ...more,
   });
   await learner.start();
   return learner;
@@ -80,7 +82,7 @@ describe('learning', () => {
     const learner = await started();
     const second = pod('web-5d59d67564-9qz7c', { containerId: 'c2', slot: 2, containerName: 'side' });
     learner.events([
-      learned(WEB, '/bin/server', { origin: 'entrypoint' }),
+      learned(WEB, '/bin/server', { origin: 'entrypoint', caller: 'FirstProgram' }),
       learned(second, '/bin/proxy'),
       learned(pod('db-5d59d67564-x2k8p', { containerId: 'c3' }), '/bin/db'),
     ]);
@@ -95,11 +97,55 @@ describe('learning', () => {
       executablePath: '/bin/server',
       count: 1,
       origins: ['entrypoint'],
+      callers: [{ caller: 'FirstProgram' }],
       firstSeen: '1970-01-01T00:00:01.000Z',
       lastSeen: '1970-01-01T00:00:01.000Z',
       pods: ['web-5d59d67564-x2k8p'],
       nodes: ['node-1'],
     });
+  });
+
+  it.each([
+    [false, { caller: '/app' }],
+    [true, { caller: '/app', commands: [['sh', '-c', 'echo é\n']] }],
+  ])('with learnCommands %s, records only the texts that it may', async (learnCommands, expected) => {
+    const learner = await started({ learnCommands });
+    const shell = (caller: string, text: string, origin: ExecEvent['origin'] = 'entrypoint') =>
+      learned(WEB, '/bin/dash', { caller, origin, arguments: ['sh', '-c', text] });
+    learner.events([
+      shell('/app', String.raw`echo é\x0a`),
+      shell('/binary', String.raw`secret\xff`),
+      shell('/psql', 'secret', 'exec'),
+      learned(WEB, '/bin/id'),
+    ]);
+    await learner.stop();
+    expect((await proposal()).status?.observations.flatMap(({ callers }) => callers)).toContainEqual(
+      expected,
+    );
+    expect(await readFile(join(directory, FILE), 'utf8')).not.toContain('secret');
+    expect(reporting.counters.value('learned_callers_lost')).toBe(1);
+  });
+
+  it('records what keeps running, without counting it or listing a removed path again', async () => {
+    const read = Promise.withResolvers<undefined>();
+    const path = Buffer.from('/bin/server');
+    const learner = await started({
+      samplerTimings: { delaysMs: [0], confirmMs: 0 },
+      readRunning: () =>
+        read.promise.then(() => [{ pid: process.pid, path, kind: 'file', otherMountNamespace: false }]),
+    });
+    learner.events([learned({ ...WEB, pid: process.pid }, '/entry.sh', { caller: 'FirstProgram' })]);
+    await expect.poll(() => reporting.counters.value('proposal_writes')).toBe(1);
+    const file = join(directory, FILE);
+    await writeFile(file, (await readFile(file, 'utf8')).replace('- /entry.sh', '- /bin/other'));
+    read.resolve(undefined);
+    await expect.poll(() => reporting.counters.value('proposal_writes')).toBe(2);
+    await learner.stop();
+    const stored = await proposal();
+    expect(allowed(stored)).toEqual(['/bin/other']);
+    expect(stored.status?.observations).toMatchObject([
+      { count: 1, processes: [{ executablePath: '/bin/server' }] },
+    ]);
   });
 
   it('writes a new path before shutdown', async () => {

@@ -1,17 +1,27 @@
-import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
-import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isUtf8 } from 'node:buffer';
+import { toObservedCaller, type ReportedCall } from '@runtime-enforcer/api/learning/callers';
+import { FIRST_PROGRAM, type ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
+import {
+  executablePathBytes,
+  executablePathFromBytes,
+  type ExecutablePath,
+} from '@runtime-enforcer/api/paths/executable-path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { mergeTraits, type ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import { createFileOutput, type FileOutputOptions } from './file-output.ts';
 import type { LearningOutput, Execs } from './learning-output.ts';
+import { createProcessSampler, readOwnProcesses, type SamplerTimings } from './process-sampler.ts';
 
 /** Kernel counters that are followed over all containers, and the total length of their paths. */
 const MAX_FOLLOWED = 50_000;
 const MAX_FOLLOWED_CHARACTERS = 8 * 1024 * 1024;
+/** Each text of a shell has a counter of its own, so an application can make any number of them. */
+const MAX_FOLLOWED_TEXTS = 64;
 
 /** Keeps the observation of a host file apart from that of a container's file with the same path. */
 const HOST_ROOT = Buffer.from('/proc/1/root');
@@ -32,6 +42,11 @@ export interface Learner {
 
 export interface LearnerOptions {
   readonly counters: AgentCounters;
+  readonly log: Logger;
+  readonly readRunning: (container: BoundContainer) => Promise<readonly RunningProgram[]>;
+  /** Record the texts with which applications start a shell. */
+  readonly learnCommands?: boolean | undefined;
+  readonly samplerTimings?: SamplerTimings;
   /** Unix epoch, in milliseconds. */
   readonly now?: () => number;
 }
@@ -51,14 +66,23 @@ export function createFileLearner(options: LearnerOptions & FileOutputOptions): 
 
 export function createLearnerWithOutput(
   output: LearningOutput,
-  { counters, now = Date.now }: LearnerOptions,
+  { counters, log, readRunning, learnCommands = false, samplerTimings, now = Date.now }: LearnerOptions,
 ): Learner & { followedCount(): number } {
   const followed = new Map<RecordKey, Followed>();
   let characters = 0;
+  /** Records with arguments, by container id. */
+  const texts = new Map<string, number>();
+  const sampler = createProcessSampler({
+    read: async (container) => await readOwnProcesses(container.pid, await readRunning(container)),
+    onFailure: (err) => log.warn({ err }, 'reading the processes of a container failed; will retry'),
+    now,
+    timings: samplerTimings,
+  });
 
   const add = (
     container: BoundContainer,
     exec: ExecTraits & { readonly path: Uint8Array; readonly origin: ExecOrigin; readonly timeMs: number },
+    call?: Pick<ReportedCall, 'caller' | 'command'>,
   ): Followed | undefined => {
     if (container.labels.has(POLICY_LABEL)) return undefined;
     const { origin, timeMs, foreignRoot = false } = exec;
@@ -67,8 +91,9 @@ export function createLearnerWithOutput(
       counters.add('learned_paths_refused');
       return undefined;
     }
+    const callers = call && !foreignRoot ? [toObservedCaller({ ...call, path: path.value, origin })] : [];
     const first = {
-      ...mergeTraits(exec, { images: [container.image] }),
+      ...mergeTraits(exec, { images: [container.image], callers }),
       origin,
       count: 1,
       firstMs: timeMs,
@@ -90,19 +115,40 @@ export function createLearnerWithOutput(
     }
   };
 
+  const addEvent = (container: BoundContainer, event: ExecEvent): void => {
+    const { containerId, boundAtStart } = container;
+    const { key, timeMs, origin, path, pid, caller, foreignRoot = false } = event;
+    const firstProcess = boundAtStart === true && pid === container.pid;
+    // A previous agent may have asked the kernel for texts.
+    const command = learnCommands ? toCommand(event) : undefined;
+    const entry = add(container, { path, origin, timeMs, foreignRoot, firstProcess }, { caller, command });
+    if (entry === undefined) return;
+    if (event.arguments !== undefined) {
+      const count = texts.get(containerId) ?? 0;
+      if (count >= MAX_FOLLOWED_TEXTS) return;
+      texts.set(containerId, count + 1);
+    }
+    follow(key, entry);
+    if (caller === FIRST_PROGRAM) {
+      sampler.watch(container, (processes) =>
+        output.add(container, entry.path, { ...entry.first, count: 0, processes }, 'new'),
+      );
+    } else if (origin !== 'exec') sampler.touch(containerId);
+  };
+
   return {
-    start: async () => await output.start(),
+    async start() {
+      sampler.start();
+      await output.start();
+    },
     events(events) {
-      for (const { container, reason, key, timeMs, origin, path, pid, foreignRoot = false } of events) {
+      for (const event of events) {
+        const { container, reason, foreignRoot = false } = event;
         counters.add('events_learned');
         if (container === undefined) counters.add('events_without_container');
         else if (reason !== undefined && reason !== 'Unlisted' && !foreignRoot)
           counters.add('learned_paths_refused');
-        else {
-          const firstProcess = container.boundAtStart === true && pid === container.pid;
-          const entry = add(container, { path, origin, timeMs, foreignRoot, firstProcess });
-          if (entry !== undefined) follow(key, entry);
-        }
+        else addEvent(container, event);
       }
     },
     running(container, programs) {
@@ -130,9 +176,20 @@ export function createLearnerWithOutput(
         followed.delete(key);
         characters -= path.length;
       }
+      for (const containerId of texts.keys()) if (!presentIds.has(containerId)) texts.delete(containerId);
+      sampler.retain(presentIds);
       output.retain(presentIds);
     },
     followedCount: () => followed.size,
-    stop: () => output.stop(),
+    async stop() {
+      await sampler.stop();
+      await output.stop();
+    },
   };
+}
+
+function toCommand({ arguments: escaped, argumentsTruncated }: ExecEvent): ReportedCall['command'] {
+  const vector = escaped?.map((each) => executablePathBytes(each as ExecutablePath));
+  if (argumentsTruncated === true || vector?.every((each) => isUtf8(each)) === false) return 'unreadable';
+  return vector?.map((each) => Buffer.from(each).toString());
 }

@@ -7,6 +7,7 @@ import type { BoundContainer } from '../base/bound-container.ts';
 /** Execs of one path in one container. */
 export interface Execs extends ExecTraits {
   readonly origin: ExecOrigin;
+  /** 0: only adds traits to the path's observation, if it has one. */
   readonly count: number;
   /** Unix epoch, in milliseconds. */
   readonly firstMs: number;

@@ -1,3 +1,5 @@
+import { isDeepStrictEqual } from 'node:util';
+import { hasUnknownCaller } from '@runtime-enforcer/api/learning/callers';
 import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
 import {
   type LearnedPath,
@@ -10,7 +12,7 @@ import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 
 /** Different executables of all workloads of a node. */
 const MAX_ENTRIES = 20_000;
-/** Interval at which changed counts are reported. New paths are reported immediately. */
+/** Interval at which changed counts are reported. New paths, callers and processes are reported immediately. */
 const REPEATS_MS = 30_000;
 
 /** New execs of one path. */
@@ -47,8 +49,10 @@ export function createObservationRecorder(options: {
   readonly log: CumulativeLog<NodeObservation>;
   readonly nodeName: string;
   readonly maxEntries?: number;
+  /** Called when the callers of a path become unknown. */
+  readonly onCallersLost?: () => void;
 }): ObservationRecorder {
-  const { log, nodeName, maxEntries = MAX_ENTRIES } = options;
+  const { log, nodeName, onCallersLost, maxEntries = MAX_ENTRIES } = options;
   /** By proposal, then by path. */
   const byProposal = new Map<string, Map<string, { readonly key: string; value: NodeObservation }>>();
   const changed = new Set<{ readonly key: string; value: NodeObservation }>();
@@ -87,11 +91,17 @@ export function createObservationRecorder(options: {
         byProposal.get(proposalKey) ?? new Map<string, { readonly key: string; value: NodeObservation }>();
       const known = byPath.get(pathId);
       if (known !== undefined) {
+        const { callers, processes } = known.value;
         known.value = { ...fresh, ...mergeObservation(known.value, fresh) };
-        changed.add(known);
+        if (hasUnknownCaller(known.value.callers) && !hasUnknownCaller(callers)) onCallersLost?.();
+        if (isDeepStrictEqual([callers, processes], [known.value.callers, known.value.processes])) {
+          changed.add(known);
+        } else log.put(known.key, known.value);
         return true;
       }
+      if (count === 0) return true;
       if (size >= maxEntries) return false;
+      if (hasUnknownCaller(fresh.callers)) onCallersLost?.();
       const entry = {
         key: JSON.stringify([proposalKey, containerName, executablePath, ++lastEntryId]),
         value: fresh,

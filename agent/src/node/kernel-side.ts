@@ -117,6 +117,7 @@ async function open(
       boundBefore,
       probe,
       learning: options.learnDirectory !== undefined || options.cluster?.learningSelector !== undefined,
+      learnCommands: options.learnCommands,
       own: readAgentPod(process.env),
       log,
       countFailure,

@@ -33,6 +33,7 @@ export const STANDALONE_FLAGS = {
 export const NODE_FLAGS = {
   'nri-socket-path': { value: 'PATH', help: 'NRI socket of the runtime', default: '/var/run/nri/nri.sock' },
   'nri-plugin-index': { value: 'NN', help: 'position in the order of NRI plugins', default: '00' },
+  'learn-commands': { help: 'record the texts with which applications start a shell; they can hold secrets' },
   'on-exit': { value: EXIT_ACTIONS.join('|'), help: 'enforcement after a graceful stop', default: 'keep' },
   capacity: { value: 'PATHS', help: 'paths of common length that the BPF maps hold (default: 65536)' },
   attachment: { value: ATTACHMENTS.join('|'), help: 'BPF hook; auto selects the strongest', default: 'auto' },
@@ -51,6 +52,7 @@ export interface RunOptions {
   readonly policyDirectory?: string;
   readonly dataDirectory?: string;
   readonly learnDirectory?: string;
+  readonly learnCommands?: true;
   readonly violationsFile?: string;
   readonly nriSocketPath: string;
   readonly nriPluginIndex: string;
@@ -86,6 +88,7 @@ export function readRunOptions(args: readonly string[], environment: NodeJS.Proc
       dataDirectory: flags.given('data-dir') ?? flags.given('state-dir') ?? DATA_DIRECTORY,
     }),
     ...(learnDirectory && { learnDirectory }),
+    ...(flags.given('learn-commands') && { learnCommands: true }),
     ...(violationsFile && { violationsFile }),
     ...(flags.given('capacity') && {
       capacity: flags.parse('capacity', (text) => parseInteger(text, MIN_CAPACITY, MAX_CAPACITY)),

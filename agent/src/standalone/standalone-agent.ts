@@ -69,7 +69,15 @@ export function createStandaloneAgent(parts: {
   const learner =
     options.learnDirectory === undefined
       ? undefined
-      : createFileLearner({ directory: options.learnDirectory, nodeName, isPromoted, log, counters });
+      : createFileLearner({
+          directory: options.learnDirectory,
+          nodeName,
+          isPromoted,
+          log,
+          counters,
+          learnCommands: options.learnCommands,
+          readRunning: async (container) => (await kernel.binder.running(container)).programs,
+        });
 
   const node = createNodeAgent({
     options,

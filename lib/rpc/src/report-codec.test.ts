@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
-import { executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
+import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { VIOLATION_REASONS } from '@runtime-enforcer/api/resources/violation';
 import { createMessageCodec } from './message-codec.ts';
 import { encodedBytesAtMost } from './page-size.ts';
@@ -181,6 +181,32 @@ describe('reportCodec', () => {
     expect(violations).toMatchObject({ rejected: 1, rejections: [expect.stringMatching(reason)] });
     expect(violations?.entries.map(({ sequence }) => sequence)).toEqual([2]);
     expect(violations?.cursor).toEqual(cursor);
+  });
+
+  it('round-trips the callers and processes of an observation, and rejects invalid ones', () => {
+    const { lastObservedTimestamp: seen } = example;
+    const value = {
+      namespace: 'shop',
+      proposal: 'deploy-web',
+      containerName: 'app',
+      executablePath: '/bin/dash' as ExecutablePath,
+      count: 1,
+      firstSeen: '2026-01-31T12:00:00.000Z',
+      lastSeen: '2026-01-31T12:00:00.000Z',
+      origins: [],
+      pods: [],
+      nodes: [],
+      callers: [{ caller: '/app', commands: [['sh', '-c', 'echo "é"']] }],
+      processes: [{ executablePath: '/app', time: seen }],
+    };
+    const entries = [value, { ...value, callers: [{ caller: 'x'.repeat(40_000) }] }].map((each, index) => ({
+      sequence: index + 1,
+      value: each,
+      previousCount: 0,
+    }));
+    const sent = { cursor, resync: false, entries, more: false, rejected: 0, rejections: [] };
+    const { observations } = reportCodec.decode(reportCodec.encode({ observations: sent }));
+    expect(observations).toMatchObject({ entries: entries.slice(0, 1), rejected: 1 });
   });
 
   it('rejects an entry whose sequence number is out of range', () => {

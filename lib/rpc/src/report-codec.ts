@@ -45,6 +45,8 @@ type WirePage<Entry> = Omit<WireViolationPage, 'entries'> & { readonly entries: 
 
 /** Longest text in the state of a node. */
 const MAX_NODE_TEXT_CHARACTERS = 1024;
+/** Longest JSON text in an observation. */
+const MAX_JSON_CHARACTERS = 32 * 1024;
 /** Rejected entries of a page whose error is kept. */
 const MAX_REJECTIONS = 5;
 
@@ -356,6 +358,8 @@ function observationToWire(observed: NodeObservation): WireObservation {
     foreignRoot: observed.foreignRoot ?? false,
     hookCommands: (observed.hookCommands ?? []).map(({ command }) => wireText(command)),
     hookPaths: (observed.hookCommands ?? []).map(({ executablePath = '' }) => executablePath),
+    callers: observed.callers ? JSON.stringify(observed.callers) : '',
+    processes: observed.processes ? JSON.stringify(observed.processes) : '',
   };
 }
 
@@ -390,7 +394,19 @@ function observationFromWire(wire: WireObservation): Parsed<NodeObservation> {
       nodes,
       ...(images.length > 0 && { images }),
       ...(firstProcess && { firstProcess }),
+      callers: parseJsonField(wire.callers),
+      processes: parseJsonField(wire.processes),
       ...(foreignRoot && { foreignRoot }),
     },
   });
+}
+
+/** Undefined for an empty field, and null, which no check accepts, for an invalid one. */
+function parseJsonField(json: string): unknown {
+  if (json === '') return undefined;
+  try {
+    return json.length > MAX_JSON_CHARACTERS ? null : JSON.parse(json);
+  } catch {
+    return null;
+  }
 }

@@ -101,6 +101,7 @@ describe('what commit fd2c993 stored', () => {
       log,
       counters,
       isPromoted: () => false,
+      readRunning: () => Promise.resolve([]),
     });
     await learner.start();
     const podName = 'web-5d59d67564-x2k8p';

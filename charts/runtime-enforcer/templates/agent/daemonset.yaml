@@ -12,6 +12,9 @@
 }}
 {{- if and .Values.learning.enabled .Values.learning.namespaceSelector }}
 {{- $args = append $args (printf "--learning-namespace-selector=%s" (toJson .Values.learning.namespaceSelector)) }}
+{{- if .Values.learning.commands }}
+{{- $args = append $args "--learn-commands" }}
+{{- end }}
 {{- end }}
 {{- with .Values.workloadKinds }}
 {{- $args = append $args (printf "--workload-kinds=%s" (toJson .)) }}

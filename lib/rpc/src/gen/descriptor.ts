@@ -612,6 +612,14 @@ export const descriptor = {
                       "type": "string",
                       "id": 15,
                       "protoName": "hook_paths"
+                    },
+                    "callers": {
+                      "type": "string",
+                      "id": 16
+                    },
+                    "processes": {
+                      "type": "string",
+                      "id": 17
                     }
                   }
                 },

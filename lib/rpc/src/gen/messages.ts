@@ -134,6 +134,8 @@ export interface WireObservation {
   readonly foreignRoot: boolean;
   readonly hookCommands: readonly string[];
   readonly hookPaths: readonly string[];
+  readonly callers: string;
+  readonly processes: string;
 }
 
 export interface WireAcknowledgeRequest {
