@@ -46,6 +46,10 @@ export function createPromoteCommand(prefix: '' | 'proposal '): CommandSpec {
     operands: [{ name: 'PROPOSAL', optional: true, repeated: true, completes: 'proposals' }],
     options: [
       MODE,
+      {
+        flags: '--restrict',
+        help: 'keep the programs of start-up, probes and hooks from the application and from kubectl exec',
+      },
       ...AMENDMENTS,
       {
         flags: '--name <name>',
@@ -62,6 +66,7 @@ export function createPromoteCommand(prefix: '' | 'proposal '): CommandSpec {
     examples: [
       [`${prefix}promote deploy-web`, 'Create a policy in monitor mode for Deployment web'],
       [`${prefix}promote deploy-web --mode protect`, 'Create the policy in protect mode'],
+      [`${prefix}promote deploy-web --restrict`, 'Allow the shell only to the entrypoint and the probes'],
       [`${prefix}promote --all -n shop`, 'Promote every proposal in a namespace'],
     ],
     load: async () => (await import('../commands/promote.ts')).promote,

@@ -1,3 +1,4 @@
+import { listSome } from '@runtime-enforcer/api/learning/condition-texts';
 import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns, type ReviewedPattern } from '@runtime-enforcer/api/learning/pattern-review';
@@ -14,8 +15,6 @@ import { formatAge } from '../base/duration.ts';
 import { counted } from '../output/named.ts';
 
 // The findings that `proposal review`, `promote` and `doctor` share. All texts are safe to print.
-
-const SHOWN_PATHS = 3;
 
 export const CONCERN_TEXTS = {
   dangerous: 'dangerous',
@@ -101,11 +100,6 @@ export function risksOf({ broad, writable }: ReviewedPattern): string[] {
   if (broad) return ['allows nearly every program'];
   const places = writable.map((directory) => (directory === '/' ? 'the root file system' : directory));
   return places.length === 0 ? [] : [`matches files that the container can create in ${places.join(', ')}`];
-}
-
-function listSome(paths: readonly string[]): string {
-  const more = paths.length > SHOWN_PATHS ? ` and ${paths.length - SHOWN_PATHS} more` : '';
-  return `${paths.slice(0, SHOWN_PATHS).join(', ')}${more}`;
 }
 
 /** The changes that `--add-draft`, `--hook-commands` and `--patterns` make to a proposal. */

@@ -16,6 +16,8 @@ import {
   proposalWorkload,
   shortName,
 } from '@runtime-enforcer/api/learning/promotion';
+import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
+import { hasConditions } from '@runtime-enforcer/api/resources/rule-settings';
 import { reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -27,6 +29,7 @@ import {
   listObjects,
   notFound,
   POLICIES,
+  policyOf,
   proposalOf,
   PROPOSALS,
   updateObject,
@@ -57,6 +60,7 @@ import {
   suggestionNotes,
 } from '../cluster/proposal-findings.ts';
 import { confirm, type Terminal } from '../base/terminal.ts';
+import { closingNotes, withConditions } from './proposal-conditions.ts';
 import { compareWithDraft, volumeGaps } from './proposal-draft.ts';
 
 const POLL_MS = 500;
@@ -124,8 +128,13 @@ async function promoteOne(
     findObject(connection.client, PROPOSALS, place),
     promotedPolicy(connection, name),
   ]);
+  const isRestricting = options.flag('restrict');
+  const verify = (policy: KubeObject): void => {
+    requireMode(policy, asked);
+    if (isRestricting) requireConditions(policy);
+  };
   if (made !== undefined) {
-    requireMode(made, asked);
+    verify(made);
     terminal.write(`${title} is already promoted to WorkloadPolicy.\n`);
     return;
   }
@@ -134,12 +143,19 @@ async function promoteOne(
   const podSpec = await findPodSpec(connection, proposalOf(current));
   const drafted = await compareWithDraft(terminal, proposalOf(current), podSpec, options);
   const { added, apply } = planAmendments(current, podSpec, options, drafted);
-  const request = (object: KubeObject): KubeObject => labelled(apply(object), mode, options.text('name'));
-  const proposal = proposalOf(request(current));
+  const amend = (object: KubeObject): KubeObject => labelled(apply(object), mode, options.text('name'));
+  // The conditions and the label are one update, so the controller cannot promote the proposal without them.
+  const request = (object: KubeObject): KubeObject =>
+    isRestricting ? withConditions(amend(object), podSpec).object : amend(object);
+  const proposal = proposalOf(amend(current));
+  const conditionNotes = isRestricting
+    ? withConditions(amend(current), podSpec).notes
+    : proposeConditions(proposal, podSpec).flatMap(closingNotes);
   const policy = policyFrom(proposal, mode);
   if (!policy.ok) throw new PluginError(`${title}: ${policy.errors.map(formatFieldError).join('; ')}`);
   for (const each of added) terminal.note(`Adding ${each}.`);
   const hasGaps = reportFindings(terminal, proposal, podSpec, options);
+  for (const line of conditionNotes) terminal.note(line);
   const mustAsk =
     hasGaps && mode === 'protect' && dryRun === 'none' && terminal.interactive && !options.flag('yes');
   if (mustAsk && !(await confirm(terminal, 'Protect mode may deny what learning missed. Promote anyway?')))
@@ -159,7 +175,7 @@ async function promoteOne(
   terminal.write(`Promoted ${title} to WorkloadPolicy in "${mode}" mode.\n`);
   if (waitMs > 0) {
     const before = failureOf(current);
-    requireMode(await waitForPolicy(connection, name, { waitMs, before, note: terminal.note }), asked);
+    verify(await waitForPolicy(connection, name, { waitMs, before, note: terminal.note }));
     terminal.write(`${named('WorkloadPolicy', policy.value.metadata)} has been created.\n`);
   }
   terminal.note(escapeUnprintable(describeNextStep(proposal, policy.value)));
@@ -266,6 +282,16 @@ function requireMode({ metadata, ...policy }: KubeObject, asked: PolicyMode | un
   throw new PluginError(
     `${named('WorkloadPolicy', { namespace, name })} is in ${quote(mode)} mode`,
     `kubectl runtime-enforcer policy ${asked} ${name} -n ${namespace}`,
+  );
+}
+
+/** @throws PluginError if the policy was promoted without `--restrict` */
+function requireConditions(object: KubeObject): void {
+  const { metadata, spec } = policyOf(object);
+  if (spec.rulesByContainer.values().some(({ executables }) => hasConditions(executables))) return;
+  throw new PluginError(
+    `${named('WorkloadPolicy', metadata)} was promoted without conditions`,
+    'to learn them, unbind the workload, delete the policy and restart the workload',
   );
 }
 

@@ -1,5 +1,6 @@
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
+import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
 import { getObject, proposalOf, PROPOSALS, updateObject } from '../cluster/objects.ts';
 import { findPodSpec } from '../cluster/proposal-workload.ts';
@@ -18,6 +19,7 @@ import {
   suggestionNotes,
   CONCERN_TEXTS,
 } from '../cluster/proposal-findings.ts';
+import { treeNotes } from './proposal-conditions.ts';
 import { compareWithDraft, volumeGaps } from './proposal-draft.ts';
 import { findUnused } from './prune.ts';
 
@@ -42,6 +44,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   const containers = learningCoverage(proposal, podSpec);
   const patterns = reviewPatterns(proposal.spec.rulesByContainer, podSpec);
   const risks = ruleWarnings(proposal, patterns);
+  const conditions = proposeConditions(proposal, podSpec);
   const exitCode = warnings + risks.length > 0 ? EXIT_FINDING : EXIT_OK;
   if (isDataFormat(format)) {
     printData(terminal, format, {
@@ -52,6 +55,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
       containers,
       patterns,
       ruleWarnings: risks,
+      conditions,
     });
     return exitCode;
   }
@@ -79,6 +83,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
     { wide: format.kind === 'table' && format.wide, headers: !options.flag('no-headers') },
   );
   terminal.write(table);
+  for (const note of conditions.flatMap(treeNotes)) terminal.note(note);
   if (full) terminal.note('The proposal is full: some executables of the workload were not recorded.');
   for (const note of paths.flatMap(({ executablePath }) => dangerNotes(executablePath))) terminal.note(note);
   for (const note of [...coverageNotes(containers), ...suggestionNotes(patterns)]) terminal.note(note);

@@ -107,7 +107,7 @@ describe('the conditions of real applications', () => {
   });
 
   it('leaves a shell allowed whose text was not recorded', () => {
-    const execs = CHAINS.npm.execs.map(({ command: _, ...exec }) => exec);
+    const execs = CHAINS.npm.execs.map((exec) => ({ ...exec, command: undefined }));
     expect(propose({ ...CHAINS.npm, execs })).toMatchObject({
       denied: [],
       findings: [{ kind: 'openShell', neededBy: '/bin/node', cause: 'notRecorded' }],
@@ -210,7 +210,10 @@ describe('restrictProposal', () => {
 
   it('refuses what an earlier version learned, a container without a start, and probes without a pod spec', () => {
     const { status, ...proposal } = learnChain(CHAINS.valkey);
-    const observations = (status?.observations ?? []).map(({ callers: _, ...each }) => each);
+    const observations = (status?.observations ?? []).map((observation) => {
+      const { callers: _callers, ...others } = observation;
+      return others;
+    });
     const earlier = { ...proposal, status: { conditions: [], mergedFrom: [], observations } };
     const late = learnChain({ ...CHAINS.valkey, execs: CHAINS.valkey.execs.slice(1) });
     expect(problemsOf(earlier, podSpecOf(CHAINS.valkey))).toContain('an earlier version learned /entry.sh');

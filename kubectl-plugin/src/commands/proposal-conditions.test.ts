@@ -1,0 +1,85 @@
+import { PROMOTE_LABEL, PROMOTED_FROM_LABEL, API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { workloadPolicyProposalObject } from '@runtime-enforcer/api/resources/plain-object';
+import { CHAINS, learnChain, podSpecOf, type Chain } from '@runtime-enforcer/api/testing/learned-chains';
+import { describe, expect, it } from 'vitest';
+import { POLICIES, PROPOSALS } from '../cluster/objects.ts';
+import { WORKLOADS } from '../cluster/workloads.ts';
+import { createFakeCluster } from '../testing/fake-cluster.ts';
+
+function clusterWith(chain: Chain) {
+  const cluster = createFakeCluster();
+  cluster.put(PROPOSALS, workloadPolicyProposalObject(learnChain(chain)));
+  for (const resource of WORKLOADS.filter(({ kind }) => kind === 'Deployment'))
+    cluster.put(resource, { metadata: { name: 'web' }, spec: { template: { spec: podSpecOf(chain) } } });
+  return cluster;
+}
+
+describe('the conditions of a proposal', () => {
+  it('are shown as a tree by review', async () => {
+    const { stderr } = await clusterWith(CHAINS.valkey).run('proposal review deploy-web');
+    expect(stderr).toContain(`Programs of container app:
+  start-up
+  ├─ /entry.sh
+  └─ /bin/dash (runs a script)
+     ├─ /bin/id
+     ├─ /bin/find
+     │  └─ /bin/chown
+`);
+    expect(stderr).toContain(`  probes and hooks
+  └─ /bin/dash ["sh","-c","valkey-cli ping | grep PONG"]
+     ├─ /bin/valkey-cli
+     └─ /bin/grep
+  application
+  └─ /bin/valkey-server (keeps running, stays allowed)
+`);
+  });
+
+  it('name the program that needs a shell', async () => {
+    const { stderr } = await clusterWith(CHAINS.web).run('proposal review deploy-web');
+    expect(stderr).toContain(
+      '/bin/dash stays allowed, with all that it starts: /app/server runs it with texts',
+    );
+  });
+
+  it('are only announced without --restrict', async () => {
+    const cluster = clusterWith(CHAINS.valkey);
+    const before = cluster.get(PROPOSALS, 'deploy-web');
+    const { stderr } = await cluster.run('promote deploy-web --no-wait');
+    expect(stderr).toContain('promote --restrict would close /bin/dash, /bin/find, ');
+    expect(cluster.get(PROPOSALS, 'deploy-web')?.['spec']).toEqual(before?.['spec']);
+  });
+
+  it('are written in one update with the label', async () => {
+    const cluster = clusterWith(CHAINS.postgres);
+    let writes = 0;
+    cluster.written = () => {
+      writes++;
+    };
+    const { code, stderr } = await cluster.run('promote deploy-web --restrict --no-wait');
+    expect([code, writes]).toEqual([0, 1]);
+    expect(stderr).toContain(
+      'except for the command {"command":["sh","-c","locale -a"],"startedBy":"Anyone"}',
+    );
+    const executables = { allowed: ['/pg/postgres'], drift: 'Deny', unlistedCommands: 'Deny' };
+    expect(cluster.get(PROPOSALS, 'deploy-web')).toMatchObject({
+      metadata: { labels: { [PROMOTE_LABEL]: 'monitor' } },
+      spec: { rulesByContainer: { app: { executables } } },
+    });
+  });
+
+  it('fail the promotion if they cannot be derived, or come too late', async () => {
+    const cluster = clusterWith({ ...CHAINS.valkey, execs: CHAINS.valkey.execs.slice(1) });
+    const early = await cluster.run('promote deploy-web --restrict');
+    expect(early.stderr).toContain('cannot be restricted: container app: no start was seen');
+    expect(cluster.get(PROPOSALS, 'deploy-web')?.metadata.labels).toBeUndefined();
+    cluster.put(POLICIES, {
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      spec: { mode: 'monitor' },
+      metadata: { name: 'deploy-web', labels: { [PROMOTED_FROM_LABEL]: 'deploy-web' } },
+    });
+    const late = await cluster.run('promote deploy-web --restrict');
+    expect(late.stderr).toContain('was promoted without conditions');
+    expect([early.code, late.code]).toEqual([1, 1]);
+  });
+});

@@ -1,0 +1,74 @@
+import {
+  describeClosed,
+  conditionWarnings,
+  TREE_TITLES,
+} from '@runtime-enforcer/api/learning/condition-texts';
+import type { ProgramNode } from '@runtime-enforcer/api/learning/program-tree';
+import { restrictProposal } from '@runtime-enforcer/api/learning/promotion';
+import type { ContainerConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
+import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { recordOf } from '../base/kube-types.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { proposalOf } from '../cluster/objects.ts';
+import { named } from '../output/named.ts';
+
+/** The lines that show who runs what in a container, and what `--restrict` would make of it. Empty without callers. */
+export function treeNotes(container: ContainerConditions): readonly string[] {
+  const { containerName, tree, executables } = container;
+  const parts = (Object.keys(TREE_TITLES) as (keyof typeof tree)[]).filter((part) => tree[part].length > 0);
+  if (parts.length === 0) return [];
+  const toLines = (nodes: readonly ProgramNode[], indent: string): string[] =>
+    nodes.flatMap((node, index) => {
+      const isLast = index === nodes.length - 1;
+      const marks = [
+        ...(node.interpreter === true ? ['runs a script'] : []),
+        ...(node.keepsRunning === true ? ['keeps running'] : []),
+        ...(executables !== undefined && !node.restricted ? ['stays allowed'] : []),
+      ];
+      const words = [
+        escapeUnprintable(node.executablePath),
+        ...node.commands.map((command) => formatCommand({ command })),
+        ...(marks.length > 0 ? [`(${marks.join(', ')})`] : []),
+      ];
+      return [
+        `${indent}${isLast ? '└─' : '├─'} ${words.join(' ')}`,
+        ...toLines(node.children, `${indent}${isLast ? '   ' : '│  '}`),
+      ];
+    });
+  return [
+    `Programs of container ${containerName}:`,
+    ...parts.flatMap((part) => [`  ${TREE_TITLES[part]}`, ...toLines(tree[part], '  ')]),
+    ...closingNotes(container),
+    ...conditionWarnings(container).map((warning) => `  with --restrict: ${warning}`),
+  ];
+}
+
+export function closingNotes(container: ContainerConditions): readonly string[] {
+  const closed = describeClosed(container);
+  return closed === undefined ? [] : [`promote --restrict would close ${closed}.`];
+}
+
+/**
+ * Writes the proposed conditions into a stored proposal, and returns what to report about them.
+ * @throws PluginError if learning does not know enough
+ */
+export function withConditions(
+  object: KubeObject,
+  podSpec: unknown,
+): { readonly object: KubeObject; readonly notes: readonly string[] } {
+  const proposal = proposalOf(object);
+  const restriction = restrictProposal(proposal, podSpec);
+  if (!restriction.ok) {
+    throw new PluginError(
+      `${named('WorkloadPolicyProposal', proposal.metadata)} cannot be restricted: ${restriction.problems.join('; ')}`,
+      'without --restrict, it is promoted without conditions',
+    );
+  }
+  const rulesByContainer = Object.fromEntries(restriction.proposal.spec.rulesByContainer);
+  return {
+    object: { ...object, spec: { ...recordOf(object['spec']), rulesByContainer } },
+    notes: restriction.notes,
+  };
+}
