@@ -20,7 +20,8 @@ export const run: RunSuite = async (report) => {
     await withAddonFor(AGENT, architecture, printProgress);
   }
   for (const name of ['published', 'from-first', 'from-second']) {
-    await runWholeCluster(name, report, { released: true });
+    // These files have no slow tests to omit. The scope gives the node one CPU, with which it starts on a busy host.
+    await runWholeCluster(name, report, { released: true, scope: 'part' });
   }
   const only = process.env['RUNTIME_ENFORCER_SUITE']?.split(',');
   if (only?.includes('builder') === false) return report.result();
