@@ -63,6 +63,27 @@ describe('diagnose', () => {
     ]);
   });
 
+  it('notes a container that may have been learned on a filled volume', async () => {
+    const owner = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'u' };
+    const proposal = {
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicyProposal',
+      metadata: { name: 'sts-db', namespace: 'shop', ownerReferences: [owner] },
+      spec: { rulesByContainer: { app: {} } },
+    };
+    const containers = [{ name: 'app', volumeMounts: [{ name: 'data', mountPath: '/data' }] }];
+    const workload = {
+      resource: WORKLOADS.find(({ kind }) => kind === owner.kind) ?? expect.fail(),
+      object: { metadata: owner, spec: { selector: {}, template: { spec: { containers } } } },
+    };
+    expect(await findings({ proposals: known([proposal]), workloads: known([workload]) })).toContainEqual(
+      expect.objectContaining({
+        message: expect.stringContaining('container app keeps data in /data;') as string,
+        repair: 'kubectl runtime-enforcer proposal review sts-db -n shop --compare-draft',
+      }),
+    );
+  });
+
   it.each<[string, Partial<ClusterFacts>, string, string]>([
     [
       'a missing custom resource',

@@ -265,9 +265,17 @@ export function checkLearning({ proposals, workloads }: ClusterFacts): readonly 
       (container): Finding[] => {
         const gaps = describeGaps(container);
         const message = `${describeCoverage(container)}: ${gaps.join('; ')}`;
-        return gaps.length === 0
-          ? []
-          : [{ check: 'learning-gaps', severity: 'note', subject, message, repair }];
+        const note = { check: 'learning-gaps', severity: 'note', subject } as const;
+        const { containerName, persistentMounts } = container;
+        const volumes =
+          `container ${containerName} keeps data in ${persistentMounts.join(', ')}; if it was learned on a filled volume, ` +
+          'its first start on an empty one may need more programs';
+        return [
+          ...(gaps.length === 0 ? [] : [{ ...note, message, repair }]),
+          ...(persistentMounts.length === 0
+            ? []
+            : [{ ...note, message: volumes, repair: `${repair} --compare-draft` }]),
+        ];
       },
     );
   });
