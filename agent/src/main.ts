@@ -35,6 +35,10 @@ async function run(command: Command): Promise<number> {
       const { agentStatus } = await import('./commands/status.ts');
       return print(await agentStatus(command.stateDirectory, command.format));
     }
+    case 'mount': {
+      const { mount } = await import('./commands/node-commands.ts');
+      return print(mount());
+    }
     case 'override': {
       const { override } = await import('./commands/node-commands.ts');
       return print(await override(command.mode));

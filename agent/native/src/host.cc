@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Calls that Node lacks: cgroup ids, file system types, file locks, the memlock limit, a cheap exec. */
+/* Calls that Node lacks: cgroup ids, file system types, a mount, file locks, the memlock limit, a cheap exec. */
 #include "host.h"
 
 #include <cerrno>
@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <sys/file.h>
+#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -84,6 +85,15 @@ static Napi::Value is_mount_point(const Napi::CallbackInfo &info)
 	if (statx(AT_FDCWD, path.c_str(), AT_NO_AUTOMOUNT, STATX_BASIC_STATS, &status))
 		fail(errno, "isMountPoint", path);
 	return Napi::Boolean::New(info.Env(), (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0);
+}
+
+/* With the options that systemd uses. */
+static Napi::Value mount_bpf_fs(const Napi::CallbackInfo &info)
+{
+	const std::string path = string_argument(info[0], "path");
+	if (mount("bpf", path.c_str(), "bpf", MS_NOSUID | MS_NODEV | MS_NOEXEC, "mode=0700"))
+		fail(errno, "mountBpfFs", path);
+	return info.Env().Undefined();
 }
 
 /* Undefined where another process (or another lock of this one) holds it. */
@@ -168,6 +178,7 @@ void export_host(Napi::Env env, Napi::Object exports)
 	exports.Set("cgroupId", Napi::Function::New<guarded<cgroup_id>>(env));
 	exports.Set("filesystemMagic", Napi::Function::New<guarded<file_system_magic>>(env));
 	exports.Set("isMountPoint", Napi::Function::New<guarded<is_mount_point>>(env));
+	exports.Set("mountBpfFs", Napi::Function::New<guarded<mount_bpf_fs>>(env));
 	exports.Set("tryLock", Napi::Function::New<guarded<try_lock>>(env));
 	exports.Set("lockRelease", Napi::Function::New<guarded<release_lock>>(env));
 	exports.Set("executeItself", Napi::Function::New<guarded<execute_itself>>(env));

@@ -18,6 +18,7 @@ it.each([
   ['promote --mode=protect -- -f', { name: 'promote', file: '-f', mode: 'protect', output: '-' }],
   ['promote --output - f --mode monitor', { name: 'promote', file: 'f', mode: 'monitor', output: '-' }],
   ['override --mode off', { name: 'override', mode: 'off' }],
+  ['mount', { name: 'mount' }],
   ['release', { name: 'release', stateDirectory: STATE }],
   ['resume --state-dir=s', { name: 'resume', stateDirectory: 's' }],
 ])('parses agent %s', (line, command) => expect(read(line)).toEqual(command));

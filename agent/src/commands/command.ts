@@ -38,6 +38,7 @@ export const COMMANDS = {
     flags: STATE_FLAG,
   },
   resume: { help: 'Enable enforcement on a released node', flags: STATE_FLAG },
+  mount: { help: 'Mount the BPF file system at /sys/fs/bpf if there is none; needs CAP_SYS_ADMIN', flags: {} },
 };
 type CommandName = keyof typeof COMMANDS;
 const COMMAND_NAMES = Object.keys(COMMANDS) as CommandName[];
@@ -45,7 +46,7 @@ const COMMAND_NAMES = Object.keys(COMMANDS) as CommandName[];
 /** A parsed command line. */
 export type Command =
   | { readonly name: 'help'; readonly of?: CommandName }
-  | { readonly name: 'version' }
+  | { readonly name: 'version' | 'mount' }
   | { readonly name: 'run'; readonly options: RunOptions }
   | { readonly name: 'check'; readonly nriSocketPath: string }
   | { readonly name: 'status'; readonly stateDirectory: string; readonly format: 'text' | 'json' }
@@ -81,6 +82,8 @@ export function readCommand(args: readonly string[], environment: NodeJS.Process
       const mode = flags.choice('mode', POLICY_MODES);
       return { name, file, mode, output: flags.text('output'), ...(restrict && { restrict }) };
     }
+    case 'mount':
+      return { name };
     case 'override':
       return { name, mode: flags.choice('mode', OVERRIDES) };
     case 'release':
@@ -94,6 +97,7 @@ export function helpText(command?: CommandName): string {
   const usage = (name: CommandName): string => (name === 'promote' ? 'promote FILE' : name);
   if (command !== undefined) {
     const { help, flags } = COMMANDS[command];
+    if (Object.keys(flags).length === 0) return `Usage: agent ${command}\n\n${help}.\n`;
     return `Usage: agent ${usage(command)} [options]\n\n${help}.\n\nOptions:\n${formatFlags(flags)}`;
   }
   return `Usage: agent [options]

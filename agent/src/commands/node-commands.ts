@@ -2,6 +2,7 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import { builtFiles } from '../base/built-files.ts';
 import { loadNative } from '../kernel/addon.ts';
 import { releaseNode, setOverrideOnNode } from '../kernel/load/node-control.ts';
+import { BPF_FS, isBpfFs } from '../kernel/load/node-facts.ts';
 import { removeReleaseMark, writeReleaseMark } from '../node/release-mark.ts';
 import { requestStatus } from '../node/status-socket.ts';
 
@@ -27,6 +28,14 @@ export async function resume(stateDirectory: string): Promise<string> {
   return agent === undefined
     ? 'an agent that runs or starts on this node enforces again\n'
     : 'the agent that runs on this node enforces again once it is restarted\n';
+}
+
+/** Mounts the BPF file system unless there is one, whose pins a new mount would hide. Returns the output. */
+export function mount(path = BPF_FS): string {
+  const native = loadNative(builtFiles().addon);
+  if (isBpfFs(native.filesystemType(path).magic)) return `a BPF file system is already mounted at ${path}\n`;
+  native.mountBpfFs(path);
+  return `mounted a BPF file system at ${path}\n`;
 }
 
 /** Sets or clears the override of all policies on this node. Returns the output. */

@@ -88,6 +88,7 @@ interface Binding {
   tryLock(path: string): Handle | undefined;
   lockRelease(lock: Handle): void;
   executeItself(commandName: string): Promise<void>;
+  mountBpfFs(path: string): void;
   raiseMemlockLimit(): void;
   hasKernelBtf(): boolean;
   kernelHasFunction(name: string): boolean;
@@ -148,6 +149,7 @@ function bindNative(binding: Binding): Native {
     cgroupId: (path) => binding.cgroupId(path),
     waitForReaders: () => binding.waitForReaders(),
     isMountPoint: (path) => binding.isMountPoint(path),
+    mountBpfFs: (path) => binding.mountBpfFs(path),
     filesystemType: (path) => ({ magic: binding.filesystemMagic(path) }),
     kernelHasFunction: (name) => binding.kernelHasFunction(name),
     hasKernelBtf: () => binding.hasKernelBtf(),

@@ -161,6 +161,8 @@ export interface Native {
   /** Resolves when every BPF program that ran at the call has ended. */
   waitForReaders(): Promise<void>;
   isMountPoint(path: string): boolean;
+  /** Mounts a new BPF file system, which hides one that is there. EPERM without CAP_SYS_ADMIN. */
+  mountBpfFs(path: string): void;
   /** The file system's magic number (statfs): 0xcafe4a11 BPF, 0x63677270 cgroup2, 0x27e0eb cgroup. */
   filesystemType(path: string): { readonly magic: number };
   /** Whether the kernel's BTF describes a function of that name. Parses the BTF at each call (some 10 ms). */

@@ -88,6 +88,18 @@ export const VALUE_CASES: readonly ValueCase[] = [
   ['agent.logLevel', { agent: { logLevel: 'debug' } }, argsOf('agent', 'log-level'), ['--log-level=debug']],
   ['agent.tolerations, by default', {}, podOf('agent', 'tolerations'), [{ operator: 'Exists' }]],
   ['agent.hostPID', { agent: { hostPID: false } }, podOf('agent', 'hostPID'), false],
+  ['agent.mountBpfFs, by default', {}, podOf('agent', 'initContainers'), undefined],
+  [
+    'agent.mountBpfFs',
+    { agent: { mountBpfFs: true } },
+    podOf('agent', 'initContainers'),
+    [
+      expect.objectContaining({
+        args: ['mount'],
+        volumeMounts: [{ name: 'bpf', mountPath: '/sys/fs/bpf', mountPropagation: 'Bidirectional' }],
+      }),
+    ],
+  ],
   [
     'agent.nriSocketPath',
     { agent: { nriSocketPath: '/opt/nri/' } },

@@ -182,8 +182,14 @@ it('signs the images, the chart and the checksums with the key, and with no othe
 it('installs the pushed chart with no image value, from which the node pulls the images by digest', async () => {
   await run('helm uninstall runtime-enforcer -n runtime-enforcer --wait --cascade foreground');
   await removeProductImages();
+  // Like a node that is a container.
+  const { node } = started().cluster;
+  const fileSystem = async (): Promise<string> => await node.read('stat', '-f', '-c', '%T', '/sys/fs/bpf');
+  await node.read('umount', '/sys/fs/bpf');
+  expect(await fileSystem()).toBe('sysfs\n');
   expect(installation).not.toContain('image');
-  await run(`${installation} --wait --timeout 8m`);
+  await run(`${installation} --set agent.mountBpfFs=true --wait --timeout 8m`);
+  expect(await fileSystem()).toBe('bpf_fs\n');
   const image = await expectPulledAgent(`${REGISTRY}/release`);
   expect(await readFile(join(output(), 'digests.txt'), 'utf8')).toContain(
     image.replace(`:${PRODUCT_VERSION}`, ''),

@@ -3,8 +3,10 @@ import { arch, release, version } from 'node:os';
 import { gunzipSync } from 'node:zlib';
 
 import { isNativeError, type Native } from '../native.ts';
+import { isAtLeast, parseKernelVersion } from './kernel-version.ts';
 import { FTRACE_SWITCH } from './self-test.ts';
 
+export const BPF_FS = '/sys/fs/bpf';
 const CGROUP2_MAGIC = 0x63677270;
 const BPF_FS_MAGIC = 0xcafe4a11;
 const MAP_TYPE_HASH = 1;
@@ -75,13 +77,15 @@ export const isCgroup2 = (magic: number | undefined): boolean => magic === CGROU
 
 /** Runs all probes and leaves nothing loaded. */
 export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts {
-  const { objectPath, bpfFs = '/sys/fs/bpf', cgroupFs = '/sys/fs/cgroup' } = sources;
+  const { objectPath, bpfFs = BPF_FS, cgroupFs = '/sys/fs/cgroup' } = sources;
   const lsmList = readText('/sys/kernel/security/lsm');
+  const lsmProgram = attempt(() => tryProgram(native, objectPath, 'probe_lsm'));
   return {
     architecture: arch(),
     release: release(),
     version: version(),
-    kernelBtf: native.hasKernelBtf(),
+    // Each question about BTF parses all of it. An LSM program loads only with BTF.
+    kernelBtf: lsmProgram.works || native.hasKernelBtf(),
     effectiveCapabilities: /^CapEff:\s*([0-9a-f]+)$/m.exec(readText('/proc/self/status') ?? '')?.[1],
     seccompFiltered: /^Seccomp:\s*2$/m.test(readText('/proc/self/status') ?? ''),
     seesProcesses: isReadable('/proc/1/ns/mnt'),
@@ -90,9 +94,9 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
     lsmCalled: lsmList === undefined && isLsmCalled(native, objectPath),
     ringBuffer: attempt(() => tryMap(native, MAP_TYPE_RINGBUF, 0, 0, 65536, 0)),
     largeKeys: attempt(() => tryMap(native, MAP_TYPE_HASH, LARGE_KEY_BYTES, 4, 1, NO_PREALLOC)),
-    lsmProgram: attempt(() => tryProgram(native, objectPath, 'probe_lsm')),
+    lsmProgram,
     fmodRetProgram: attempt(() => tryProgram(native, objectPath, 'probe_fmod_ret')),
-    lsmReentry: hasFunction(native, REENTRY_FUNCTION),
+    lsmReentry: hasLsmReentry(native),
     bpfFsMagic: magicOf(native, bpfFs),
     cgroupMagic: magicOf(native, cgroupFs),
     unifiedCgroupMagic: magicOf(native, `${cgroupFs}/unified`),
@@ -104,8 +108,13 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
 }
 
 /** BTF made by an old pahole leaves out static functions; the list of symbols has them, and is slow to read. */
-function hasFunction(native: Native, name: string): boolean {
-  return native.kernelHasFunction(name) || (readText('/proc/kallsyms')?.includes(` ${name}\n`) ?? false);
+function hasLsmReentry(native: Native): boolean {
+  const kernel = parseKernelVersion(release());
+  return (
+    (kernel !== undefined && isAtLeast(kernel, 6, 2)) ||
+    native.kernelHasFunction(REENTRY_FUNCTION) ||
+    (readText('/proc/kallsyms')?.includes(` ${REENTRY_FUNCTION}\n`) ?? false)
+  );
 }
 
 function attempt(action: () => void): Attempt {

@@ -178,8 +178,8 @@ function judgeBpfFs({ bpfFsMagic }: NodeFacts): Finding {
     ? ok('bpffs', 'The BPF file system is mounted.')
     : missing(
         'bpffs',
-        'No BPF file system is mounted at /sys/fs/bpf, so enforcement would end with the agent. Run ' +
-          '`mount -t bpf bpf /sys/fs/bpf` on the node, and mount it into the container.',
+        'No BPF file system is mounted at /sys/fs/bpf, so enforcement would end with the agent. Install the chart with ' +
+          '--set agent.mountBpfFs=true, as kind, k3d and minikube need, or run `mount -t bpf bpf /sys/fs/bpf` on the node.',
       );
 }
 

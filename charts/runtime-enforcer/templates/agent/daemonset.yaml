@@ -61,6 +61,22 @@ spec:
       terminationGracePeriodSeconds: 60
       securityContext:
         {{- toYaml $agent.podSecurityContext | nindent 8 }}
+      {{- if $agent.mountBpfFs }}
+      initContainers:
+        - name: mount-bpf-fs
+          {{- include "runtime-enforcer.image" (list . $agent.image "agent") | nindent 10 }}
+          args: [mount]
+          resources:
+            {{- toYaml $agent.resources | nindent 12 }}
+          # Only a privileged container can propagate a mount to the node.
+          securityContext:
+            privileged: true
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - name: bpf
+              mountPath: /sys/fs/bpf
+              mountPropagation: Bidirectional
+      {{- end }}
       containers:
         - name: agent
           {{- include "runtime-enforcer.image" (list . $agent.image "agent") | nindent 10 }}
