@@ -51,12 +51,17 @@ async function run(command: Command): Promise<number> {
   }
 }
 
-try {
-  process.exitCode = await run(readCommand(process.argv.slice(2), process.env));
-} catch (error) {
-  const hint = error instanceof UsageError ? '; see agent --help' : '';
-  process.stderr.write(`agent: ${describeError(error)}${hint}\n`);
-  process.exitCode = error instanceof UsageError ? EXIT_USAGE : EXIT_FAILED;
+async function main(): Promise<void> {
+  try {
+    process.exitCode = await run(readCommand(process.argv.slice(2), process.env));
+  } catch (error) {
+    const hint = error instanceof UsageError ? '; see agent --help' : '';
+    process.stderr.write(`agent: ${describeError(error)}${hint}\n`);
+    process.exitCode = error instanceof UsageError ? EXIT_USAGE : EXIT_FAILED;
+  }
+  // Exit after the output is flushed, even if handles are still open.
+  setTimeout(() => process.exit(), FLUSH_TIMEOUT_MS).unref();
 }
-// Exit after the output is flushed, even if handles are still open.
-setTimeout(() => process.exit(), FLUSH_TIMEOUT_MS).unref();
+
+// The bundle is a script, which has no top-level `await`.
+void main();

@@ -38,7 +38,10 @@ export const COMMANDS = {
     flags: STATE_FLAG,
   },
   resume: { help: 'Enable enforcement on a released node', flags: STATE_FLAG },
-  mount: { help: 'Mount the BPF file system at /sys/fs/bpf if there is none; needs CAP_SYS_ADMIN', flags: {} },
+  mount: {
+    help: 'Mount the BPF file system at /sys/fs/bpf if there is none; needs CAP_SYS_ADMIN',
+    flags: {},
+  },
 };
 type CommandName = keyof typeof COMMANDS;
 const COMMAND_NAMES = Object.keys(COMMANDS) as CommandName[];

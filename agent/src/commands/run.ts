@@ -14,13 +14,17 @@ import { createStopStack } from '../base/stop-stack.ts';
 const MAX_WAITING_OUTPUT_BYTES = 4 * 1024 * 1024;
 const FLUSH_TIMEOUT_MS = 500;
 
-/** These must be set before much is allocated. */
+/**
+ * These are set once the modules are loaded, and before much is allocated. After any change of a flag, V8 rejects the
+ * code cache of Node's own modules and compiles them.
+ */
 const START_V8_FLAGS = [
   // Memory that the heap takes while policies load stays resident.
   '--optimize-for-size',
   '--semi-space-growth-factor=1',
   '--heap-growing-percent=50',
-  // A long loop that runs once does not need the optimizing compiler; see also bundled-program.ts.
+  // The optimizing compiler takes 5 MiB once it has run. Code that runs only at startup does not need it.
+  '--invocation-count-for-turbofan=30000',
   '--no-use-osr',
   // One thread collects the small young generation faster than several.
   '--no-parallel-scavenge',
@@ -38,7 +42,6 @@ export async function runAgent(
   options: RunOptions,
   findFit: typeof probeSupportedNode = probeSupportedNode,
 ): Promise<number> {
-  setFlagsFromString(START_V8_FLAGS);
   const metrics = startMetrics();
   const { counters } = metrics;
   const onOutputError = (): void => counters.add('output_errors');
@@ -84,12 +87,14 @@ export async function runAgent(
     // Each mode loads only its own modules.
     if (options.cluster === undefined) {
       const { startStandalone } = await import('../standalone/run-standalone.ts');
+      setFlagsFromString(START_V8_FLAGS);
       await startStandalone(context, findFit);
       context.onPoliciesLoaded();
       context.onReady();
       notifySystemd(log);
     } else {
       const { runCluster } = await import('../cluster/run-cluster.ts');
+      setFlagsFromString(START_V8_FLAGS);
       await runCluster(context, options.cluster, findFit);
     }
   };

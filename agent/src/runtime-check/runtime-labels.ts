@@ -12,13 +12,15 @@ export function createRuntimeLabels(find: () => Promise<RuntimeProcesses> = find
   const scan = async (): Promise<void> => {
     processes = await find();
   };
-  let scanning = scan();
+  // A scan reads files of every process. At startup the runtime usually connects before the labels are read.
+  let scanning: Promise<void> | undefined;
   return {
     connected({ name, version }) {
       identity = { runtime: name, version: version.replace(/^v/, '') };
       scanning = scan();
     },
     get labels() {
+      scanning ??= scan();
       return {
         runtime: identity.runtime === '' ? (processes?.name ?? '') : identity.runtime,
         version: identity.version,
@@ -26,6 +28,6 @@ export function createRuntimeLabels(find: () => Promise<RuntimeProcesses> = find
         cgroup_driver: processes?.cgroupDriver ?? '',
       };
     },
-    settled: async () => await scanning,
+    settled: async () => await (scanning ??= scan()),
   };
 }

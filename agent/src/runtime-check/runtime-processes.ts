@@ -1,4 +1,5 @@
-import { readdir, readFile, readlink } from 'node:fs/promises';
+import { readFile } from 'node:fs';
+import { readdir, readlink } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type ConfigurationPaths, DEFAULT_PATHS } from './configuration-files.ts';
 import type { CgroupDriver } from './runtime-configuration.ts';
@@ -29,8 +30,7 @@ export async function findRuntimeProcesses(proc = '/proc'): Promise<RuntimeProce
   let ociRuntime: string | undefined;
   let cgroupDriver: CgroupDriver | undefined;
   for (const id of ids) {
-    const read = async (name: string): Promise<string> =>
-      await readFile(join(proc, id, name), 'utf8').catch(() => '');
+    const read = async (name: string): Promise<string> => await readText(join(proc, id, name));
     const cgroup = await read('cgroup');
     cgroupDriver ??= driverOf(cgroup);
     // The child cgroup that crun makes with the systemd driver.
@@ -48,6 +48,13 @@ export async function findRuntimeProcesses(proc = '/proc'): Promise<RuntimeProce
     }
   }
   return { name: found?.name, configuration: found?.configuration, ociRuntime, cgroupDriver };
+}
+
+/** Empty if the process has ended. The promise API creates a file handle, which doubles the cost of a small file. */
+async function readText(path: string): Promise<string> {
+  return await new Promise((resolve) => {
+    readFile(path, 'utf8', (error, text) => resolve(error ? '' : text));
+  });
 }
 
 /** The kubelet and the runtime use the same driver. In a cgroup namespace the path is relative to its root. */

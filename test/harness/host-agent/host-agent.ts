@@ -1,9 +1,8 @@
-import { copyFile, mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { basename, join } from 'node:path';
-import { build } from 'esbuild';
+import { join } from 'node:path';
 import { AGENT } from '../../../tools/release/bundle/agent-program.ts';
-import { bundleOptions } from '../../../tools/release/bundle/program-bundle.ts';
+import { bundleProgram } from '../../../tools/release/bundle/program-bundle.ts';
 import {
   startFakeRuntime,
   type FakeRuntime,
@@ -112,17 +111,13 @@ export async function inTemporaryDirectory<T>(action: (directory: string) => Pro
 /** @returns Node's arguments: the flags of the image, and the bundle */
 export async function bundleHostAgent(output: string): Promise<readonly string[]> {
   const standIn = join(import.meta.dirname, 'host-kernel-side.ts');
-  const options = bundleOptions(AGENT, output);
-  await build({
-    ...options,
+  await bundleProgram(AGENT, output, {
     plugins: [
-      ...(options.plugins ?? []),
       {
         name: 'host-kernel-side',
         setup: (build) => build.onResolve({ filter: /\/kernel-side\.ts$/ }, () => ({ path: standIn })),
       },
     ],
   });
-  for (const file of AGENT.builtFiles) await copyFile(file, join(output, basename(file)));
   return [...(AGENT.nodeFlags ?? []), join(output, 'agent.mjs')];
 }

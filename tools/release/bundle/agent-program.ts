@@ -5,12 +5,18 @@ import type { Program } from './program-bundle.ts';
 /** The agent as it is bundled: itself, and the thread that reads large policy files. */
 export const AGENT: Program = {
   name: 'agent',
-  // V8's optimizing compiler takes 5 MiB once it has run. By default, resolving the imports is enough to start it.
-  nodeFlags: ['--invocation-count-for-turbofan=30000'],
+  // The young generation would grow to 8 MiB while the modules load.
+  nodeFlags: ['--max-semi-space-size=1'],
   entryPoints: {
     agent: join(REPOSITORY, 'agent/src/main.ts'),
     'policy-parser-worker': join(REPOSITORY, 'agent/src/standalone/policy-parser-worker.ts'),
   },
+  startModules: [
+    'commands/command.ts',
+    'commands/run.ts',
+    'cluster/run-cluster.ts',
+    'cluster/collector-export.ts',
+  ].map((file) => join(REPOSITORY, 'agent/src', file)),
   builtFiles: [
     join(REPOSITORY, 'agent/native/build/enforcer_native.node'),
     join(REPOSITORY, 'bpf/build/enforcer.bpf.o'),

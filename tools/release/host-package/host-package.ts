@@ -2,7 +2,7 @@ import { chmod, cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/prom
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
-import type { Architecture } from '../../host/architecture.ts';
+import { type Architecture, hostArchitecture } from '../../host/architecture.ts';
 import { createBillOfMaterials } from '../images/bill-of-materials.ts';
 import { withAddonFor } from '../images/build.ts';
 import { ADDON_FILE } from '../images/cross-build.ts';
@@ -68,7 +68,9 @@ export async function buildHostPackages(
 /** Writes the files that are the same below every prefix, and returns their bill of materials. */
 async function writeProgram(directory: string, architecture: Architecture): Promise<string> {
   const agent = await withAddonFor(AGENT, architecture, printProgress);
-  const packages = await bundleProgram(agent, join(directory, LIBRARY));
+  const packages = await bundleProgram(agent, join(directory, LIBRARY), {
+    isForThisNode: architecture.name === hostArchitecture().name,
+  });
   const node = await nodeRuntime(architecture, printProgress);
   await cp(node.program, join(directory, LIBRARY, 'node'));
   const documents = join(directory, 'share/doc', NAME);

@@ -132,7 +132,9 @@ async function programPart(
 ) {
   const bundle = await mkdtemp(join(tmpdir(), 'runtime-enforcer-bundle-'));
   try {
-    const npmPackages = await bundleProgram(program, bundle);
+    const npmPackages = await bundleProgram(program, bundle, {
+      isForThisNode: architecture.name === hostArchitecture().name,
+    });
     const addons = program.builtFiles.filter((file) => file.endsWith(ADDON_FILE));
     const libraries = await sharedLibraries(addons, architecture, packages);
     const debian = [...new Set([...basePackages, ...packagesOf(libraries)])].toSorted();

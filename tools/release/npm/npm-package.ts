@@ -33,7 +33,9 @@ async function main(): Promise<void> {
 /** Writes the agent's bundle, its native sources and the command that compiles them. Returns the bundled packages. */
 async function writeAgent(): Promise<readonly string[]> {
   const sources = join(OUTPUT, 'agent');
-  const packages = await bundleProgram({ ...AGENT, builtFiles: [] }, join(sources, 'bundle'));
+  const packages = await bundleProgram({ ...AGENT, builtFiles: [] }, join(sources, 'bundle'), {
+    isForThisNode: false,
+  });
   await copyMatches(NATIVE_SOURCES, REPOSITORY, sources);
   await copyMatches(NODE_HEADERS, join(REPOSITORY, 'node_modules'), join(sources, 'agent/native/headers'));
   await build({
