@@ -120,6 +120,11 @@ export const POLICY_COMMANDS: CommandSpec = {
           flags: '--allow-drift',
           help: 'with --from-violations: also allow programs that were changed or created',
         },
+        {
+          flags: '--id <id>',
+          help: 'with --from-violations: only this violation; repeatable',
+          repeated: true,
+        },
         { flags: '--image <image>', help: 'with --from-violations: only the violations of this image' },
         PATTERN,
         LIBRARY,

@@ -87,6 +87,13 @@ describe('a violation of a condition', () => {
     expect(cluster.get(POLICIES, 'db')?.['spec']).toEqual(POLICY.spec);
   });
 
+  it('is allowed without the other commands of its executable', async () => {
+    const cluster = clusterWith([INJECTED, { ...INJECTED, arguments: ['sh', '-c', 'locale'] }]);
+    expect((await cluster.run('policy allow db --from-violations --id 1')).stdout).toMatch(
+      /app: added [^ ]*"locale"[^ ]* \(allowedCommands\)\n$/,
+    );
+  });
+
   it('does not restrict a program that the application starts too', async () => {
     const date = { executablePath: '/usr/bin/date', reason: 'Unlisted' };
     const cluster = clusterWith([

@@ -33,12 +33,16 @@ export const allowExecutables: RunCommand = async (context, [operand = '', conta
   }
   if (options.flag('pattern') || options.flag('library'))
     throw new UsageError('--from-violations chooses the list itself; remove --pattern and --library');
+  const ids = options.texts('id');
+  const invalid = ids.find((id) => !/^\d+$/.test(id));
+  if (invalid !== undefined) throw new UsageError(`invalid violation ID ${quote(invalid)}`);
   return await updateRules(context, options, {
     operand,
     verb: 'allow',
     request(policy, object) {
       const active = policyStatusOf(object).violations.filter(
-        ({ containerName, executablePath }) =>
+        ({ id, containerName, executablePath }) =>
+          (ids.length === 0 || ids.includes(String(id))) &&
           [undefined, OTHER_CONTAINERS, containerName].includes(container) &&
           (paths.length === 0 || paths.includes(executablePath)),
       );
@@ -71,6 +75,7 @@ function readOperands(
 ): RuleChange {
   const hostFiles = options.flag('foreign-root');
   if (options.text('image') !== undefined) throw new UsageError('--image requires --from-violations');
+  if (options.texts('id').length > 0) throw new UsageError('--id requires --from-violations');
   if (options.flag('allow-drift')) throw new UsageError('--allow-drift requires --from-violations');
   if (container === undefined || (texts.length === 0 && !hostFiles)) {
     throw new UsageError(
