@@ -38,6 +38,7 @@ describe('kernel binder', () => {
   const makeAgent = async (
     change: {
       learning?: boolean;
+      learnCommands?: boolean;
       own?: Partial<AgentPodIdentity>;
       boundBefore?: ReadonlyMap<bigint, EarlierBinding>;
     } = {},
@@ -61,6 +62,7 @@ describe('kernel binder', () => {
       settings: createNodeSettings(opened.maps.settings),
       table: newTable,
       learning,
+      learnCommands: change.learnCommands,
       boundBefore,
       own: { podUid: undefined, namespace: undefined, ...own },
       log,
@@ -129,6 +131,15 @@ describe('kernel binder', () => {
     const other = await start();
     expect((await quiet.binder.bind(other.pod, other.container)).state).toBe('unbound');
     expect(inKernel(other)).toBeUndefined();
+  });
+
+  it('asks for shell texts only while an agent records them, also in running containers', async () => {
+    const example = await start();
+    const { CONTAINER_LEARN, CONTAINER_LEARN_COMMANDS } = ContainerFlag;
+    await (await makeAgent({ learnCommands: true })).binder.bind(example.pod, example.container);
+    expect(inKernel(example)).toMatchObject({ flags: CONTAINER_LEARN | CONTAINER_LEARN_COMMANDS });
+    await reconcile(await makeAgent(), example);
+    expect(inKernel(example)).toMatchObject({ flags: CONTAINER_LEARN });
   });
 
   it('does not locate a container that needs no binding', async () => {

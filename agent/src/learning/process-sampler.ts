@@ -1,6 +1,5 @@
 import { readFile, readlink } from 'node:fs/promises';
-import { isRestrictable } from '@runtime-enforcer/api/learning/callers';
-import { isLauncher } from '@runtime-enforcer/api/learning/program-roles';
+import { isRestrictable, mayBeApplication } from '@runtime-enforcer/api/learning/callers';
 import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
 import { executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { MAX_OBSERVED_PROCESSES } from '@runtime-enforcer/api/resources/limits';
@@ -70,7 +69,7 @@ export function createProcessSampler(options: {
     const begun = new Set(staying.map(([, file]) => file)).difference(reported);
     const running = reported.intersection(files).union(begun);
     // Only a successor shows that a program belonged to start-up. Otherwise the container may be stopping.
-    const exited = [...running].every(isLauncher) ? [] : [...reported.difference(files)];
+    const exited = [...running].some(mayBeApplication) ? [...reported.difference(files)] : [];
     const time = new Date(now()).toISOString();
     for (const file of exited) reported.delete(file);
     const added = [...begun].slice(0, MAX_OBSERVED_PROCESSES - reported.size);

@@ -14,6 +14,7 @@ import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Connection } from '../cluster/connection.ts';
 import { getObject, getPolicy, getProposal, POLICIES } from '../cluster/objects.ts';
+import { findPodSpec } from '../cluster/proposal-workload.ts';
 import { policyStatusOf } from '../cluster/policy-status.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { modeOf, type RunCommand } from '../cluster/command-context.ts';
@@ -158,7 +159,10 @@ async function execsOfCluster(
   policy: WorkloadPolicy,
 ): Promise<readonly CountedExec[]> {
   const { name } = policy.metadata;
-  if (source === 'proposal') return execsOfProposal(await getProposal(connection, name));
+  if (source === 'proposal') {
+    const proposal = await getProposal(connection, name);
+    return execsOfProposal(proposal, await findPodSpec(connection, proposal));
+  }
   // A policy from a file is evaluated on the violations of the cluster's policy with the same name.
   const { violations, acknowledgedViolations } =
     policy.status ??

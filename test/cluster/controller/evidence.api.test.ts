@@ -64,6 +64,19 @@ it('stores commands, and takes the image from the pod if the runtime reports non
   await expect.poll(async () => (await fixture.statusNow('web'))?.violations[0]?.image, POLL).toBe('app');
 });
 
+it('merges callers and processes, also from an entry without a new exec', async () => {
+  const shell = { caller: '/app', commands: [['sh', '-c', 'locale -a']] };
+  const processes = [{ executablePath: '/app', time: '2026-01-31T12:00:00.000Z' }];
+  await observe('/bin/dash', { callers: [shell] });
+  await observe('/bin/dash', { callers: [{ caller: 'FirstProgram' }], processes });
+  await expect
+    .poll(proposal, POLL)
+    .toHaveProperty(
+      'status.observations.2',
+      expect.objectContaining({ count: 1, callers: [shell, { caller: 'FirstProgram' }], processes }),
+    );
+});
+
 it('sets foreignRoot only when every agent knows the field', async () => {
   const field = 'spec.rulesByContainer.app.executables.foreignRoot';
   await observe('/proc/1/root/usr/bin/systemctl', { foreignRoot: true });

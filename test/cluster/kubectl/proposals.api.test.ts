@@ -1,4 +1,5 @@
 import { PROMOTE_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { CHAINS, learnChain, podSpecOf } from '@runtime-enforcer/api/testing/learned-chains';
 import type { Promotion } from '@runtime-enforcer/controller/promotion/promotion-loop';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
@@ -59,6 +60,30 @@ describe('promote with a controller', () => {
     const { code, stdout } = await shell.plugin(['promote', name, ...flags]);
     expect([code, stdout.split('\n')[1]]).toEqual([0, expect.stringMatching(created)]);
     expect((await shell.plugin(['promote', name])).stdout).toContain('is already promoted');
+  });
+
+  it('creates a policy with conditions from the callers and the probes of the workload', async () => {
+    const { status = { observations: [] } } = learnChain(CHAINS.postgres);
+    const app = status.observations.map(({ executablePath }) => executablePath);
+    await cluster.proposal('deploy-db', { app }, { status: { observations: status.observations } });
+    const refused = await shell.plugin('promote deploy-db --restrict');
+    expect([refused.code, refused.stderr]).toEqual([1, expect.stringContaining("the workload's pod spec")]);
+    await cluster.deployment('db');
+    const patch = JSON.stringify({ spec: { template: { spec: podSpecOf(CHAINS.postgres) } } });
+    await shell.kubectl(['patch', 'deployment', 'db', '-p', patch]);
+    expect(await shell.plugin('promote deploy-db --restrict')).toMatchObject({ code: 0 });
+    expect(await cluster.get(WORKLOAD_POLICIES, 'deploy-db')).toHaveProperty(
+      'spec.rulesByContainer.app.executables',
+      expect.objectContaining({
+        allowed: ['/pg/postgres'],
+        allowedInScripts: expect.arrayContaining(['/bin/dash', '/bin/env']) as unknown,
+        allowedCommands: [
+          { command: CHAINS.postgres.probe },
+          { command: ['sh', '-c', 'locale -a'], startedBy: 'Anyone' },
+        ],
+        drift: 'Deny',
+      }),
+    );
   });
 
   it('creates a policy in monitor mode and waits for it', async () => {

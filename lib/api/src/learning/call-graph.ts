@@ -1,8 +1,16 @@
 import type { ExecutablePath } from '../paths/executable-path.ts';
+import { isLauncher, isShell } from '../policy/shell-command.ts';
+import { uniqueCommands } from '../resources/allowed-command.ts';
 import { RUNTIME } from '../resources/exec-origin.ts';
-import type { HookCommand, ObservedCaller } from '../resources/workload-policy-proposal.ts';
-import { isMultiCall, isProgramOf, programsOfCommand } from './hook-command.ts';
-import { isLauncher, isShell, runsText } from './program-roles.ts';
+import { handlerCommandsOf } from '../resources/handler-commands.ts';
+import type {
+  HookCommand,
+  Observation,
+  ObservedCaller,
+  WorkloadPolicyProposal,
+} from '../resources/workload-policy-proposal.ts';
+import { runsText } from './callers.ts';
+import { containersOf, isMultiCall, isProgramOf, programsOfCommand } from './hook-command.ts';
 
 /** A program with one of its callers. A caller is a file: for a script, its interpreter. */
 export interface Call extends ObservedCaller {
@@ -16,6 +24,25 @@ export interface Handlers {
   readonly resolved: readonly HookCommand[];
   /** What the runtime started for them, or for `kubectl exec`. */
   readonly started: readonly ExecutablePath[];
+}
+
+export function observationsOf({ status }: WorkloadPolicyProposal, container: string): Observation[] {
+  return (status?.observations ?? []).filter(({ containerName }) => containerName === container);
+}
+
+export function calledBy(wanted: string, observations: readonly Observation[]): ExecutablePath[] {
+  return observations
+    .filter(({ callers }) => callers?.some(({ caller }) => caller === wanted))
+    .map(({ executablePath }) => executablePath);
+}
+
+export function handlersOf(proposal: WorkloadPolicyProposal, container: string, podSpec: unknown): Handlers {
+  const reported = proposal.status?.hookCommands?.find(({ containerName }) => containerName === container);
+  return {
+    commands: [...handlerCommandsOf(containersOf(podSpec).get(container)).values()],
+    resolved: reported?.commands ?? [],
+    started: calledBy(RUNTIME, observationsOf(proposal, container)),
+  };
 }
 
 export function isProgram(caller: string): caller is ExecutablePath {
@@ -63,6 +90,14 @@ export function declaredCalls(
       ...named.flat().map((path) => ({ path, caller: program, outside: true })),
     ]);
   });
+}
+
+/** The commands of the probes and hooks for which the runtime starts `path`, one of `paths`. */
+export function commandsStarting(path: ExecutablePath, handlers: Handlers, paths: readonly ExecutablePath[]) {
+  const commands = handlers.commands.filter((command) =>
+    declaredCalls({ ...handlers, commands: [command.slice(0, 1)] }, paths).some((call) => call.path === path),
+  );
+  return uniqueCommands(commands.map((command) => ({ command }))).map(({ command }) => command);
 }
 
 /**

@@ -8,8 +8,9 @@ import {
 } from '../resources/limits.ts';
 import { isPattern, parseMarkedEntry } from '../resources/rule-settings.ts';
 import type { ObservedCaller, ObservedProcess } from '../resources/workload-policy-proposal.ts';
+import { isLauncher, isOpenShell, isShell } from '../policy/shell-command.ts';
+import { dangerOf } from './dangerous-executables.ts';
 import { programsOfCommand } from './hook-command.ts';
-import { isLauncher, isShell, runsText } from './program-roles.ts';
 
 /** A caller has no path that a policy can restrict, or the callers exceed a limit. It replaces all programs. */
 export const UNKNOWN_CALLER = 'Unknown';
@@ -40,6 +41,16 @@ export function toObservedCaller({ path, caller, origin, command }: ReportedCall
   return command === 'unreadable' || commandBytes(command) > MAX_OBSERVED_TEXT_BYTES
     ? { caller, textVaries: true }
     : { caller, commands: [command] };
+}
+
+/** Whether `PROGRAM -c TEXT` runs the text. For other programs, `-c` names a setting or a file. */
+export function runsText(path: string): boolean {
+  return isShell(path) || dangerOf(path)?.class === 'interpreter';
+}
+
+/** A launcher is not the application, however long it runs. Nor is the pause in a script's loop. */
+export function mayBeApplication(path: string): boolean {
+  return !isLauncher(path) && !path.endsWith('/sleep');
 }
 
 /** Whether `allowedInScripts` can name exactly this file. */
@@ -81,15 +92,10 @@ function mergeTexts(one: ObservedCaller, other: ObservedCaller): ObservedCaller 
 
 /** Two texts that start the same program differ in its arguments. Erlang names each of its `sh -s` after its user. */
 function isVarying(commands: readonly (readonly string[])[]): boolean {
-  const programs = commands.filter((each) => !readsInput(each)).map((each) => programsOfCommand(each)[1]);
+  const programs = commands
+    .filter((command) => !isOpenShell({ command }))
+    .map((each) => programsOfCommand(each)[1]);
   return commands.length > MAX_OBSERVED_TEXTS || new Set(programs).size < programs.length;
-}
-
-/** Whether the text of a command starts a shell that takes its commands from standard input. */
-export function readsInput(command: readonly string[]): boolean {
-  const [, program = ''] = programsOfCommand(command);
-  const text = command.at(-1) ?? '';
-  return isShell(program) && (text.includes(`${program} -s`) || text.trimEnd().endsWith(program));
 }
 
 /** Keeps the latest report of each file, and of those the latest. The result does not depend on the order. */

@@ -76,7 +76,7 @@ function describeFinding(finding: ConditionFinding): string {
     case 'openShell':
       return `${finding.path} stays allowed, with all that it starts: ${finding.neededBy} runs it ${SHELL_CAUSES[finding.cause]}`;
     case 'inputShell':
-      return `${formatCommand(finding)} starts a shell that reads its input, so the application can still run script programs through it`;
+      return `${formatCommand(finding)} starts a shell that reads its input, so the application and kubectl exec can still run script programs through it`;
     case 'longCommand':
       return `a probe or hook is too long to compare, so kubectl exec may run every command that begins with ${formatCommand(finding)}`;
     case 'keepsRunning':
@@ -84,7 +84,7 @@ function describeFinding(finding: ConditionFinding): string {
     case 'leftOut':
       return `left out, because only kubectl exec ran them: ${finding.paths.join(', ')}`;
     case 'unattributed':
-      return `kept, because a probe or hook may need them; remove those that a person ran with kubectl exec: ${finding.paths.join(', ')}`;
+      return `kept, because a probe or hook may need them; remove from the proposal those that a person ran with kubectl exec: ${finding.paths.join(', ')}`;
     case 'unknownCaller':
       return `their callers are not known, so they stay allowed, and cannot start script programs: ${finding.paths.join(', ')}`;
     case 'writable':

@@ -123,7 +123,7 @@ describe('the conditions of real applications', () => {
 
   it('takes every program for the application if none kept running', () => {
     const { executables, findings } = propose({ ...CHAINS.tomcat, running: [] });
-    expect(executables?.allowedInScripts).toEqual(['/bin/env', '/bin/bash']);
+    expect(executables?.allowedInScripts).toEqual(['/tomcat/catalina.sh', '/bin/env', '/bin/bash']);
     expect(findings).toEqual([{ kind: 'noApplication' }]);
   });
 });

@@ -1,9 +1,9 @@
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { findPattern } from '../paths/path-pattern.ts';
+import { isLauncher, isOpenShell, isShell } from '../policy/shell-command.ts';
 import { allowedCommand, uniqueCommands, type AllowedCommand } from '../resources/allowed-command.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
-import { handlerCommandsOf } from '../resources/handler-commands.ts';
 import {
   MAX_COMMANDS_PER_CONTAINER,
   MAX_OBSERVED_PROCESSES,
@@ -18,17 +18,20 @@ import type {
 import { parseWith } from '../schema/validators.ts';
 import {
   type Call,
+  calledBy,
+  commandsStarting,
   declaredCalls,
+  handlersOf,
+  observationsOf,
   type Handlers,
   isProgram,
   programsOf,
   reachFrom,
   withoutPersonalCalls,
 } from './call-graph.ts';
-import { isRestrictable, mergeProcesses, readsInput, UNKNOWN_CALLER } from './callers.ts';
+import { isRestrictable, mayBeApplication, mergeProcesses, UNKNOWN_CALLER } from './callers.ts';
 import { containersOf } from './hook-command.ts';
 import { listedPaths } from './learned-paths.ts';
-import { isLauncher, isShell } from './program-roles.ts';
 import { createProgramTree, type ProgramTree } from './program-tree.ts';
 import { isWorldWritable } from './proposal-review.ts';
 
@@ -78,22 +81,16 @@ interface ContainerFacts {
  * application and from `kubectl exec`. Every learned exec passes them, except those that only a person can have caused.
  */
 export function proposeConditions(
-  { spec, status }: WorkloadPolicyProposal,
+  proposal: WorkloadPolicyProposal,
   podSpec: unknown,
 ): readonly ContainerConditions[] {
   const containers = containersOf(podSpec);
-  return [...spec.rulesByContainer].map(([containerName, { executables: rules }]) => {
-    const isOwn = (each: { readonly containerName: string }) => each.containerName === containerName;
-    const observations = (status?.observations ?? []).filter(isOwn);
+  return [...proposal.spec.rulesByContainer].map(([containerName, { executables: rules }]) => {
     const facts: ContainerFacts = {
       rules,
       listed: listedPaths(rules),
-      observations,
-      handlers: {
-        commands: [...handlerCommandsOf(containers.get(containerName)).values()],
-        resolved: status?.hookCommands?.find(isOwn)?.commands ?? [],
-        started: calledBy(RUNTIME, observations),
-      },
+      observations: observationsOf(proposal, containerName),
+      handlers: handlersOf(proposal, containerName, podSpec),
     };
     const { tree, executables, findings } = deriveConditions(facts);
     const missingSpec = containers.size === 0 ? 'noPodSpec' : 'injected';
@@ -106,12 +103,6 @@ export function proposeConditions(
       ? { containerName, tree, findings, executables }
       : { containerName, tree, findings: [], obstacle };
   });
-}
-
-function calledBy(wanted: string, observations: readonly Observation[]): ExecutablePath[] {
-  return observations
-    .filter(({ callers }) => callers?.some(({ caller }) => caller === wanted))
-    .map(({ executablePath }) => executablePath);
 }
 
 function findObstacle(
@@ -151,7 +142,7 @@ function deriveConditions(facts: ContainerFacts) {
       exited !== true && isProgram(path) ? [path] : [],
     ),
   );
-  const application = new Set([...running].filter((path) => !isLauncher(path)));
+  const application = new Set([...running].filter(mayBeApplication));
   const isApplicationKnown = application.size > 0 && processes.length < MAX_OBSERVED_PROCESSES;
 
   // A program that may be the application, or whose callers are not all known, stays open, and so does all that it starts.
@@ -164,7 +155,7 @@ function deriveConditions(facts: ContainerFacts) {
   const open = reachFrom(
     [
       ...application,
-      ...(isApplicationKnown ? [] : [...ownPrograms].filter((path) => !isLauncher(path))),
+      ...(isApplicationKnown ? [] : [...ownPrograms].filter(mayBeApplication)),
       ...withoutCaller,
       ...[...programs].filter((path) => isMatched(path) || !isRestrictable(path)),
     ],
@@ -202,7 +193,7 @@ function deriveConditions(facts: ContainerFacts) {
     ...(isApplicationKnown ? [] : [{ kind: 'noApplication' } as const]),
     ...[...open.values()].flatMap((call) => (call && isShell(call.path) ? [toOpenShell(call)] : [])),
     ...texts
-      .filter(({ command }) => readsInput(command))
+      .filter((entry) => isOpenShell(entry))
       .map(({ command }) => ({ kind: 'inputShell', command }) as const),
     ...ofHandlers
       .filter(({ moreArguments }) => moreArguments === true)
@@ -249,15 +240,6 @@ function toHandlerEntry(command: readonly string[]): AllowedCommand {
     moreArguments: true,
   }));
   return [{ command }, ...prefixes].find(isListable) ?? { command };
-}
-
-function commandsStarting(path: ExecutablePath, handlers: Handlers, listed: readonly ExecutablePath[]) {
-  const commands = handlers.commands.filter((command) =>
-    declaredCalls({ ...handlers, commands: [command.slice(0, 1)] }, listed).some(
-      (call) => call.path === path,
-    ),
-  );
-  return uniqueCommands(commands.map((command) => ({ command }))).map(({ command }) => command);
 }
 
 function toOpenShell({ path, caller, outside, textVaries }: Call): ConditionFinding {

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { CHAINS, learnChain, parseExecs, podSpecOf } from '../testing/learned-chains.ts';
+import { restrictProposal } from './promotion.ts';
 import { API_VERSION } from '../resources/api-names.ts';
 import { execsOfProposal, execsOfViolations, type CountedExec, simulate } from './simulation.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
@@ -117,5 +119,15 @@ describe('recorded execs', () => {
       { containerName: 'app', executablePath: '/a', occurrences: 9 },
       { containerName: 'app', executablePath: '/b', occurrences: 1 },
     ]);
+  });
+
+  it('of a proposal are decided by their callers and commands', () => {
+    const chain = CHAINS.postgres;
+    const restriction = restrictProposal(learnChain(chain), podSpecOf(chain));
+    const policy = { ...spec(), ...(restriction.ok && restriction.proposal.spec) };
+    const later = learnChain({ ...chain, execs: [...chain.execs, ...parseExecs('/pg/postgres /bin/id')] });
+    const { execs, violating } = simulate(policy, execsOfProposal(later, podSpecOf(chain)));
+    expect(violating.execs).toBe(1);
+    expect(execs[0]).toMatchObject({ executablePath: '/bin/id', caller: '/pg/postgres' });
   });
 });

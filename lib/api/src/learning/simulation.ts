@@ -1,14 +1,26 @@
 import { toFileFacts } from '../resources/file-state.ts';
-import { observationsOfRules, observationKey } from './learned-paths.ts';
+import { escapeArgument } from '../paths/executable-path.ts';
+import { RUNTIME } from '../resources/exec-origin.ts';
+import { commandsStarting, handlersOf } from './call-graph.ts';
+import { UNKNOWN_CALLER } from './callers.ts';
+import { listedPaths, observationsOfRules, observationKey } from './learned-paths.ts';
 import { type DecidingSpec, type Decision, isCovered } from '../policy/matcher.ts';
 import { rulesOf } from '../policy/binding.ts';
 import { hasConditions } from '../resources/rule-settings.ts';
-import { decideRecorded, toCallFacts, toRecordedCall, type RecordedExec } from '../policy/recorded-exec.ts';
+import {
+  decideRecorded,
+  toCallFacts,
+  toRecordedCall,
+  type RecordedCall,
+  type RecordedExec,
+} from '../policy/recorded-exec.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
-import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
+import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 
 export interface CountedExec extends RecordedExec {
   readonly occurrences: number;
+  /** The calls that share this count. The first that violates the policy stands for all. */
+  readonly calls?: readonly RecordedCall[];
 }
 
 export interface SimulatedExec extends CountedExec {
@@ -26,7 +38,11 @@ export interface Simulation {
 /** Evaluates recorded execs against a policy, merging equal ones. */
 export function simulate(policy: DecidingSpec, recorded: Iterable<CountedExec>): Simulation {
   const merged = new Map<string, CountedExec>();
-  for (const given of recorded) {
+  for (const { calls = [], ...counted } of recorded) {
+    const call = calls.find(
+      (each) => decideRecorded(policy, { ...counted, ...each }).outcome === 'violation',
+    );
+    const given = { ...counted, ...(call ?? calls[0]) };
     const {
       caller: _caller,
       callerChanged: _changed,
@@ -87,24 +103,42 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
   );
 }
 
-/** The execs of a proposal; a path without an observation counts once. */
-export function execsOfProposal(proposal: WorkloadPolicyProposal): CountedExec[] {
+/** The execs of a proposal; a path without an observation counts once. `podSpec` has the commands of its probes. */
+export function execsOfProposal(proposal: WorkloadPolicyProposal, podSpec?: unknown): CountedExec[] {
   const observations = observationsOfRules(proposal);
   const listed = [...proposal.spec.rulesByContainer].flatMap(([containerName, { executables }]) =>
-    executables.allowed.map((executablePath) => ({
-      containerName,
-      executablePath,
-      occurrences: observations.get(`${containerName} ${executablePath}`)?.count ?? 1,
-    })),
+    listedPaths(executables).map((executablePath) => {
+      const observation = observations.get(`${containerName} ${executablePath}`);
+      const calls = observation && callsOf(observation, proposal, podSpec);
+      return { containerName, executablePath, occurrences: observation?.count ?? 1, ...calls };
+    }),
   );
   const others = (proposal.status?.observations ?? []).flatMap((observation): CountedExec[] => {
     const { containerName, executablePath, count: occurrences, foreignRoot } = observation;
-    const exec = { containerName, executablePath, occurrences };
+    const exec = { containerName, executablePath, occurrences, ...callsOf(observation, proposal, podSpec) };
     if (foreignRoot === true) return [{ ...exec, reason: 'ForeignMount', foreignRoot }];
     const rules = proposal.spec.rulesByContainer.get(containerName)?.executables;
     return !observations.has(observationKey(observation)) && isCovered(rules, executablePath) ? [exec] : [];
   });
   return [...listed, ...others];
+}
+
+function callsOf(
+  { containerName, executablePath: path, callers }: Observation,
+  proposal: WorkloadPolicyProposal,
+  podSpec: unknown,
+): Pick<CountedExec, 'calls'> {
+  const calls = callers?.flatMap(({ caller, commands = [] }): RecordedCall[] => {
+    if (caller === UNKNOWN_CALLER) return [{}];
+    const known =
+      caller === RUNTIME
+        ? commandsStarting(path, handlersOf(proposal, containerName, podSpec), [path])
+        : commands;
+    return known.length === 0
+      ? [{ caller }]
+      : known.map((each) => ({ caller, arguments: each.map(escapeArgument) }));
+  });
+  return calls === undefined ? {} : { calls };
 }
 
 function add(known: CountedExec, repeat: CountedExec): CountedExec {

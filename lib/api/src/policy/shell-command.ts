@@ -3,8 +3,9 @@ import type { AllowedCommand } from '../resources/allowed-command.ts';
 /** The name of a login shell starts with a dash. */
 const SHELL = /(?:^-?|\/)(?:a|ba|c|da|fi|k|mk|tc|ya|z)?sh$/;
 const MULTI_CALL = /(?:^|\/)(?:busybox|toybox)$/;
-/** Programs that prepare a process, and then start the program in their arguments. */
-const LAUNCHER = /\/(?:catatonit|dumb-init|env|gosu|nohup|setpriv|su-exec|tini(?:-static)?|timeout)$/;
+/** Init programs, supervisors, and programs that prepare a process for the program in their arguments. */
+const LAUNCHER =
+  /\/(?:catatonit|docker-init|dumb-init|env|flock|gosu|nohup|runit|runsv(?:dir)?|runuser|s6-[\w-]+|setpriv|su|su-exec|sudo|timeout|tini(?:-static)?)$/;
 
 /** Whether the file is a shell, or contains one. */
 export function isShell(path: string): boolean {
@@ -25,7 +26,14 @@ export function isOpenShell({ command }: AllowedCommand, path = ''): boolean {
   if (name !== '' && !SHELL.test(name) && !SHELL.test(path)) return false;
   const operand = rest.findIndex((argument) => !argument.startsWith('-'));
   if (operand < 0 || rest.slice(0, operand).some((option) => /^-[a-z]*s/.test(option))) return true;
-  // As in `sh -c 'clear; (bash || sh)'`, which dashboards use for their terminals.
+  // As in `sh -c 'clear; (bash || sh)'`, which dashboards use for their terminals, and in Erlang's `exec sh -s NAME`.
   const steps = rest[operand]?.split(/[;&|()]+/) ?? [];
-  return steps.some((step) => SHELL.test(step.trim().replace(/^exec +/, '')));
+  return steps.some((step) =>
+    SHELL.test(
+      step
+        .trim()
+        .replace(/^exec +/, '')
+        .replace(/ -s(?: .*)?$/s, ''),
+    ),
+  );
 }
