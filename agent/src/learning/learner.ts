@@ -83,6 +83,7 @@ export function createLearnerWithOutput(
     container: BoundContainer,
     exec: ExecTraits & { readonly path: Uint8Array; readonly origin: ExecOrigin; readonly timeMs: number },
     call?: Pick<ReportedCall, 'caller' | 'command'>,
+    kind: 'new' | 'repeat' = 'new',
   ): Followed | undefined => {
     if (container.labels.has(POLICY_LABEL)) return undefined;
     const { origin, timeMs, foreignRoot = false } = exec;
@@ -99,7 +100,7 @@ export function createLearnerWithOutput(
       firstMs: timeMs,
       lastMs: timeMs,
     };
-    output.add(container, path.value, first, 'new');
+    output.add(container, path.value, first, kind);
     return output.isLearning(container.containerId)
       ? { container, path: path.value, first, count: 1n }
       : undefined;
@@ -121,13 +122,11 @@ export function createLearnerWithOutput(
     const firstProcess = boundAtStart === true && pid === container.pid;
     // A previous agent may have asked the kernel for texts.
     const command = learnCommands ? toCommand(event) : undefined;
-    const entry = add(container, { path, origin, timeMs, foreignRoot, firstProcess }, { caller, command });
-    if (entry === undefined) return;
-    if (event.arguments !== undefined) {
-      const count = texts.get(containerId) ?? 0;
-      if (count >= MAX_FOLLOWED_TEXTS) return;
-      texts.set(containerId, count + 1);
-    }
+    const textCount = event.arguments === undefined ? 0 : (texts.get(containerId) ?? 0) + 1;
+    const kind = textCount > MAX_FOLLOWED_TEXTS ? 'repeat' : 'new';
+    const entry = add(container, { path, origin, timeMs, foreignRoot, firstProcess }, { caller, command }, kind);
+    if (entry === undefined || kind === 'repeat') return;
+    if (textCount > 0) texts.set(containerId, textCount);
     follow(key, entry);
     if (caller === FIRST_PROGRAM) {
       sampler.watch(container, (processes) =>

@@ -63,6 +63,15 @@ describe('the process sampler', () => {
     ]);
   });
 
+  it('finds a program that starts between two samples within seconds', async () => {
+    const { state, touch } = startSampler({ 1: '/bin/bash' });
+    await vi.advanceTimersByTimeAsync(4_000);
+    state.processes = { 1: '/app' };
+    touch();
+    await vi.advanceTimersByTimeAsync(7_000);
+    expect(state.changes).toEqual(['+/app']);
+  });
+
   it('does not take back the application of a container that is stopping', async () => {
     const { state, touch } = startSampler({ 1: '/bin/tini', 2: '/app' });
     await vi.advanceTimersByTimeAsync(MINUTE_MS);

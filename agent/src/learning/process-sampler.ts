@@ -93,7 +93,8 @@ export function createProcessSampler(options: {
   const touch = (containerId: string): void => {
     const entry = watched.get(containerId);
     if (entry === undefined) return;
-    entry.step = 0;
+    // The sample that is due only confirms the previous one, which lacks what has started now.
+    entry.step = entry.unconfirmed === undefined ? 0 : -1;
     queue.addAfter(containerId, delaysMs[0] ?? 0);
   };
 

@@ -6,6 +6,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { Concern } from '@runtime-enforcer/api/learning/proposal-review';
 import { allowEntries, denyEntries } from '@runtime-enforcer/api/policy/rule-changes';
+import { entriesOf, isPattern, SWITCHES } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { proposalOf } from './objects.ts';
@@ -90,6 +91,10 @@ export function ruleWarnings(
       warnings.push(
         `allowedLibraries lets it load code that is not from the image: ${listSome(executables.allowedLibraries)}`,
       );
+    const inScripts = entriesOf(executables, 'allowedInScripts').filter(isPattern);
+    if (inScripts.length > 0) warnings.push(`allowedInScripts lets scripts run all that matches ${listSome(inScripts)}`);
+    if (executables.violationArguments === 'Record')
+      warnings.push(`with violationArguments: Record, ${SWITCHES.violationArguments.opens}`);
     if (mode !== undefined) warnings.push(`it stays in ${mode} mode, whatever the mode of the policy`);
     return warnings.map((warning) => escapeUnprintable(`container ${name}: ${warning}`));
   });

@@ -41,6 +41,16 @@ describe('the conditions of a proposal', () => {
     );
   });
 
+  it('that somebody else wrote, and that are no single paths, are warnings', async () => {
+    const cluster = createFakeCluster();
+    const executables = { allowedInScripts: ['/**'], violationArguments: 'Record' };
+    const spec = { rulesByContainer: { app: { executables } } };
+    cluster.put(PROPOSALS, { ...workloadPolicyProposalObject(learnChain(CHAINS.web)), spec });
+    const { code, stderr } = await cluster.run('proposal review deploy-web');
+    expect(stderr).toMatch(/warning: .* all that matches \/\*\*\nwarning: .* can hold secrets/);
+    expect(code).toBe(3);
+  });
+
   it('are only announced without --restrict', async () => {
     const cluster = clusterWith(CHAINS.valkey);
     const before = cluster.get(PROPOSALS, 'deploy-web');
