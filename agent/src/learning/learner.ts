@@ -124,7 +124,12 @@ export function createLearnerWithOutput(
     const command = learnCommands ? toCommand(event) : undefined;
     const textCount = event.arguments === undefined ? 0 : (texts.get(containerId) ?? 0) + 1;
     const kind = textCount > MAX_FOLLOWED_TEXTS ? 'repeat' : 'new';
-    const entry = add(container, { path, origin, timeMs, foreignRoot, firstProcess }, { caller, command }, kind);
+    const entry = add(
+      container,
+      { path, origin, timeMs, foreignRoot, firstProcess },
+      { caller, command },
+      kind,
+    );
     if (entry === undefined || kind === 'repeat') return;
     if (textCount > 0) texts.set(containerId, textCount);
     follow(key, entry);

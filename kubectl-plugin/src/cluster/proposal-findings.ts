@@ -92,7 +92,8 @@ export function ruleWarnings(
         `allowedLibraries lets it load code that is not from the image: ${listSome(executables.allowedLibraries)}`,
       );
     const inScripts = entriesOf(executables, 'allowedInScripts').filter(isPattern);
-    if (inScripts.length > 0) warnings.push(`allowedInScripts lets scripts run all that matches ${listSome(inScripts)}`);
+    if (inScripts.length > 0)
+      warnings.push(`allowedInScripts lets scripts run all that matches ${listSome(inScripts)}`);
     if (executables.violationArguments === 'Record')
       warnings.push(`with violationArguments: Record, ${SWITCHES.violationArguments.opens}`);
     if (mode !== undefined) warnings.push(`it stays in ${mode} mode, whatever the mode of the policy`);

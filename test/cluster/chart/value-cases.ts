@@ -199,7 +199,12 @@ export const VALUE_CASES: readonly ValueCase[] = [
     [`${SELECTOR}{"matchExpressions":[{"key":"kubernetes.io/metadata.name","operator":"Exists"}]}`],
   ],
   ['learning.commands, by default', {}, argsOf('agent', 'learn-commands'), []],
-  ['learning.commands', { learning: { commands: true } }, argsOf('agent', 'learn-commands'), ['--learn-commands']],
+  [
+    'learning.commands',
+    { learning: { commands: true } },
+    argsOf('agent', 'learn-commands'),
+    ['--learn-commands'],
+  ],
   ['learning.enabled', { learning: { enabled: false } }, argsOf('agent', 'learning'), []],
   [
     'learning.namespaceSelector: null',

@@ -122,7 +122,7 @@ spec:
                               description: The exec descends from a probe, a hook or kubectl exec.
                             commands:
                               type: array
-                              description: The arguments of all its execs, if each was PROGRAM -c TEXT and the agents record commands.
+                              description: The arguments of all its execs, if each was PROGRAM -c TEXT or SHELL -s NAME, and the agents record commands.
                               maxItems: 8
                               x-kubernetes-list-type: atomic
                               items:

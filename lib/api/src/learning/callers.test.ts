@@ -13,6 +13,11 @@ describe('toObservedCaller', () => {
     ['drops a text of unknown origin', { origin: 'unknown' }, { caller: '/app' }],
     ['drops the text of a shell, as under kubectl attach', { caller: '/bin/bash' }, { caller: '/bin/bash' }],
     ['drops a setting', { path: '/bin/postgres' }, { caller: '/app' }],
+    [
+      'drops the script of an interpreter',
+      { path: '/bin/python3', command: ['python', '-s', 'a'] },
+      { caller: '/app' },
+    ],
     ['drops a truncated text', { command: 'unreadable' }, { caller: '/app', textVaries: true }],
     ['drops a long text', { command: ['sh', '-c', 'é'.repeat(260)] }, { caller: '/app', textVaries: true }],
     ['marks a missing caller', { caller: undefined }, { caller: 'Unknown' }],

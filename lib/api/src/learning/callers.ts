@@ -23,7 +23,7 @@ export interface ReportedCall {
   readonly path: string;
   readonly caller: ExecCaller | undefined;
   readonly origin: ExecOrigin;
-  /** The arguments of `PROGRAM -c TEXT`. `unreadable`: they are truncated or not UTF-8. */
+  /** The arguments of `PROGRAM -c TEXT`, or of Erlang's `sh -s NAME`. `unreadable`: they are truncated or not UTF-8. */
   readonly command?: readonly string[] | 'unreadable' | undefined;
 }
 
@@ -36,8 +36,8 @@ export function toObservedCaller({ path, caller, origin, command }: ReportedCall
   if (caller === RUNTIME) return { caller, outside: true };
   if (caller === undefined || !isRestrictable(caller)) return { caller: UNKNOWN_CALLER };
   if (origin === 'exec') return { caller, outside: true };
-  if (command === undefined || origin !== 'entrypoint' || isLauncher(caller) || !runsText(path))
-    return { caller };
+  const isText = command === 'unreadable' || command?.[1] === '-c' ? runsText(path) : isShell(path);
+  if (command === undefined || origin !== 'entrypoint' || isLauncher(caller) || !isText) return { caller };
   return command === 'unreadable' || commandBytes(command) > MAX_OBSERVED_TEXT_BYTES
     ? { caller, textVaries: true }
     : { caller, commands: [command] };

@@ -67,8 +67,8 @@ describe('the conditions of real applications', () => {
     [
       'rabbitmq',
       '/bin/dash',
-      ['/erl/epmd', '/erl/beam.smp', '/erl/erl_child_setup', '/erl/inet_gethost'],
-      ['inputShell', 'inputShell', 'keepsRunning', 'unattributed'],
+      ['/erl/erl', '/erl/epmd', '/erl/beam.smp', '/erl/erl_child_setup', '/erl/inet_gethost'],
+      ['inputShell', 'inputShell', 'inputShell', 'keepsRunning', 'unattributed'],
     ],
   ] as const)('%s runs as learned, and %s is closed', (name, shell, allowed, kinds) => {
     const { executables, findings, denied, decide } = propose(CHAINS[name]);

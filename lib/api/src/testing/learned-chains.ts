@@ -20,14 +20,15 @@ export interface Chain {
 
 const TIME = '2026-01-31T12:00:00Z';
 
-/** Parses lines of `CALLER PATH [TEXT]`. A leading `>` marks an exec below the runtime's; a text is that of `sh -c`. */
+/** Parses lines of `CALLER PATH [TEXT]`. A leading `>` marks an exec below the runtime's; a text is that of `sh -c`, unless it is `-s NAME`. */
 export function parseExecs(lines: string): ChainExec[] {
   return lines
     .trim()
     .split('\n')
     .map((line) => {
       const [, mark, caller = '', path = '', text] = /^\s*(> )?(\S+) (\S+)(?: (.*))?$/.exec(line) ?? [];
-      const command = text === undefined ? undefined : ['sh', '-c', text];
+      const words = text?.startsWith('-s ') === true ? text.split(' ') : ['-c', text ?? ''];
+      const command = text === undefined ? undefined : ['sh', ...words];
       return { caller, path, command, outside: mark !== undefined || caller === 'Runtime' };
     });
 }
@@ -150,7 +151,9 @@ export const CHAINS = {
       /erl/erl_child_setup /bin/dash exec inet_gethost 4
       /bin/dash /erl/inet_gethost
       /erl/erl_child_setup /bin/dash exec /bin/sh -s unix:cmd
-      /erl/erl_child_setup /bin/dash exec /bin/sh -s rabbit_disk_monitor
+      /erl/erl_child_setup /bin/dash exec sh -s disksup 2>&1
+      /erl/erl_child_setup /bin/dash -s rabbit_disk_monitor
+      /erl/erl_child_setup /erl/erl
       /bin/dash /bin/dash
       /bin/dash /bin/df
       Runtime /mq/rabbitmq-diagnostics
