@@ -18,6 +18,7 @@ export interface ViolationLine {
   readonly occurrences: number;
   readonly reason?: string;
   readonly origin?: string;
+  readonly caller?: string;
   readonly readOnlyVolume?: boolean;
 }
 

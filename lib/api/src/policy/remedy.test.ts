@@ -112,6 +112,7 @@ it.each([
   ['/tmp/_MEI000000013isfQ5/libz.so.1', 'Created', '--onedir'],
   ['/root/.cache/JNA/temp/jna12723418048459900993.tmp', 'Created', 'jna.boot.library.path'],
   ['/tmp/libnetty_transport_native_epoll_x86_6413026180029846939663.so', 'Created', 'java.library.path'],
+  ['/memfd:vmem', 'Volume', '+JMsingle true'],
   ['/app/server', 'Modified', 'when you build the image'],
 ] as const)('knows how to change the application that loads %s', (executablePath, fileState, advice) => {
   expect(findAdvice({ containerName: 'app', executablePath, fileState })).toContain(advice);

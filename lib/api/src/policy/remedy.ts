@@ -44,6 +44,10 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
     advice: '.NET needs no memory file with the environment variable DOTNET_EnableWriteXorExecute=0',
   },
   {
+    matches: named(/^\/memfd:vmem\b/),
+    advice: "Erlang needs no memory file with the environment variable ERL_FLAGS='+JMsingle true'",
+  },
+  {
     matches: named(/\/_MEI\w+\//),
     advice: 'PyInstaller unpacks nothing if you build with --onedir',
   },
