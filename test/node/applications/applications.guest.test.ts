@@ -2,14 +2,12 @@ import assert from 'node:assert/strict';
 import { chown, mkdtemp } from 'node:fs/promises';
 import { after, before, it } from 'node:test';
 import { parse } from 'yaml';
-import { type Application, isServing } from '../../harness/images/application-clients.ts';
+import type { Application } from '../../harness/images/application-clients.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { enforcedSuite } from '../../harness/runtime/enforced-suite.ts';
 import type { ViolationLine } from '../../harness/runtime/enforcer.ts';
 import { mustBeDenied, mustRun } from '../../harness/runtime/expectations.ts';
 import {
-  containerLog,
-  containerOf,
   type ContainerSpec,
   type Pod,
   removePod,
@@ -18,9 +16,9 @@ import {
 import { readProposals, replicaOf, waitForProposal } from '../../harness/runtime/proposals.ts';
 import { forwardHostPorts, type HostPorts } from '../cluster-agent/host-network.ts';
 import { APPLICATIONS } from './applications.ts';
+import { mustServe, violationsOf } from './observations.ts';
 import { callOperator, OPERATOR_PORT_VARIABLE } from './operator-protocol.ts';
 
-const START_BUDGET_MS = 900_000;
 /** No application starts it, so it marks the end of a trace. */
 const COPIER = '/usr/bin/install';
 const COPY = '/tmp/copy';
@@ -105,18 +103,12 @@ enforcedSuite('under "only the image"', (suite) => {
     }
   }
 
-  /** The latest line of each violation. */
-  async function violationsOf({ spec }: Pod): Promise<readonly ViolationLine[]> {
-    const lines = (await suite.enforcer.violations()).filter(({ podName }) => podName === spec.name);
-    return [...new Map(lines.map((line) => [line.executablePath, line])).values()];
-  }
-
   /** Starts the application until it has caused the expected violations. */
   async function violate({ name, image }: Application, expected: readonly RegExp[]) {
     return await withPod(name, `${name}-first`, { image }, async (pod) => {
       let lines: readonly ViolationLine[] = [];
       const poll = async () => {
-        lines = await violationsOf(pod);
+        lines = await violationsOf(suite, pod);
         const hasAll = expected.every((path) => lines.some((line) => path.test(line.executablePath)));
         return hasAll ? lines : undefined;
       };
@@ -132,20 +124,14 @@ enforcedSuite('under "only the image"', (suite) => {
   ): Promise<readonly string[]> {
     const workload = `${namespace}-serving`;
     return await withPod(namespace, workload, { image: application.image, ...change }, async (pod) => {
-      const poll = async () => {
-        if (await isServing(application)) return 'serves';
-        const { status } = await cri.call('ContainerStatus', { containerId: containerOf(pod, 'main').id });
-        if (status.state !== 'CONTAINER_EXITED') return undefined;
-        return `${await containerLog(pod, 'main')}${JSON.stringify(await violationsOf(pod))}`;
-      };
-      assert.equal(await eventually(`${application.name} serves`, poll, START_BUDGET_MS), 'serves');
+      await mustServe(suite, pod, application);
       await mustRun(cri, pod, 'main', [COPIER, '/usr/bin/true', COPY]);
       const file = await waitForProposal(suite.enforcer, workload, [COPIER]);
       const learned = (await readProposals(suite.enforcer)).get(file)?.spec.rulesByContainer['main'];
       await mustBeDenied(cri, pod, 'main', [COPY]);
       // Records arrive in order, so this violation follows any other.
       await suite.enforcer.violation({ podName: pod.spec.name, executablePath: COPY });
-      const violated = (await violationsOf(pod)).map(({ executablePath }) => executablePath);
+      const violated = (await violationsOf(suite, pod)).map(({ executablePath }) => executablePath);
       assert.deepEqual(violated, [COPY]);
       return learned?.executables.allowed.filter((path) => path !== COPIER) ?? [];
     });

@@ -13,4 +13,18 @@ export const APPLICATIONS = [
   createApplication('permissions', 8109),
 ] as const;
 
-export type ApplicationName = (typeof APPLICATIONS)[number]['name'];
+/** Connect, subscribe to a topic, and publish the greeting there. */
+const MQTT_SESSION = [
+  '\x10\x0d\0\x04MQTT\x04\x02\0\x3c\0\x01c',
+  '\x82\x06\0\x01\0\x01t\0',
+  '\x30\x13\0\x01tmosquitto serves',
+].join('');
+
+/** Two more images of recipes.ts, which only the tests of conditions use. */
+export const TOMCAT = createApplication('tomcat', 8110);
+export const MOSQUITTO = createApplication('mosquitto', 8111, MQTT_SESSION);
+
+export type ApplicationName = ((typeof APPLICATIONS)[number] | typeof TOMCAT | typeof MOSQUITTO)['name'];
+
+/** Where the guest has the library of injection.c. */
+export const INJECTION_IN_GUEST = '/run/payload/injection.so';

@@ -38,6 +38,18 @@ export async function buildImage({ name, image, port }: Application<ApplicationN
   return { ref: image, tarPath: join(directory, 'image.tar') };
 }
 
+/** Compiles injection.c, and returns the path of the library. */
+export async function buildInjection(): Promise<string> {
+  const source = join(import.meta.dirname, 'injection.c');
+  const make = async (directory: string) => {
+    const flags = ['-O2', '-Wall', '-Werror', '-shared', '-fPIC', '-pthread'];
+    await runHostCommand(['cc', ...flags, '-o', join(directory, 'injection.so'), source]);
+  };
+  const key = contentKey([await readFile(source)]);
+  const asset = { kind: 'injection', key, title: 'the library with a command injection', make };
+  return join(await cachedAsset(asset, printProgress), 'injection.so');
+}
+
 async function createLayer(recipe: Recipe, directory: string): Promise<Buffer> {
   const [root, archive] = [join(directory, 'root'), join(directory, 'layer.tar')];
   const packages = [...BASE.packages, ...recipe.packages];

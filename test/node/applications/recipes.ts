@@ -248,4 +248,59 @@ install -D /usr/bin/busybox /app/capable/httpd
 setcap cap_net_bind_service=+ep /app/capable/httpd`,
     entrypoint: ['/entrypoint.sh'],
   },
+  tomcat: {
+    packages: ['openjdk-21-jre-headless', 'tomcat10-common'],
+    files: {
+      'app/conf/server.xml': `<Server port="-1">
+  <Service name="Catalina">
+    <Connector port="8110" minSpareThreads="1"/>
+    <Engine name="Catalina" defaultHost="localhost">
+      <Host name="localhost" appBase="webapps" autoDeploy="false"/>
+    </Engine>
+  </Service>
+</Server>
+`,
+      'app/conf/catalina.properties': `common.loader=/usr/share/tomcat10/lib/*.jar
+tomcat.util.scan.StandardJarScanFilter.jarsToSkip=*.jar
+`,
+      'app/conf/context.xml': '<Context containerSciFilter="."/>\n',
+      'app/webapps/ROOT/WEB-INF/web.xml': `<web-app metadata-complete="true">
+  <servlet><servlet-name>greeting</servlet-name><servlet-class>Greeting</servlet-class></servlet>
+  <servlet-mapping><servlet-name>greeting</servlet-name><url-pattern>/</url-pattern></servlet-mapping>
+</web-app>
+`,
+      'app/webapps/ROOT/WEB-INF/classes/Greeting.java': `import jakarta.servlet.http.*;
+
+public class Greeting extends HttpServlet {
+  protected void doGet(HttpServletRequest request, HttpServletResponse response) throws java.io.IOException {
+    var echo = new ProcessBuilder("echo", "tomcat serves").start();
+    echo.getInputStream().transferTo(response.getOutputStream());
+  }
+}
+`,
+    },
+    // The official image changes the first line of Tomcat's scripts in the same way.
+    run: `ln -s ${JAVA_HOME}/bin/java /usr/bin/java
+sed -i '1s|.*|#!/usr/bin/env bash|' /usr/share/tomcat10/bin/*.sh
+mkdir /app/temp /app/logs
+java -Xshare:dump
+java -m jdk.compiler/com.sun.tools.javac.Main -cp /usr/share/tomcat10/lib/servlet-api.jar /app/webapps/ROOT/WEB-INF/classes/Greeting.java`,
+    environment: { JAVA_HOME, CATALINA_BASE: '/app', CATALINA_OPTS: '-Xint -Xmx96m -XX:+UseSerialGC' },
+    command: ['/usr/share/tomcat10/bin/catalina.sh', 'run'],
+  },
+  mosquitto: {
+    packages: ['busybox', 'mosquitto'],
+    files: {
+      'docker-entrypoint.sh': `#!/bin/sh
+set -e
+if [ "$(id -u)" = 0 ]; then chown -R app:app /mosquitto; fi
+exec "$@"
+`,
+      'mosquitto/mosquitto.conf': 'listener 8111\nallow_anonymous true\nuser app\n',
+    },
+    // As in Alpine, the shell and the tools are links to busybox.
+    run: 'for name in $(busybox --list | grep -vx busybox); do busybox ln -sf busybox "/usr/bin/$name"; done',
+    entrypoint: ['/docker-entrypoint.sh'],
+    command: ['mosquitto', '-c', '/mosquitto/mosquitto.conf'],
+  },
 };

@@ -7,24 +7,40 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
+import { buildApplicationImages } from '../../harness/images/applications.ts';
 import { buildTestImages } from '../../harness/images/build.ts';
 import { setup as packagePlugin } from '../../harness/plugin/package-plugin.ts';
 import { createPluginRunner, type PluginRunner } from '../../harness/plugin/plugin-runner.ts';
-import type { RunSuite } from '../../harness/runner/report.ts';
+import type { RunSuite, SuiteReport } from '../../harness/runner/report.ts';
 import { agentPayload } from '../../harness/runtime/agent-payload.ts';
 import { diskAsset } from '../../harness/vm/assets-disk.ts';
 import { runGuestSuite } from '../../harness/vm/guest-suite.ts';
 import type { ImageTar } from '../../harness/vm/image-import.ts';
-import { APPLICATIONS } from './applications.ts';
-import { buildImage } from './images.ts';
+import { APPLICATIONS, INJECTION_IN_GUEST, MOSQUITTO, TOMCAT } from './applications.ts';
+import { buildImage, buildInjection } from './images.ts';
 import { type Operator, OPERATOR_PORT_VARIABLE } from './operator-protocol.ts';
 import { createOperator } from './operator.ts';
 
 const GUEST_BUDGET_MS = 3_600_000;
 const TEST_BUDGET_MS = 1_200_000;
+/** The test files to run, separated by commas; all when it is not set. */
+const ONLY_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
+const GUEST = {
+  kernel: '6.12',
+  containerd: true,
+  timeoutMs: GUEST_BUDGET_MS,
+  testTimeoutMs: TEST_BUDGET_MS,
+} as const;
 
-/** The applications suite: real applications under "only the image", with the plugin's remedies and drafts. */
+/** The applications suite: real applications under "only the image", and under the conditions that learning proposes. */
 export const run: RunSuite = async (report) => {
+  const only = process.env[ONLY_VARIABLE]?.split(',');
+  if (only?.includes('applications') !== false) await runRemedies(report);
+  if (only?.includes('conditions') !== false) await runConditions(report);
+  return report.result();
+};
+
+async function runRemedies(report: SuiteReport): Promise<void> {
   const images: ImageTar[] = [];
   for (const application of APPLICATIONS) images.push(await buildImage(application));
   const disk = await diskAsset([...(await buildTestImages()), ...images], printProgress, 'disk-for-remedies');
@@ -38,25 +54,37 @@ export const run: RunSuite = async (report) => {
     server = await serve(createOperator(runner, images, (text) => report.note(text)));
     await runGuestSuite(
       {
-        kernel: '6.12',
-        containerd: true,
+        ...GUEST,
         network: 'user',
         disk,
         env: { [OPERATOR_PORT_VARIABLE]: String((server.address() as AddressInfo).port) },
         payload: await agentPayload(),
         files: [join(import.meta.dirname, 'applications.guest.test.ts')],
-        timeoutMs: GUEST_BUDGET_MS,
-        testTimeoutMs: TEST_BUDGET_MS,
       },
       report,
     );
-    return report.result();
   } finally {
     server?.close();
     await runner?.stop();
     await plane.stop();
   }
-};
+}
+
+async function runConditions(report: SuiteReport): Promise<void> {
+  const images = (await buildApplicationImages()).filter(({ ref }) => ref.includes('/postgres:'));
+  const shared = APPLICATIONS.filter(({ name }) => ['rabbitmq', 'valkey', 'npm'].includes(name));
+  for (const application of [...shared, TOMCAT, MOSQUITTO]) images.push(await buildImage(application));
+  await runGuestSuite(
+    {
+      ...GUEST,
+      cpus: 1,
+      disk: await diskAsset([...(await buildTestImages()), ...images], printProgress, 'disk-for-conditions'),
+      payload: [...(await agentPayload()), { path: INJECTION_IN_GUEST, source: await buildInjection() }],
+      files: [join(import.meta.dirname, 'conditions.guest.test.ts')],
+    },
+    report,
+  );
+}
 
 async function serve(operator: Operator): Promise<Server> {
   const server = createServer((request, response) => {
