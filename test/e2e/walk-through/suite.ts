@@ -1,14 +1,18 @@
+import { printProgress } from '../../../tools/host/progress.ts';
+import { foreignResources } from '../../harness/chart/foreign-resources.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
 
 /**
  * Tests the first-use workflow from installation to uninstallation. When run by name, the suite also tests node
- * diagnosis and repair with doctor and the debugger, the protection of a namespace, and updates of a protected workload.
+ * diagnosis and repair with doctor and the debugger, the protection of a namespace, conditions, and updates of a protected workload.
  */
 export const run: RunSuite = async (report, scope) => {
   const walked = await runWholeCluster('walk-through', report, { scope });
   if (scope === 'whole') {
     await runWholeCluster('namespace', report, { applications: true });
+    await foreignResources(printProgress);
+    await runWholeCluster('conditions', report, { applications: true, scope: 'part' });
     await runWholeCluster('updates', report);
     await runWholeCluster('node-check', report);
     return await runWholeCluster('doctor', report);

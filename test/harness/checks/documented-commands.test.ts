@@ -31,6 +31,7 @@ const DOCUMENT_TESTS = [
   'test/e2e/faults/pipeline.e2e.test.ts',
   'test/e2e/faults/quick-start.e2e.test.ts',
   'test/e2e/release/published.e2e.test.ts',
+  'test/e2e/walk-through/conditions.e2e.test.ts',
   'test/e2e/walk-through/updates.e2e.test.ts',
 ].map(read);
 

@@ -7,12 +7,7 @@ import { eventually } from '../../harness/runner/eventually.ts';
 import { enforcedSuite } from '../../harness/runtime/enforced-suite.ts';
 import type { ViolationLine } from '../../harness/runtime/enforcer.ts';
 import { mustBeDenied, mustRun } from '../../harness/runtime/expectations.ts';
-import {
-  type ContainerSpec,
-  type Pod,
-  removePod,
-  runPod,
-} from '../../harness/runtime/pod.ts';
+import { type ContainerSpec, type Pod, removePod, runPod } from '../../harness/runtime/pod.ts';
 import { readProposals, replicaOf, waitForProposal } from '../../harness/runtime/proposals.ts';
 import { forwardHostPorts, type HostPorts } from '../cluster-agent/host-network.ts';
 import { APPLICATIONS } from './applications.ts';

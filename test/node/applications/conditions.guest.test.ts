@@ -63,7 +63,12 @@ const SCENARIOS: readonly Scenario[] = [
     shell: DASH,
     runtime: 'crun',
   },
-  { application: rabbitmq, program: '/usr/lib/erlang/erts-15.2.7/bin/beam.smp', shell: DASH, runtime: 'crun' },
+  {
+    application: rabbitmq,
+    program: '/usr/lib/erlang/erts-15.2.7/bin/beam.smp',
+    shell: DASH,
+    runtime: 'crun',
+  },
 ];
 
 /** A pod that serves, and whose probe has passed. */
@@ -122,8 +127,10 @@ enforcedSuite(
       let text = '';
       const poll = async () => {
         text = await readFile(file, 'utf8');
-        const observations = (parse(text) as Pick<WorkloadPolicyProposal, 'status'>).status?.observations ?? [];
-        const { callers } = observations.find(({ executablePath }) => executablePath === PERSONAL_SHELL) ?? {};
+        const observations =
+          (parse(text) as Pick<WorkloadPolicyProposal, 'status'>).status?.observations ?? [];
+        const { callers } =
+          observations.find(({ executablePath }) => executablePath === PERSONAL_SHELL) ?? {};
         const stays = observations
           .flatMap(({ processes = [] }) => processes)
           .some(({ executablePath, exited }) => executablePath === program && exited !== true);
@@ -136,7 +143,10 @@ enforcedSuite(
     async function promote({ application: { name, image }, probe }: Scenario, file: string): Promise<string> {
       const manifest = `/run/${name}.yaml`;
       const containers = [{ name: 'main', image, readinessProbe: probe && { exec: { command: probe } } }];
-      await writeFile(manifest, yamlText({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: { containers } }));
+      await writeFile(
+        manifest,
+        yamlText({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: { containers } }),
+      );
       const flags = ['--mode', 'protect', '--restrict', '--workload', manifest];
       const { exitCode, stdout, stderr } = await runAgentCommand(['promote', file, ...flags]);
       assert.equal(exitCode, 0, `${stderr}${await readFile(file, 'utf8')}`);
@@ -153,7 +163,9 @@ enforcedSuite(
         const policy = await withServer(scenario, undefined, async ({ pod, inject, hasInjectionRun }) => {
           const name = await promote(scenario, await awaitLearned(scenario, pod));
           await inject();
-          await eventually('the injection works without a policy', () => Promise.resolve(hasInjectionRun() || undefined));
+          await eventually('the injection works without a policy', () =>
+            Promise.resolve(hasInjectionRun() || undefined),
+          );
           return name;
         });
 
@@ -161,7 +173,9 @@ enforcedSuite(
           const podName = pod.spec.name;
           await inject();
           const hasEnded = async () =>
-            hasInjectionRun() || (await violationsOf(suite, pod)).some(({ caller }) => caller === program) || undefined;
+            hasInjectionRun() ||
+            (await violationsOf(suite, pod)).some(({ caller }) => caller === program) ||
+            undefined;
           await eventually('the injected command runs or is reported', hasEnded);
           assert.ok(!hasInjectionRun(), 'the injected command ran');
           await mustBeDenied(cri, pod, 'main', ['sh', '-c', INJECTED]);

@@ -8,7 +8,10 @@ import { containerLog, containerOf, type Pod } from '../../harness/runtime/pod.t
 const START_BUDGET_MS = 900_000;
 
 /** The latest line for each path and caller. */
-export async function violationsOf({ enforcer }: EnforcedSuite, { spec }: Pod): Promise<readonly ViolationLine[]> {
+export async function violationsOf(
+  { enforcer }: EnforcedSuite,
+  { spec }: Pod,
+): Promise<readonly ViolationLine[]> {
   const lines = (await enforcer.violations()).filter(({ podName }) => podName === spec.name);
   return [...new Map(lines.map((line) => [`${line.executablePath} ${line.caller ?? ''}`, line])).values()];
 }
