@@ -8,13 +8,17 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { startControlPlane } from '../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../harness/control-plane/custom-resources.ts';
 import { PLUGIN_DIRECTORY, setup } from '../harness/plugin/package-plugin.ts';
-import { adminConfig } from '../harness/plugin/plugin-runner.ts';
+import { createCompany } from '../harness/plugin/company.ts';
+import { adminConfig, createPluginRunner } from '../harness/plugin/plugin-runner.ts';
 import { runHostCommand } from '../../tools/host/host-command.ts';
-import type { Measured } from './figure.ts';
+import { type Measured, median as medianOf } from './figure.ts';
 
 const RUNS = 10;
 const FEW = 20;
 const MANY = 10_000;
+const WORKLOADS = 5_000;
+const WORKLOAD_RUNS = 3;
+const LISTED_RESOURCES = 'pods,deployments,statefulsets,daemonsets,replicasets,jobs,cronjobs,wp,wpp';
 const WRITERS = 16;
 const MEBIBYTE = 1_048_576;
 const PLUGIN = join(PLUGIN_DIRECTORY, 'kubectl-runtime_enforcer');
@@ -49,17 +53,52 @@ export async function benchPlugin(report: (measured: Measured) => void): Promise
   }
 }
 
+/** Compares `workloads -A` with kubectl's listing of the same objects, for 5,000 workloads. Medians of three runs. */
+export async function benchWorkloads(report: (measured: Measured) => void): Promise<void> {
+  await setup();
+  const plane = await startControlPlane();
+  try {
+    const { client } = plane.admin;
+    await installCustomResources(client);
+    await createCompany(client, { size: WORKLOADS });
+    const shell = await createPluginRunner(plane, 'default');
+    const timed = async (...args: readonly string[]) =>
+      await median(async () => {
+        const { code, stdout, stderr } = await shell.kubectl(args);
+        if (code !== 0 || stdout.split('\n').length < WORKLOADS)
+          throw new Error(`${args.join(' ')}: ${stderr}`);
+      }, WORKLOAD_RUNS);
+    try {
+      const kubectlMs = await timed('get', LISTED_RESOURCES, '-A');
+      const pluginMs = await timed('runtime-enforcer', 'workloads', '-A');
+      const emit = (figure: string, value: number, unit: string) =>
+        report({
+          figure: `workloads.${figure}`,
+          value: Math.round(value * 100) / 100,
+          unit,
+          kernel: release(),
+        });
+      emit('kubectl_s', kubectlMs / 1_000, 's');
+      emit('list_5000_s', pluginMs / 1_000, 's');
+      emit('ratio', pluginMs / kubectlMs, 'times');
+    } finally {
+      await shell.stop();
+    }
+  } finally {
+    await plane.stop();
+  }
+}
+
 /** Milliseconds; the first run, which reads the file from the disk, does not count. */
-async function median(work: () => Promise<unknown>): Promise<number> {
+async function median(work: () => Promise<unknown>, runs = RUNS): Promise<number> {
   const times: number[] = [];
-  for (let run = 0; run <= RUNS; run++) {
+  for (let run = 0; run <= runs; run++) {
     const start = performance.now();
     await work();
     if (run > 0) times.push(performance.now() - start);
     await nextTurn();
   }
-  times.sort((one, other) => one - other);
-  return ((times[RUNS / 2 - 1] ?? Number.NaN) + (times[RUNS / 2] ?? Number.NaN)) / 2;
+  return medianOf(times);
 }
 
 function policiesPath(namespace: string): string {

@@ -1,5 +1,6 @@
 import { isatty } from 'node:tty';
 import colors from 'picocolors';
+import { PluginError } from './plugin-error.ts';
 
 /** The standard streams of a command. */
 export interface Terminal {
@@ -43,4 +44,10 @@ export function createTerminal(): Terminal {
 /** Asks a question whose default answer is no. */
 export async function confirm({ ask }: Terminal, question: string): Promise<boolean> {
   return /^y(es)?$/i.test((await ask(`${question} [y/N] `))?.trim() ?? '');
+}
+
+/** For a change that replaces pods. Throws a PluginError without a terminal. */
+export async function requireConfirmation(terminal: Terminal): Promise<boolean> {
+  if (terminal.interactive) return await confirm(terminal, 'Continue?');
+  throw new PluginError('confirmation requires a terminal', 'pass --yes, or preview with --dry-run=server');
 }

@@ -9,7 +9,8 @@ const VERBOSITY = /^(?:-v=?|--v=)(\d{1,2})$/;
  * Translates kubectl syntax that commander lacks: `--watch=true`, `--dry-run` without a value, `help policy
  * list`, and `-v 6` (without a number, `-v` prints the version).
  */
-export function normalizeArguments(args: readonly string[], root: CommandSpec): string[] {
+export function normalizeArguments(given: readonly string[], root: CommandSpec): string[] {
+  const args = withImpliedCommand(given, root);
   const switches = switchNames(args, root);
   const result: string[] = [];
   const asked = askedHelp(args, root);
@@ -27,6 +28,18 @@ export function normalizeArguments(args: readonly string[], root: CommandSpec): 
     } else result.push(arg);
   }
   return result;
+}
+
+/** `protect deploy/web` becomes `protect workloads deploy/web`. */
+function withImpliedCommand(args: readonly string[], root: CommandSpec): readonly string[] {
+  const words = [...args.entries()].filter(
+    ([index, arg]) => !arg.startsWith('-') && !takesValue(args[index - 1] ?? ''),
+  );
+  const [[index, name] = [0, ''], ...others] = words;
+  const { implied, subcommands = [] } = root.subcommands?.find((each) => each.name === name) ?? {};
+  const isNamed = others.some(([, arg]) => subcommands.some((each) => each.name === arg));
+  if (implied === undefined || isNamed || !others.some(([, arg]) => arg.includes('/'))) return args;
+  return args.toSpliced(index + 1, 0, implied);
 }
 
 /** The command path of `help policy list` or `policy help list`; otherwise undefined. */

@@ -1,3 +1,5 @@
+import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
+
 export type CompletionSource =
   | 'policies'
   | 'proposals'
@@ -37,6 +39,26 @@ export const FILE: OptionSpec = {
   help: 'a file or directory with policies; - for standard input',
   completes: 'files',
 };
+
+export const VIOLATION_FILTERS: readonly OptionSpec[] = [
+  {
+    flags: '--workload <workload>',
+    help: 'only those of a workload: NAME or TYPE/NAME',
+    completes: 'workloads',
+  },
+  { flags: '--pod <pod>', help: 'only those of a pod', completes: 'pods' },
+  {
+    flags: '--action <action>',
+    help: 'only those that were denied ("protect") or reported ("monitor")',
+    completes: ['protect', 'monitor'],
+  },
+  {
+    flags: '--origin <origin>',
+    help: `only these origins, separated by commas: ${EXEC_ORIGINS.join(', ')}`,
+    completes: EXEC_ORIGINS,
+  },
+  { flags: '--since <time>', help: 'only those seen within a duration, such as 10m or 2d' },
+];
 
 export function outputOption(...formats: readonly string[]): OptionSpec {
   return { flags: '-o, --output <format>', help: `one of ${formats.join(', ')}`, completes: formats };

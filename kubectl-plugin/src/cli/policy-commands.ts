@@ -9,6 +9,7 @@ import {
   NO_HEADERS,
   type OptionSpec,
   outputOption,
+  VIOLATION_FILTERS,
   SELECTOR,
   YES,
 } from './option-spec.ts';
@@ -180,13 +181,28 @@ export const POLICY_COMMANDS: CommandSpec = {
     },
     {
       name: 'ack',
-      summary: 'Acknowledge a violation',
-      operands: [POLICY, { name: 'VIOLATION-ID', completes: 'violationIds' }],
+      summary: 'Acknowledge violations',
+      details:
+        'Select them by id, by filters, or with --all. Without ids, it lists them and asks on a terminal. An acknowledgement allows nothing.',
+      operands: [
+        { ...POLICY, optional: true },
+        { name: 'VIOLATION-ID', optional: true, repeated: true, completes: 'violationIds' },
+      ],
       options: [
         { flags: '--reason <text>', help: 'the reason; read from standard input if omitted' },
+        ...VIOLATION_FILTERS,
+        { flags: '--all', help: 'all active violations of the policy, or else of the namespace' },
+        ALL_NAMESPACES,
+        YES,
         DRY_RUN,
       ],
-      examples: [['policy ack deploy-web 3 --reason "debug session of 12 May"', 'Acknowledge violation 3']],
+      examples: [
+        ['policy ack deploy-web 3 --reason "debug session of 12 May"', 'Acknowledge violation 3'],
+        [
+          'policy ack --workload deploy/web --origin exec --reason "incident 4711"',
+          'Acknowledge a whole session',
+        ],
+      ],
       load: async () => (await import('../commands/acknowledge.ts')).acknowledge,
     },
     {

@@ -105,7 +105,7 @@ describe('runProgram', () => {
 
   it('begins its help with the first step, and groups the commands by task', async () => {
     expect((await runLine('--help')).output).toMatch(
-      /protect cluster\n.*\nProtect without learning:\n +protect .*\nTroubleshoot:\n.*\nOther commands:\n/s,
+      /protect cluster\n.*\nSwitch protection on and off:\n +protect .*\nTroubleshoot:\n.*\nOther commands:\n/s,
     );
     const names = ROOT.subcommands?.map(({ name }) => name);
     expect(names).toEqual(expect.arrayContaining(Object.values(ROOT.groups ?? {}).flat()));

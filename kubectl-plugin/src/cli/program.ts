@@ -15,10 +15,11 @@ const USAGE_PREFIX = /^error: /;
 /** Runs a command line. Throws a UsageError if it is invalid; errors of the command propagate. */
 export async function runProgram(
   root: CommandSpec,
-  args: readonly string[],
+  given: readonly string[],
   terminal: Pick<Terminal, 'write'>,
   openContext: (flags: KubeFlags) => CommandContext,
 ): Promise<ExitCode> {
+  const args = normalizeArguments(given, root);
   let exitCode: ExitCode = EXIT_OK;
   const program = new Command(root.name)
     .description(describe(root))
@@ -65,7 +66,7 @@ export async function runProgram(
   }
 
   try {
-    await program.parseAsync(normalizeArguments(args, root), { from: 'user' });
+    await program.parseAsync(args, { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     if (!HELP_CODES.has(error.code)) throw usageError(error, program, args);

@@ -1,5 +1,5 @@
 import type { CommandSpec, OperandSpec } from './command-spec.ts';
-import { DRY_RUN, type OptionSpec, outputOption, YES } from './option-spec.ts';
+import { ALL_NAMESPACES, DRY_RUN, type OptionSpec, outputOption, YES } from './option-spec.ts';
 
 const NAMESPACE: OperandSpec = { name: 'NAMESPACE', completes: 'namespaces' };
 const MODE: OptionSpec = {
@@ -17,13 +17,24 @@ const WAIT: readonly OptionSpec[] = [
   { flags: '--timeout <time>', help: 'how long to wait (default 2m)' },
 ];
 const WRITE = [YES, ...WAIT, DRY_RUN, outputOption('json', 'yaml')];
+const WORKLOADS: OperandSpec = { name: 'WORKLOAD', optional: true, repeated: true, completes: 'workloads' };
+const ROLLOUT: readonly OptionSpec[] = [
+  ALL_NAMESPACES,
+  { flags: '-l, --selector <selector>', help: 'only the workloads with these labels' },
+  { flags: '--parallel <count>', help: 'how many workloads replace their pods at the same time (default 5)' },
+  { flags: '--timeout <time>', help: 'how long to wait for each policy and each rollout (default 5m)' },
+  { flags: '--no-wait', help: 'do not wait for nodes and rollouts, so that all workloads roll at once' },
+  YES,
+  DRY_RUN,
+];
 
 export const PROTECT_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'protect',
-    summary: 'Allow only the files of the images in a cluster or in namespaces',
+    summary: 'Protect a cluster, namespaces or workloads',
     details:
-      'The policy applies to every pod in addition to its own, without a restart. It allows the unchanged files of each image, and the files on read-only volumes.',
+      'The policy of a cluster or namespace applies to every pod in addition to its own, without a restart. It allows the unchanged files of each image, and the files on read-only volumes.\n\nA workload gets the allow-list that it has learned. "protect deploy/web" is short for "protect workloads deploy/web".',
+    implied: 'workloads',
     subcommands: [
       {
         name: 'cluster',
@@ -57,11 +68,34 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         ],
         load: async () => (await import('../commands/protect.ts')).protectNamespaces,
       },
+      {
+        name: 'workloads',
+        summary: 'Give workloads the allow-lists that they have learned',
+        details:
+          'Promotes their proposals in monitor mode with drift: Deny, and binds them, which replaces their pods. With --mode protect, it switches those that are monitored. It shows one plan, lists what it leaves out, and asks once. It stops when a rollout fails; run it again to continue. Exits with 3 if a named workload is left out.',
+        operands: [WORKLOADS],
+        options: [
+          { ...MODE, help: '"monitor" (default) or "protect"' },
+          { flags: '--ignore-gaps', help: 'also promote proposals with gaps in learning' },
+          { flags: '--restrict', help: 'promote with conditions, as promote --restrict does' },
+          ...ROLLOUT,
+        ],
+        examples: [
+          ['protect deploy/web', 'Monitor one Deployment'],
+          ['protect workloads -A', 'Monitor all workloads'],
+          [
+            'protect workloads -n shop --mode protect',
+            'Deny violations in the monitored workloads of a namespace',
+          ],
+        ],
+        load: async () => (await import('../commands/protect-workloads.ts')).protectWorkloads,
+      },
     ],
   },
   {
     name: 'unprotect',
     summary: 'Take back the command protect',
+    implied: 'workloads',
     subcommands: [
       {
         name: 'cluster',
@@ -80,6 +114,26 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         options: [DRY_RUN],
         examples: [['unprotect namespace shop', 'Leave each pod with its own policy']],
         load: async () => (await import('../commands/unprotect.ts')).unprotectNamespaces,
+      },
+      {
+        name: 'workloads',
+        summary: 'Return workloads to monitor mode, and unbind them',
+        details:
+          'Unbinding replaces their pods. Their policies are kept. It shows one plan, and asks once. Policies for all pods stay in force.',
+        operands: [{ ...WORKLOADS, completes: 'boundWorkloads' }],
+        options: [
+          {
+            flags: '--mode <mode>',
+            help: '"monitor": only stop denying, and replace no pod',
+            completes: ['monitor'],
+          },
+          ...ROLLOUT,
+        ],
+        examples: [
+          ['unprotect workloads -A --mode monitor', 'Stop denying in all workloads'],
+          ['unprotect deploy/web', 'Unbind one Deployment'],
+        ],
+        load: async () => (await import('../commands/protect-workloads.ts')).unprotectWorkloads,
       },
     ],
   },

@@ -9,6 +9,8 @@ import {
   NO_HEADERS,
   type OptionSpec,
   outputOption,
+  SELECTOR,
+  VIOLATION_FILTERS,
   YES,
 } from './option-spec.ts';
 import { POLICY_COMMANDS } from './policy-commands.ts';
@@ -26,7 +28,7 @@ export const ROOT: CommandSpec = {
   details:
     'The first step reports every program that is not from its image, and denies nothing:\n  kubectl runtime-enforcer protect cluster',
   groups: {
-    'Protect without learning': ['protect', 'unprotect'],
+    'Switch protection on and off': ['protect', 'unprotect'],
     'See what is protected': ['status', 'workloads', 'violations', 'ui'],
     'Give a workload its own allow-list': ['proposal', 'promote', 'bind', 'unbind', 'policy'],
     'Work with images and files': ['generate', 'check', 'simulate', 'test', 'export'],
@@ -45,7 +47,7 @@ export const ROOT: CommandSpec = {
       operands: [{ name: 'POLICY', optional: true, completes: 'policies' }],
       options: [
         { flags: '-w, --watch', help: 'watch for new violations after listing' },
-        { flags: '--since <time>', help: 'list only violations seen within a duration, such as 10m or 2d' },
+        ...VIOLATION_FILTERS,
         { flags: '--policy <policy>', help: 'list only those of this policy', completes: 'policies' },
         { flags: '--acknowledged', help: 'list acknowledged violations with their reasons' },
         ALL_NAMESPACES,
@@ -54,6 +56,7 @@ export const ROOT: CommandSpec = {
       ],
       examples: [
         ['violations -w', 'Watch for violations'],
+        ['violations -A --action protect --origin exec', 'List what was denied in kubectl exec'],
         [
           'violations --policy deploy-web --since 1h -o wide',
           'Include reason, origin, parent, node and caller',
@@ -199,6 +202,7 @@ export const ROOT: CommandSpec = {
         },
         { flags: '--policy <policy>', help: 'list only those that use this policy', completes: 'policies' },
         { flags: '--with-violations', help: 'list only those with active violations' },
+        SELECTOR,
         ALL_NAMESPACES,
         outputOption('table', 'wide', 'json', 'yaml', 'csv', 'jsonpath=TEMPLATE'),
         NO_HEADERS,

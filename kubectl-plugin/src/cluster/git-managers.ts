@@ -50,7 +50,10 @@ export function withGitWarnings(connection: Connection, { note }: Terminal, isDr
   return { ...connection, client: { ...client, request } };
 }
 
-function findTool({ metadata: { labels, annotations, managedFields = [] } }: Stored): string | undefined {
+/** The tool that applies an object from a repository. */
+export function findTool({
+  metadata: { labels, annotations, managedFields = [] },
+}: Stored): string | undefined {
   return MANAGERS.find(
     ({ keys, fieldManager }) =>
       keys.some((key) => (labels?.[key] ?? annotations?.[key]) !== undefined) ||

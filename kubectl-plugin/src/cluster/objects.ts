@@ -1,4 +1,10 @@
-import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/schema/field-error';
+import {
+  type FieldError,
+  formatFieldError,
+  type Parsed,
+  quote,
+} from '@runtime-enforcer/api/schema/field-error';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   CLUSTER_WORKLOAD_POLICIES,
   WORKLOAD_POLICIES,
@@ -29,7 +35,7 @@ import {
   type Resource,
 } from '@runtime-enforcer/kube/resource-path';
 import { compareText } from '../output/named.ts';
-import { type Node, type Pod, recordOf, type Stored } from '../base/kube-types.ts';
+import { labelsOf, type Node, type Pod, recordOf, type Stored } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from './connection.ts';
 
@@ -158,9 +164,14 @@ export function withSpec(object: KubeObject, fields: object): KubeObject {
   return { ...object, spec: { ...recordOf(object['spec']), ...fields } };
 }
 
-/** Parses a policy. Its status may be a newer version's; one that cannot be read at all is omitted. */
+/** Parses a policy. Its status may be a newer version's. One that cannot be read is omitted: see {@link statusErrorOf}. */
 export function policyOf(object: KubeObject): WorkloadPolicy {
   return readable(object, parseWorkloadPolicy, workloadPolicyStatus);
+}
+
+/** {@link managerOf} for a policy that need not be readable. */
+export function storedManagerOf(object: KubeObject): string | undefined {
+  return managerOf({ metadata: { labels: labelsOf(object) } });
 }
 
 export function clusterPolicyOf(object: KubeObject): ClusterWorkloadPolicy {
@@ -169,6 +180,20 @@ export function clusterPolicyOf(object: KubeObject): ClusterWorkloadPolicy {
 
 export function proposalOf(object: KubeObject): WorkloadPolicyProposal {
   return readable(object, parseWorkloadPolicyProposal, proposalStatus);
+}
+
+/** Why a parsed object lacks the status that it has in the cluster. Such an object must not be shown as having none. */
+export function statusErrorOf(parsed: object): PluginError | undefined {
+  return 'statusError' in parsed && parsed.statusError instanceof PluginError
+    ? parsed.statusError
+    : undefined;
+}
+
+/** For a command whose answer depends on the status. Throws a PluginError if that cannot be read. */
+export function withReadStatus<T extends object>(parsed: T): T {
+  const error = statusErrorOf(parsed);
+  if (error !== undefined) throw error;
+  return parsed;
 }
 
 export async function getPolicy({ client, namespace }: Connection, name: string): Promise<WorkloadPolicy> {
@@ -200,14 +225,23 @@ function readable<T extends { readonly status?: unknown }>(
   statusCheck: Check<NonNullable<T['status']>>,
 ): T {
   const parsed = parse({ ...object, status: undefined });
-  const status = parseWith(tolerant(statusCheck), object['status']);
-  if (parsed.ok) return status.ok ? { ...parsed.value, status: status.value } : parsed.value;
-  const [first] = parsed.errors;
-  const { kind = 'object', metadata } = object;
-  throw new PluginError(
-    `${kind} ${quote(metadata.name)} cannot be read: ${first === undefined ? '' : formatFieldError(first)}`,
-    'correct the object with kubectl edit, or use the plugin version that matches the cluster',
-  );
+  const { kind = 'object', metadata, status: stored } = object;
+  const describe = ([first]: readonly FieldError[]) =>
+    `${kind} ${quote(metadata.name)} cannot be read: ${first === undefined ? '' : formatFieldError(first)}`;
+  if (!parsed.ok) {
+    throw new PluginError(
+      describe(parsed.errors),
+      'correct the object with kubectl edit, or use the plugin version that matches the cluster',
+    );
+  }
+  if (stored === undefined || stored === null) return parsed.value;
+  const status = parseWith(tolerant(statusCheck), stored);
+  if (status.ok) return { ...parsed.value, status: status.value };
+  const message = `the status of ${describe(status.errors)}`;
+  return {
+    ...parsed.value,
+    statusError: new PluginError(message, 'use the plugin version that matches the cluster'),
+  };
 }
 
 function byNamespaceAndName({ metadata: one }: KubeObject, { metadata: other }: KubeObject): number {

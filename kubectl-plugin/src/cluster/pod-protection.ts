@@ -6,6 +6,7 @@ import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/pol
 import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload-state';
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { statusErrorOf } from './objects.ts';
 import { containerNames } from './workloads.ts';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 
@@ -91,7 +92,7 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
     const labelled = binding.kind === 'policy' ? binding.policyName : undefined;
     const named =
       labelled === undefined ? undefined : policies.get(toPolicyKey({ namespace, name: labelled }));
-    const verdict = judgePod(
+    const judged = judgePod(
       {
         labels,
         containers: activeContainers(pod),
@@ -103,6 +104,9 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
       named,
       summaries.get(namespace) ?? {},
     );
+    const isUnreadable =
+      judged.state === 'unknown' && judged.policies.some((each) => statusErrorOf(each.policy));
+    const verdict = isUnreadable ? { ...judged, note: 'the status of its policy cannot be read' } : judged;
     const policy = labelled === undefined ? verdict.policies[0]?.policy : named;
     const { kind, name } = workloadFromPod(podName, labels);
     return {

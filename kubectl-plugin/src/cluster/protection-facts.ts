@@ -18,14 +18,14 @@ import {
 } from './pod-protection.ts';
 import { findComponents, isReady, nodeOf } from './components.ts';
 import type { Connection } from './connection.ts';
-import { ignoreForbidden, listObjects, PODS, POLICIES, policyOf } from './objects.ts';
+import { ignoreForbidden, listObjects, PODS, POLICIES, policyOf, statusErrorOf } from './objects.ts';
 
-/** Fetches pods, policies, agents and Events. `note` receives policies that cannot be parsed. */
+/** Fetches pods, policies, agents and Events. `note` receives the `unreadable` policies and statuses. */
 export async function fetchProtectionFacts(
   { client }: Connection,
   namespace: string | undefined,
   note: (line: string) => void,
-): Promise<ProtectionFacts> {
+): Promise<ProtectionFacts & { readonly unreadable: number }> {
   const [objects, pods, agents, containerEvents] = await Promise.all([
     listObjects(client, POLICIES, namespace),
     listObjects(client, PODS, namespace),
@@ -33,8 +33,12 @@ export async function fetchProtectionFacts(
     findContainerEvents(client, namespace),
   ]);
   const { policies, errors } = parsePolicies(objects);
-  for (const error of errors.values()) note(reportError(error).text);
-  return { pods, policies, ...agents, containerEvents };
+  const unreadable = [
+    ...errors.values(),
+    ...[...policies.values()].flatMap((each) => statusErrorOf(each) ?? []),
+  ];
+  for (const error of unreadable) note(reportError(error).text);
+  return { pods, policies, ...agents, containerEvents, unreadable: unreadable.length };
 }
 
 /** How many pods use each policy. Undefined if listing pods or policies is forbidden. */

@@ -12,6 +12,7 @@ import { confirm, type Terminal } from '../base/terminal.ts';
 import { counted, shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type CommandOptions, dryRunOf } from './command-context.ts';
+import { statusErrorOf } from './objects.ts';
 import { kernelPaths, mountsFilledByInit } from './pod-volumes.ts';
 import { findSpecStarts, type VolumeStart } from './spec-starts.ts';
 import { groupByWorkload, type NamespaceWorkloads } from './workload-pods.ts';
@@ -126,8 +127,12 @@ export function previewDenials(
         return `  ${executable} (${where}, ${wasRunning ? 'found running' : `seen ${counted(occurrences, 'time')}`})`;
       }),
   );
+  const unreadable = changes.flatMap(([policy]) => statusErrorOf(policy) ?? []);
+  for (const { message } of unreadable)
+    note(escapeUnprintable(`warning: it is not known what protect mode denies, because ${message}`));
   if (lines.length === 0) {
-    if (interactive) note('No violation is recorded that protect mode would deny.');
+    if (interactive && unreadable.length === 0)
+      note('No violation is recorded that protect mode would deny.');
     return;
   }
   note('warning: protect mode denies these executables, which monitor mode has reported:');

@@ -1,6 +1,9 @@
+import { type LabelSelector, LabelSelectorError } from '@runtime-enforcer/kube/label-selector';
+import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isDnsLabel, objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { UsageError } from '../base/plugin-error.ts';
+import type { CommandOptions } from './command-context.ts';
 
 const POLICY_TYPES = new Set(['workloadpolicy', 'workloadpolicies', 'wp']);
 const PROPOSAL_TYPES = new Set(['workloadpolicyproposal', 'workloadpolicyproposals', 'wpp']);
@@ -38,4 +41,14 @@ function nameOf(operand: string, types: ReadonlySet<string>, what: string): stri
     );
   }
   return name;
+}
+
+/** Parses `--selector`. Throws a UsageError. */
+export function selectorOf(options: CommandOptions): LabelSelector | undefined {
+  const text = options.text('selector');
+  try {
+    return text === undefined ? undefined : parseLabelSelector(text);
+  } catch (error) {
+    throw error instanceof LabelSelectorError ? new UsageError(`--selector: ${error.message}`) : error;
+  }
 }

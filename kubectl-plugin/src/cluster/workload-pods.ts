@@ -1,8 +1,9 @@
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { controllerOf, isFinished, type Pod } from '../base/kube-types.ts';
+import { controllerOf, isFinished, type Pod, type Workload } from '../base/kube-types.ts';
+import { findTool } from './git-managers.ts';
 import { ignoreForbidden, listObjects, PODS } from './objects.ts';
+import { findRolloutBlocker, hasRollouts, progressOf, type RolloutProgress } from './rollout-progress.ts';
 import { templateOf, type WorkloadResource, WORKLOADS } from './workloads.ts';
 
 const TEMPLATE_HASH_LABEL = 'pod-template-hash';
@@ -15,6 +16,13 @@ export interface WorkloadObject {
   readonly owner: WorkloadKey | undefined;
   /** The pod template as a pod. Its name is the key, which no real pod can have. */
   readonly template: Pod;
+  readonly labels: Readonly<Record<string, string>>;
+  /** Undefined for a kind without rollouts. */
+  readonly progress: RolloutProgress | undefined;
+  /** Why a change of the template does not replace its pods. */
+  readonly blocker: string | undefined;
+  /** The tool that applies it from a repository. */
+  readonly tool: string | undefined;
 }
 
 /** The objects of one namespace. */
@@ -29,14 +37,23 @@ export interface WorkloadPods {
   readonly pods: readonly Pod[];
   /** Undefined for a bare pod or a custom resource. */
   readonly template: Pod | undefined;
+  readonly object: WorkloadObject | undefined;
 }
 
-export function toWorkloadObject(object: KubeObject, resource: WorkloadResource): WorkloadObject {
-  const { name, namespace = '' } = object.metadata;
+export function toWorkloadObject(object: Workload, resource: WorkloadResource): WorkloadObject {
+  const { name, namespace = '', labels = {} } = object.metadata;
   const key = `${resource.kind}/${name}`;
   const { metadata, spec } = templateOf(object, resource);
   const template = { metadata: { ...metadata, name: key, namespace }, spec } as Pod;
-  return { key, owner: toWorkloadKey(controllerOf(object)), template };
+  return {
+    key,
+    owner: toWorkloadKey(controllerOf(object)),
+    template,
+    labels,
+    progress: hasRollouts(resource) ? progressOf(object, resource) : undefined,
+    blocker: findRolloutBlocker(object, resource),
+    tool: findTool(object),
+  };
 }
 
 /** Leaves out the ReplicaSets of Deployments, which keep ten old ones each. */
@@ -44,16 +61,23 @@ export function workloadSelector({ kind }: WorkloadResource): string | undefined
   return kind === 'ReplicaSet' ? `!${TEMPLATE_HASH_LABEL}` : undefined;
 }
 
-/** Lists one namespace, or all if it is undefined. `forbidden` names the resources that the user may not list. */
-export async function listWorkloads(client: ApiClient, namespace: string | undefined) {
-  const [pods, ...lists] = await Promise.all([
-    listObjects(client, PODS, namespace).catch(ignoreForbidden),
-    ...WORKLOADS.map(async (resource) => {
+/** The objects of each of {@link WORKLOADS}; undefined for a resource that the user may not list. */
+export async function listWorkloadObjects(client: ApiClient, namespace: string | undefined) {
+  return await Promise.all(
+    WORKLOADS.map(async (resource) => {
       const objects = await listObjects(client, resource, namespace, workloadSelector(resource)).catch(
         ignoreForbidden,
       );
       return objects?.map((object) => toWorkloadObject(object, resource));
     }),
+  );
+}
+
+/** Lists one namespace, or all if it is undefined. `forbidden` names the resources that the user may not list. */
+export async function listWorkloads(client: ApiClient, namespace: string | undefined) {
+  const [pods, lists] = await Promise.all([
+    listObjects(client, PODS, namespace).catch(ignoreForbidden),
+    listWorkloadObjects(client, namespace),
   ]);
   const podsIn = Map.groupBy(pods ?? [], ({ metadata }) => metadata.namespace ?? '');
   const workloadsIn = Map.groupBy(
@@ -84,7 +108,10 @@ export function groupByWorkload({
   );
   const keys = [...podsByWorkload.keys(), ...workloads.filter(isListedWithoutPods).map(({ key }) => key)];
   return new Map(
-    keys.map((key) => [key, { pods: podsByWorkload.get(key) ?? [], template: objects.get(key)?.template }]),
+    keys.map((key) => {
+      const object = objects.get(key);
+      return [key, { pods: podsByWorkload.get(key) ?? [], template: object?.template, object }];
+    }),
   );
 }
 

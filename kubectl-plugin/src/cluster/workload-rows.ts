@@ -1,3 +1,4 @@
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
@@ -15,6 +16,7 @@ import {
   type NamespaceWorkloads,
   toWorkloadKey,
   type WorkloadKey,
+  type WorkloadPods,
 } from './workload-pods.ts';
 
 /** The objects of one namespace. */
@@ -52,9 +54,32 @@ export function judgeInNamespace(facts: WorkloadFacts, pods: readonly Pod[]): re
   return judgePods({ ...facts, pods, policies });
 }
 
+/** A workload with the objects from which its next step follows. */
+export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
+  readonly row: WorkloadRow;
+  readonly proposal: WorkloadPolicyProposal | undefined;
+  /** Those of the row. */
+  readonly policies: readonly WorkloadPolicy[];
+  /** The policy that its pod template names, or else its pods; unless that applies without being named. */
+  readonly own: WorkloadPolicy | undefined;
+  /** The policy that was made for it, whether it is bound or not. */
+  readonly intended: WorkloadPolicy | undefined;
+  /** The workloads whose templates or pods name `own`, including this one. */
+  readonly ownUsers: readonly WorkloadKey[];
+  readonly namesMissingPolicy: boolean;
+  /** The policies of its namespace that apply without being named. */
+  readonly implicit: readonly WorkloadPolicy[];
+}
+
 /** One row per workload, sorted by name. It has the state of its least protected pod, or else of its pod template. */
 export function toWorkloadRows(facts: WorkloadFacts): readonly WorkloadRow[] {
-  const proposals = new Map(facts.proposals.map((each) => [workloadKeyOf(each), each.metadata.name]));
+  return describeWorkloads(facts).map(({ row }) => row);
+}
+
+/** Sorted by name. */
+export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetails[] {
+  const proposals = new Map(facts.proposals.map((each) => [workloadKeyOf(each), each]));
+  const byName = new Map(facts.policies.map((each) => [each.metadata.name, each]));
   const madeFor = new Map(
     facts.policies.map(({ metadata: { name }, spec }) => [
       toWorkloadKey(spec.binding.workload ?? workloadOfProposal(name)),
@@ -95,13 +120,51 @@ export function toWorkloadRows(facts: WorkloadFacts): readonly WorkloadRow[] {
       note: facts.pods === undefined ? 'not verified: you may not see its pods' : isUnbound ? gap : note,
       pods: pods.length,
       policies,
-      proposal: proposals.get(key),
+      proposal: proposals.get(key)?.metadata.name,
       unboundPolicy,
     };
   }
 
+  const usersOf = new Map<string, WorkloadKey[]>();
+  for (const [key, group] of groups) {
+    for (const name of namedPolicies(group)) {
+      const users = usersOf.get(name) ?? [];
+      users.push(key);
+      usersOf.set(name, users);
+    }
+  }
+  const implicit = facts.policies.filter(isImplicit);
+  const explicit = (name: string | undefined) => {
+    const policy = byName.get(name ?? '');
+    return policy && !isImplicit(policy) ? policy : undefined;
+  };
+
+  function toDetails(key: WorkloadKey): WorkloadDetails {
+    const row = toRow(key);
+    const group = groups.get(key);
+    const own = explicit(group && namedPolicies(group)[0]);
+    return {
+      row,
+      pods: group?.pods ?? [],
+      object: group?.object,
+      proposal: proposals.get(key),
+      policies: row.policies.flatMap(({ name }) => byName.get(name) ?? []),
+      own,
+      intended: explicit(madeFor.get(key)),
+      ownUsers: usersOf.get(own?.metadata.name ?? '') ?? [],
+      namesMissingPolicy: group !== undefined && namedPolicies(group).some((name) => !byName.has(name)),
+      implicit,
+    };
+  }
+
   const keys = new Set([...groups.keys(), ...proposals.keys()]);
-  return Array.from(keys, toRow).sort((one, other) => compareText(one.name, other.name));
+  return Array.from(keys, toDetails).sort((one, other) => compareText(one.row.name, other.row.name));
+}
+
+/** That of the template comes first. */
+function namedPolicies({ template, pods }: WorkloadPods): readonly string[] {
+  const labels = [template, ...pods].map((pod) => pod?.metadata.labels?.[POLICY_LABEL] ?? '');
+  return [...new Set(labels)].filter(Boolean);
 }
 
 /** Includes a policy that pods name although it restricts none of their containers. */

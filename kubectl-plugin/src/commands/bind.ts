@@ -19,6 +19,7 @@ import {
 } from '../cluster/objects.ts';
 import { parsePolicies } from '../cluster/protection-facts.ts';
 import { policyName } from '../cluster/resource-names.ts';
+import { hasRollouts, progressOf } from '../cluster/rollout-progress.ts';
 import { changeTemplate } from '../cluster/template-change.ts';
 import {
   containerNames,
@@ -38,13 +39,12 @@ import {
 } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
-import { numberOf, ownerOf, type Workload } from '../base/kube-types.ts';
+import { ownerOf } from '../base/kube-types.ts';
 import { named } from '../output/named.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { confirm } from '../base/terminal.ts';
+import { requireConfirmation } from '../base/terminal.ts';
 
 const POLL_MS = 1_000;
-const WAIT_MS = 300_000;
 const OTHER_WAYS = 'set the pod label through the operator, or set spec.binding.autoBind in the policy';
 
 /** `bind WORKLOAD POLICY`: labels the pod template after confirmation. */
@@ -69,6 +69,7 @@ async function change(
   const { terminal } = context;
   const { type, name } = splitWorkload(operand);
   const dryRun = dryRunOf(options);
+  const waitMs = parseDuration(options.text('timeout') ?? '5m', '--timeout');
   const connection = await context.connect({ dryRun: dryRun === 'server' });
   const custom = findBuiltInWorkload(type) ? undefined : await findCustomWorkload(connection.client, type);
   const resource = custom ?? parseWorkload(operand).resource;
@@ -108,7 +109,7 @@ async function change(
   const what = policy === undefined ? `unbind ${title}` : `bind ${title} to ${quote(policy)}`;
   terminal.note(`This will ${what}${from}.`);
   terminal.note(describeRollout(object, resource));
-  if (dryRun === 'none' && !options.flag('yes') && !(await confirmed(context))) {
+  if (dryRun === 'none' && !options.flag('yes') && !(await requireConfirmation(terminal))) {
     terminal.note('Nothing was changed.');
     return EXIT_ERROR;
   }
@@ -119,8 +120,7 @@ async function change(
     return EXIT_OK;
   }
   terminal.write(`${done}.\n`);
-  if (options.flag('wait'))
-    await waitForRollout(context, connection, resource, place, options.text('timeout'));
+  if (options.flag('wait')) await waitForRollout(context, connection, resource, place, waitMs);
   return EXIT_OK;
 }
 
@@ -148,66 +148,39 @@ function warnings(
   ];
 }
 
-async function confirmed({ terminal }: CommandContext): Promise<boolean> {
-  if (!terminal.interactive) {
-    throw new PluginError('confirmation requires a terminal', 'pass --yes, or preview with --dry-run=server');
-  }
-  return await confirm(terminal, 'Continue?');
-}
-
-async function waitForRollout(
+/** Returns at once for a kind without rollouts. Throws a PluginError if the rollout fails, or on timeout. */
+export async function waitForRollout(
   { terminal }: CommandContext,
   { client }: Connection,
   resource: WorkloadResource,
   place: NamespacedName,
-  timeout: string | undefined,
+  waitMs: number,
 ): Promise<void> {
-  if (!['Deployment', 'StatefulSet', 'DaemonSet'].includes(resource.kind)) return;
-  const end = performance.now() + (timeout === undefined ? WAIT_MS : parseDuration(timeout, '--timeout'));
+  if (!hasRollouts(resource)) return;
+  const title = named(resource.kind, place);
+  const remedy = `the label is set; see: kubectl rollout status ${resource.singular}/${place.name} -n ${place.namespace}`;
+  const end = performance.now() + waitMs;
   let lastLine = '';
+  let hadFailed = false;
   for (;;) {
     const object = await getObject(client, resource, place);
-    const { total, updated, available, isDone } = progressOf(object);
+    const { total, updated, available, isDone, hasFailed } = progressOf(object, resource);
     if (isDone) {
-      terminal.write(`${named(resource.kind, place)}: all ${total} pods are new.\n`);
+      terminal.write(`${title}: all ${total} pods are new.\n`);
       return;
     }
+    // The failure of the previous rollout stays in the status until this one makes progress.
+    if (hasFailed && hadFailed)
+      throw new PluginError(`${title}: the rollout exceeded its progress deadline`, remedy);
+    hadFailed = hasFailed;
     const line =
       updated < total
         ? `Waiting: ${updated} of ${total} pods are new.`
         : `Waiting: ${available} of ${total} new pods are available.`;
     if (line !== lastLine) terminal.note(line);
     lastLine = line;
-    if (performance.now() + POLL_MS > end) {
-      throw new PluginError(
-        `${named(resource.kind, place)}: timed out waiting for the rollout`,
-        `the label is set; see: kubectl rollout status ${resource.singular}/${place.name} -n ${place.namespace}`,
-      );
-    }
+    if (performance.now() + POLL_MS > end)
+      throw new PluginError(`${title}: timed out waiting for the rollout`, remedy);
     await sleep(POLL_MS);
   }
-}
-
-interface Progress {
-  readonly total: number;
-  /** Updated pods, minus the old pods that remain. */
-  readonly updated: number;
-  readonly available: number;
-  readonly isDone: boolean;
-}
-
-/** Follows the rules of `kubectl rollout status`. */
-function progressOf({ kind, metadata, spec, status }: Workload): Progress {
-  const count = (value: unknown) => numberOf(value) ?? 0;
-  const isDaemonSet = kind === 'DaemonSet';
-  const total = isDaemonSet ? count(status?.desiredNumberScheduled) : (numberOf(spec?.replicas) ?? 1);
-  // Until the controller observes this generation, the status describes the previous template.
-  const isObserved = count(status?.observedGeneration) >= count(metadata.generation);
-  const created = isObserved
-    ? count(isDaemonSet ? status?.updatedNumberScheduled : status?.updatedReplicas)
-    : 0;
-  const old = isDaemonSet ? 0 : Math.max(0, count(status?.replicas) - created);
-  const updated = Math.max(0, created - old);
-  const available = count(isDaemonSet ? status?.numberAvailable : status?.availableReplicas);
-  return { total, updated, available, isDone: isObserved && updated >= total && available >= total };
 }

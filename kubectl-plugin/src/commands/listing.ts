@@ -1,5 +1,5 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { CLUSTER_POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -8,11 +8,16 @@ import {
   listObjects,
   type NamedResource,
   POLICIES,
+  proposalOf,
   PROPOSALS,
+  storedManagerOf,
   typeName,
 } from '../cluster/objects.ts';
+import { summarizeProposal } from '../cluster/proposal-summary.ts';
 import { fetchPodCounts } from '../cluster/protection-facts.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
+import { listWorkloadObjects } from '../cluster/workload-pods.ts';
+import { workloadKeyOf } from '../cluster/workload-rows.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { formatAge } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
@@ -27,7 +32,7 @@ import {
 } from '../base/kube-types.ts';
 import { parseOutputFormat, printObjects, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { UsageError } from '../base/plugin-error.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 
 export const listPolicies: RunCommand = async (...given) => await list(POLICIES, policyColumns, ...given);
 export const listProposals: RunCommand = async (...given) => await list(PROPOSALS, proposalColumns, ...given);
@@ -39,7 +44,7 @@ interface Listing {
   readonly objects: readonly Stored[];
 }
 
-type Columns = (listing: Listing) => readonly Column<Stored>[] | Promise<readonly Column<Stored>[]>;
+type Columns = (listing: Listing) => Promise<readonly Column<Stored>[]>;
 
 async function list(
   resource: NamedResource,
@@ -75,7 +80,7 @@ async function policyColumns({ client, namespace, objects }: Listing): Promise<r
   const counts = objects.length === 0 ? undefined : await fetchPodCounts(client, namespace);
   const podsOf = ({ metadata: { namespace: own = '', name } }: Stored) =>
     counts === undefined ? '<unknown>' : String(counts.get(toPolicyKey({ namespace: own, name })) ?? 0);
-  const managerOf = (policy: Stored) => labelsOf(policy).get(CLUSTER_POLICY_LABEL) ?? '';
+  const managerOf = (policy: Stored) => storedManagerOf(policy) ?? '';
   return [
     nameColumn,
     { title: 'MODE', cell: (policy) => textOf(uncheckedPolicy(policy).spec?.mode) },
@@ -96,13 +101,31 @@ async function policyColumns({ client, namespace, objects }: Listing): Promise<r
   ];
 }
 
-function proposalColumns(): readonly Column<Stored>[] {
+async function proposalColumns({ client, namespace, objects }: Listing): Promise<readonly Column<Stored>[]> {
+  const lists = objects.length === 0 ? [] : await listWorkloadObjects(client, namespace);
+  const podSpecs = new Map(
+    lists
+      .flatMap((each) => each ?? [])
+      .map(({ key, template }) => [`${template.metadata.namespace ?? ''}/${key}`, template.spec]),
+  );
+  const findingsOf = (object: Stored): string => {
+    try {
+      const proposal = proposalOf(object);
+      const podSpec = podSpecs.get(`${proposal.metadata.namespace}/${workloadKeyOf(proposal)}`);
+      const { gaps, concerns } = summarizeProposal(proposal, podSpec);
+      return [...gaps, ...concerns].join(', ') || '-';
+    } catch (error) {
+      if (error instanceof PluginError) return 'unreadable';
+      throw error;
+    }
+  };
   return [
     nameColumn,
     { title: 'WORKLOAD', cell: ownerOf },
     { title: 'CONTAINERS', cell: (proposal) => containerNames(proposal).join(',') },
     { title: 'PATHS', cell: (proposal) => String(pathCount(proposal)) },
     { title: 'PROMOTE', cell: (proposal) => labelsOf(proposal).get(PROMOTE_LABEL) ?? '' },
+    { title: 'LOOK AT', cell: findingsOf },
     { title: 'FULL', wide: true, cell: (proposal) => findCondition(proposal, 'Full')?.status ?? '' },
   ];
 }

@@ -28,7 +28,7 @@ import {
 import { type Change, type MigrationFacts, planMigration, policyKey } from '../migration/plan.ts';
 import { named } from '../output/named.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { confirm, type Terminal } from '../base/terminal.ts';
+import { requireConfirmation, type Terminal } from '../base/terminal.ts';
 
 const DONE = { create: 'Created', merge: 'Merged', relabel: 'Relabeled' } as const;
 
@@ -115,8 +115,7 @@ async function readFacts(client: ApiClient, namespace: string | undefined): Prom
 
 async function confirmChanges(terminal: Terminal, changes: readonly Change[]): Promise<boolean> {
   for (const change of changes) terminal.note(`This will ${change.action} ${describe(change)}`);
-  if (terminal.interactive) return await confirm(terminal, 'Continue?');
-  throw new PluginError('confirmation requires a terminal', 'pass --yes, or preview with --dry-run=server');
+  return await requireConfirmation(terminal);
 }
 
 async function apply(connection: Connection, change: Change): Promise<void> {

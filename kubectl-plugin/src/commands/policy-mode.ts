@@ -1,14 +1,21 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { CLUSTER_POLICY_LABEL, MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { getObject, POLICIES, policyOf, updateObject, withSpec } from '../cluster/objects.ts';
+import {
+  getObject,
+  POLICIES,
+  policyOf,
+  storedManagerOf,
+  updateObject,
+  withSpec,
+} from '../cluster/objects.ts';
 import { confirmPreview, previewDenials } from '../cluster/protection-preview.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { dryRunOf, type RunCommand } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { labelsOf, textOf, uncheckedPolicy } from '../base/kube-types.ts';
+import { textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { named } from '../output/named.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { waitInForce } from './wait-in-force.ts';
@@ -101,7 +108,7 @@ function withContainerMode(policy: KubeObject, container: string, mode: PolicyMo
 
 /** Admission refuses the change too, but cannot name the command. */
 function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
-  const manager = labelsOf(policy).get(CLUSTER_POLICY_LABEL);
+  const manager = storedManagerOf(policy);
   if (manager === undefined) return;
   const message = `WorkloadPolicy ${quote(policy.metadata.name)} is managed by ClusterWorkloadPolicy ${quote(manager)}`;
   const command = `kubectl runtime-enforcer protect cluster --name ${manager} --mode ${mode}`;

@@ -9,8 +9,7 @@ import {
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { LabelSelectorError } from '@runtime-enforcer/kube/label-selector';
-import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
+import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf } from '../base/kube-types.ts';
@@ -26,9 +25,10 @@ import {
   getObject,
   listObjects,
   updateObject,
+  withReadStatus,
   withSpec,
 } from '../cluster/objects.ts';
-import { namespaceName, policyName } from '../cluster/resource-names.ts';
+import { namespaceName, policyName, selectorOf } from '../cluster/resource-names.ts';
 import { counted, shortList } from '../output/named.ts';
 import {
   chooseConversions,
@@ -66,7 +66,7 @@ export const protectCluster: RunCommand = async (context, _operands, given) => {
   const { terminal } = context;
   const options = readProtectOptions(given);
   const name = policyName(given.text('name') ?? IMAGE_POLICY);
-  const selector = given.text('selector');
+  const selector = selectorOf(given);
   const fields = {
     ...(options.mode && { mode: options.mode }),
     ...(selector !== undefined && { namespaceSelector: toNamespaceSelector(selector) }),
@@ -161,17 +161,13 @@ function createClusterPolicy(name: string): KubeObject {
 }
 
 /** @throws UsageError */
-function toNamespaceSelector(text: string): NamespaceSelector {
-  try {
-    const matchExpressions = parseLabelSelector(text).map((term) => {
-      const { key, operator } = term;
-      if (operator === 'Gt' || operator === 'Lt') throw new LabelSelectorError('< and > are not supported');
-      return { key, operator, ...('values' in term && { values: [...term.values] }) };
-    });
-    return matchExpressions.length === 0 ? {} : { matchExpressions };
-  } catch (error) {
-    throw error instanceof LabelSelectorError ? new UsageError(`--selector: ${error.message}`) : error;
-  }
+function toNamespaceSelector(selector: LabelSelector): NamespaceSelector {
+  const matchExpressions = selector.map((term) => {
+    const { key, operator } = term;
+    if (operator === 'Gt' || operator === 'Lt') throw new UsageError('--selector: < and > are not supported');
+    return { key, operator, ...('values' in term && { values: [...term.values] }) };
+  });
+  return matchExpressions.length === 0 ? {} : { matchExpressions };
 }
 
 async function waitForNamespaces(
@@ -184,8 +180,8 @@ async function waitForNamespaces(
   const end = performance.now() + waitMs;
   let lastLine = '';
   for (;;) {
-    const { metadata, status: reported } = clusterPolicyOf(
-      await getObject(client, CLUSTER_POLICIES, { name }),
+    const { metadata, status: reported } = withReadStatus(
+      clusterPolicyOf(await getObject(client, CLUSTER_POLICIES, { name })),
     );
     const status = reported?.observedGeneration === metadata.generation ? reported : undefined;
     const isDone = status?.phase === 'Ready';

@@ -5,7 +5,7 @@ import { EXIT_OK } from '../base/exit-code.ts';
 import { compareText } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
-import { ignoreForbidden, listObjects } from '../cluster/objects.ts';
+import { ignoreForbidden, listObjects, statusErrorOf } from '../cluster/objects.ts';
 import { type JudgedPod, podProtections, policyNamesOf } from '../cluster/pod-protection.ts';
 import { toWorkloadObject } from '../cluster/workload-pods.ts';
 import { CRON_JOBS } from '../cluster/workloads.ts';
@@ -80,7 +80,12 @@ function rowsOf(pod: JudgedPod): readonly WorkloadRow[] {
       kind: pod.workloadKind,
       policy: name,
       mode: mode === undefined ? 'Unknown' : MODES[mode],
-      status: policy === undefined ? 'Missing' : (policy.status?.phase ?? ''),
+      status:
+        policy === undefined
+          ? 'Missing'
+          : statusErrorOf(policy)
+            ? 'Unreadable'
+            : (policy.status?.phase ?? ''),
     };
   });
 }

@@ -4,7 +4,7 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { denyEntries } from '@runtime-enforcer/api/policy/rule-changes';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { Connection } from '../cluster/connection.ts';
-import { getProposal, proposalOf, PROPOSALS, updateObject } from '../cluster/objects.ts';
+import { getProposal, proposalOf, PROPOSALS, updateObject, withReadStatus } from '../cluster/objects.ts';
 import { listRunningPods } from '../cluster/proposal-workload.ts';
 import { proposalName } from '../cluster/resource-names.ts';
 import { editRules, type RuleEdit } from '../cluster/rule-edits.ts';
@@ -22,7 +22,7 @@ export const pruneProposal: RunCommand = async ({ terminal, connect, now }, [ope
   if (unusedFor === undefined) throw new UsageError('--unused-for is required, such as --unused-for 14d');
   const connection = await connect({ dryRun: dryRun === 'server' });
   const place = { namespace: connection.namespace, name };
-  const proposal = await getProposal(connection, name);
+  const proposal = withReadStatus(await getProposal(connection, name));
   const unused = await findUnused(connection, proposal, unusedFor, now());
   const edits = unused.map(({ containerName: container, executablePath }): RuleEdit => ({
     container,

@@ -2,7 +2,7 @@ import { learningCoverage } from '@runtime-enforcer/api/learning/learning-covera
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
-import { getObject, proposalOf, PROPOSALS, updateObject } from '../cluster/objects.ts';
+import { getObject, proposalOf, PROPOSALS, updateObject, withReadStatus } from '../cluster/objects.ts';
 import { findPodSpec } from '../cluster/proposal-workload.ts';
 import { proposalName } from '../cluster/resource-names.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -30,7 +30,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   const connection = await connect();
   const place = { namespace: connection.namespace, name };
   const current = await getObject(connection.client, PROPOSALS, place);
-  const podSpec = await findPodSpec(connection, proposalOf(current));
+  const podSpec = await findPodSpec(connection, withReadStatus(proposalOf(current)));
   const unusedFor = options.text('unused-for');
   const unused =
     unusedFor === undefined ? [] : await findUnused(connection, proposalOf(current), unusedFor, now());

@@ -9,7 +9,16 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { getObject, POLICIES, policyOf, proposalOf, PROPOSALS, typeName } from '../cluster/objects.ts';
+import {
+  getObject,
+  POLICIES,
+  policyOf,
+  proposalOf,
+  PROPOSALS,
+  statusErrorOf,
+  typeName,
+  withReadStatus,
+} from '../cluster/objects.ts';
 import { fetchPodCounts } from '../cluster/protection-facts.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -26,9 +35,11 @@ export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operan
   const name = policyName(operand);
   const { client, namespace } = await connect();
   const object = await getObject(client, POLICIES, { namespace, name });
-  if (format.kind === 'table')
-    describePolicy(terminal, policyOf(object), await fetchPodCounts(client, namespace), now());
-  else printObjects(terminal, format, { objects: [object], single: true, type: typeName(POLICIES) });
+  if (format.kind === 'table') {
+    const policy = policyOf(object);
+    describePolicy(terminal, policy, await fetchPodCounts(client, namespace), now());
+    withReadStatus(policy);
+  } else printObjects(terminal, format, { objects: [object], single: true, type: typeName(POLICIES) });
   return EXIT_OK;
 };
 
@@ -37,8 +48,11 @@ export const showProposal: RunCommand = async ({ terminal, connect }, [operand =
   const name = proposalName(operand);
   const { client, namespace } = await connect();
   const object = await getObject(client, PROPOSALS, { namespace, name });
-  if (format.kind === 'table') describeProposal(terminal, proposalOf(object));
-  else printObjects(terminal, format, { objects: [object], single: true, type: typeName(PROPOSALS) });
+  if (format.kind === 'table') {
+    const proposal = proposalOf(object);
+    describeProposal(terminal, proposal);
+    withReadStatus(proposal);
+  } else printObjects(terminal, format, { objects: [object], single: true, type: typeName(PROPOSALS) });
   return EXIT_OK;
 };
 
@@ -71,7 +85,7 @@ function describePolicy(
   const { workload } = spec.binding;
   if (workload !== undefined) line(`Workload:    ${workload.kind}/${workload.name}`);
   if (spec.binding.autoBind) line('Auto-bind:   new pods of the workload get the label');
-  if (status === undefined) line('Status:      none yet');
+  if (status === undefined) line(`Status:      ${statusErrorOf(shown) ? 'cannot be read' : 'none yet'}`);
   else {
     const { phase = '', successfulNodes, totalNodes } = status;
     line(`Status:      ${phase} (${successfulNodes} of ${counted(totalNodes, 'node')})`);

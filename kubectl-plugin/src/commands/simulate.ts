@@ -13,7 +13,7 @@ import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Connection } from '../cluster/connection.ts';
-import { getObject, getPolicy, getProposal, POLICIES } from '../cluster/objects.ts';
+import { getObject, getPolicy, getProposal, POLICIES, withReadStatus } from '../cluster/objects.ts';
 import { findPodSpec } from '../cluster/proposal-workload.ts';
 import { policyStatusOf } from '../cluster/policy-status.ts';
 import { policyName } from '../cluster/resource-names.ts';
@@ -160,7 +160,7 @@ async function execsOfCluster(
 ): Promise<readonly CountedExec[]> {
   const { name } = policy.metadata;
   if (source === 'proposal') {
-    const proposal = await getProposal(connection, name);
+    const proposal = withReadStatus(await getProposal(connection, name));
     return execsOfProposal(proposal, await findPodSpec(connection, proposal));
   }
   // A policy from a file is evaluated on the violations of the cluster's policy with the same name.

@@ -8,13 +8,13 @@ import { fetchServerVersion, findComponents, isReady, nodeOf } from '../cluster/
 import { ignoreForbidden, listObjects, NODES, PROPOSALS } from '../cluster/objects.ts';
 import { fetchProtectionFacts } from '../cluster/protection-facts.ts';
 import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
-import { EXIT_OK } from '../base/exit-code.ts';
+import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf } from '../base/kube-types.ts';
 import { counted, shortList } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { STATE_NAMES } from '../output/workload-row.ts';
-import { type JudgedPod, judgePods, policyNamesOf, type ProtectionFacts } from '../cluster/pod-protection.ts';
+import { type JudgedPod, judgePods, policyNamesOf } from '../cluster/pod-protection.ts';
 
 /** `status`: prints a summary, or with `--pods` one line for each pod with a policy. */
 export const status: RunCommand = async (context, _operands, options) => {
@@ -40,7 +40,7 @@ export const status: RunCommand = async (context, _operands, options) => {
   const summary = await summarize(connection.client, namespace, facts, judged);
   if (isDataFormat(format)) printData(terminal, format, summary);
   else terminal.write(summaryText(summary));
-  return EXIT_OK;
+  return facts.unreadable > 0 ? EXIT_ERROR : EXIT_OK;
 };
 
 type Summary = Awaited<ReturnType<typeof summarize>>;
@@ -48,7 +48,7 @@ type Summary = Awaited<ReturnType<typeof summarize>>;
 async function summarize(
   client: ApiClient,
   namespace: string | undefined,
-  { policies }: ProtectionFacts,
+  { policies, unreadable }: Awaited<ReturnType<typeof fetchProtectionFacts>>,
   pods: readonly JudgedPod[],
 ) {
   const [version, proposals, components, nodes] = await Promise.all([
@@ -85,6 +85,7 @@ async function summarize(
     violations: {
       active: sum((policy) => policy.status?.activeViolationCount),
       total: sum((policy) => policy.status?.violationCount),
+      ...(unreadable > 0 && { unreadablePolicies: unreadable }),
     },
     proposals: {
       all: proposals.length,
@@ -121,6 +122,9 @@ function summaryText(summary: Summary): string {
   const without =
     agents === undefined || agents.without.length === 0 ? '' : `, none on ${shortList(agents.without)}`;
   const onNodes = agents?.nodes === undefined ? '' : ` on ${counted(agents.nodes, 'node')}`;
+  const { unreadablePolicies } = violations;
+  const uncounted =
+    unreadablePolicies === undefined ? '' : `; unknown for ${unreadablePolicies} of the policies`;
   const lines: readonly (readonly [string, string])[] = [
     ['Kubernetes', summary.kubernetes],
     ['Controller', controllers === undefined ? unseen : `${controllers.ready} of ${controllers.all} ready`],
@@ -128,7 +132,7 @@ function summaryText(summary: Summary): string {
     ['Namespace', summary.namespace ?? 'all'],
     ['Policies', `${all} (${protect} protect, ${monitor} monitor; ${ready} ready, ${failed} failed)`],
     ['Proposals', `${proposals.all} (${proposals.promoting} being promoted)`],
-    ['Violations', `${violations.active} active, ${violations.total} in total`],
+    ['Violations', `${violations.active} active, ${violations.total} in total${uncounted}`],
     ['Pods', SHOWN_STATES.map((state) => `${pods[state]} ${STATE_NAMES[state]}`).join(', ')],
   ];
   return lines.map(([name, text]) => `${`${name}:`.padEnd(12)}${escapeUnprintable(text)}\n`).join('');

@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { findOldest } from '@runtime-enforcer/api/policy/binding';
 import { CLUSTER_POLICY_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { labelsOf, type Stored, uncheckedPolicy } from '../base/kube-types.ts';
+import { type Stored, uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { type DryRun, dryRunOf, type RunCommand } from '../cluster/command-context.ts';
@@ -16,6 +17,7 @@ import {
   listObjects,
   PODS,
   POLICIES,
+  storedManagerOf,
   updateObject,
   withSpec,
 } from '../cluster/objects.ts';
@@ -57,11 +59,11 @@ async function unprotect(
   for (const namespace of namespaces) {
     const policies = await listObjects(connection.client, POLICIES, namespace);
     const ending = policies.filter(
-      (each) => bindingOf(each)[binding] === true && managerOf(each) === undefined,
+      (each) => bindingOf(each)[binding] === true && storedManagerOf(each) === undefined,
     );
     if (ending.length === 0) terminal.write(`Namespace ${quote(namespace)} ${BINDINGS[binding].none}.\n`);
     // Newest first, so that no superseded policy takes over in between.
-    for (const policy of ending.toReversed().sort((one, other) => createdAt(other) - createdAt(one)))
+    for (const policy of ending.toSorted((one, other) => (findOldest([one, other]) === one ? 1 : -1)))
       await endBinding(terminal, connection, { policy, binding, dryRun });
     for (const policy of policies.filter((each) => !ending.includes(each))) {
       const remaining = describeRemaining(policy, namespace);
@@ -103,7 +105,7 @@ async function endBinding(
 }
 
 function describeRemaining(policy: Stored, namespace: string): string | undefined {
-  const manager = managerOf(policy);
+  const manager = storedManagerOf(policy);
   if (manager !== undefined)
     return `ClusterWorkloadPolicy ${quote(manager)} still applies. An administrator can change its selector, or add an exception.`;
   const { allPods, namespaceDefault } = bindingOf(policy);
@@ -161,12 +163,4 @@ export const unprotectCluster: RunCommand = async ({ terminal, connect }, _opera
 
 function bindingOf(policy: Stored) {
   return uncheckedPolicy(policy).spec?.binding ?? {};
-}
-
-function managerOf(policy: Stored): string | undefined {
-  return labelsOf(policy).get(CLUSTER_POLICY_LABEL);
-}
-
-function createdAt({ metadata }: Stored): number {
-  return Date.parse(metadata.creationTimestamp ?? '') || 0;
 }

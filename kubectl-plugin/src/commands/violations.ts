@@ -8,23 +8,23 @@ import type { Connection } from '../cluster/connection.ts';
 import { getObject, isMissingKind, listObjects, POLICIES } from '../cluster/objects.ts';
 import { policyStatusOf } from '../cluster/policy-status.ts';
 import { parsePolicies } from '../cluster/protection-facts.ts';
+import { readViolationFilter, type ViolationFilter } from '../cluster/violation-filter.ts';
 import { remedyNotes } from '../cluster/violation-remedies.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
-import { parseDuration } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import { UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
 import { violationColumns, type ViolationRow } from './violation-table.ts';
 
 interface Wanted {
   readonly policy: string | undefined;
   /** Undefined: all namespaces. */
   readonly namespace: string | undefined;
-  /** Earliest observation to include, in Unix milliseconds. */
-  readonly sinceMs: number;
+  readonly filter: ViolationFilter | undefined;
   readonly acknowledged: boolean;
 }
 
@@ -37,13 +37,12 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   const everywhere = options.flag('all-namespaces');
   if (everywhere && policy !== undefined)
     throw new UsageError('--policy cannot be combined with --all-namespaces');
-  const since = options.text('since');
-  const sinceMs = since === undefined ? 0 : now().getTime() - parseDuration(since, '--since');
+  const filter = readViolationFilter(options, now());
   const watching = options.flag('watch');
   if (watching && format.kind !== 'table') throw new UsageError('--watch supports only table output');
   const connection = await context.connect();
   const namespace = everywhere ? undefined : connection.namespace;
-  const wanted: Wanted = { policy, namespace, sinceMs, acknowledged: options.flag('acknowledged') };
+  const wanted: Wanted = { policy, namespace, filter, acknowledged: options.flag('acknowledged') };
   const objects = await policiesOf(connection, wanted);
   const read = objects.map((object) => rowsOf(object, wanted, terminal.note));
   const exitCode = read.includes(undefined) ? EXIT_ERROR : EXIT_OK;
@@ -63,13 +62,36 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     empty:
       exitCode === EXIT_OK ? `No violations found${where}.` : `Not all violations${where} could be read.`,
   });
-  // The suggested command resolves all active violations, so it is shown only with all of them.
-  const isComplete = !wanted.acknowledged && since === undefined;
-  for (const each of isComplete ? parsePolicies(objects).policies.values() : [])
-    for (const note of remedyNotes(each, each.status?.violations ?? [])) terminal.note(note);
+  if (!wanted.acknowledged) noteRemedies(terminal, objects, filter, options.text('workload'));
   if (watching) await watchViolations(context, connection, { ...wanted, printed: rows }, options);
   return exitCode;
 };
+
+/** The suggested command resolves all active violations of a policy, so it is shown only with all of them. */
+function noteRemedies(
+  { note }: Terminal,
+  objects: readonly KubeObject[],
+  filter: ViolationFilter | undefined,
+  workload: string | undefined,
+): void {
+  for (const policy of parsePolicies(objects).policies.values()) {
+    const { name, namespace } = policy.metadata;
+    const violations = policy.status?.violations ?? [];
+    const shown = violations.filter((record) => filter?.(record) ?? true);
+    const isComplete = shown.length === violations.length;
+    const remedies = isComplete ? remedyNotes(policy, violations) : [];
+    for (const line of remedies) note(line);
+    // `workloads` names this command as a next step, so it must name the one after it.
+    if (workload === undefined || shown.length === 0) continue;
+    const command = (verb: string, ...words: readonly string[]) =>
+      `kubectl runtime-enforcer policy ${[verb, name, ...words, '-n', namespace].join(' ')}`;
+    if (isComplete && remedies.length === 0)
+      note(`If all of them are intended: ${command('allow', '--from-violations')}`);
+    note(
+      `To acknowledge them without allowing them: ${command('ack', ...shown.map(({ id }) => String(id)))}`,
+    );
+  }
+}
 
 async function policiesOf({ client }: Connection, wanted: Wanted): Promise<readonly KubeObject[]> {
   const { policy: name, namespace } = wanted;
@@ -94,7 +116,7 @@ function rowsOf(
           ...(acknowledgedBy !== undefined && { acknowledgedBy }),
         }))
       : status.violations.map((record) => ({ ...place, record }));
-    return rows.filter(({ record }) => Date.parse(record.lastObservedTimestamp) >= wanted.sinceMs);
+    return rows.filter(({ record }) => wanted.filter?.(record) ?? true);
   } catch (error) {
     // One unreadable policy must not hide the violations of all others.
     note(reportError(error).text);

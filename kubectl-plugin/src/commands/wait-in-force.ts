@@ -3,7 +3,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { fetchPodCounts } from '../cluster/protection-facts.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { getObject, type NamespacedName, POLICIES, policyOf } from '../cluster/objects.ts';
+import { getObject, type NamespacedName, POLICIES, policyOf, withReadStatus } from '../cluster/objects.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { counted, named } from '../output/named.ts';
@@ -26,11 +26,25 @@ export async function waitInForce(
 }
 
 export async function waitUntilInForce(
+  context: CommandContext,
+  connection: Connection,
+  place: NamespacedName,
+  waitMs: number,
+): Promise<void> {
+  const nodes = `on all ${counted(await waitUntilLoaded(context, connection, place, waitMs), 'node')}`;
+  const isUnused =
+    (await fetchPodCounts(connection.client, place.namespace))?.has(toPolicyKey(place)) === false;
+  const state = isUnused ? `loaded ${nodes}. No pod uses it` : `in force ${nodes}`;
+  context.terminal.write(`${named('WorkloadPolicy', place)} is ${state}.\n`);
+}
+
+/** Returns the number of nodes. Throws a PluginError if a node fails, or on timeout. */
+export async function waitUntilLoaded(
   { terminal }: CommandContext,
   { client }: Connection,
   place: NamespacedName,
   waitMs: number,
-): Promise<void> {
+): Promise<number> {
   const { name, namespace } = place;
   const title = named('WorkloadPolicy', place);
   const remedy = `see the nodes: kubectl runtime-enforcer policy show ${name} -n ${namespace}`;
@@ -38,14 +52,9 @@ export async function waitUntilInForce(
   let lastLine = '';
   for (;;) {
     const object = await getObject(client, POLICIES, place);
-    const { status } = policyOf(object);
+    const { status } = withReadStatus(policyOf(object));
     const isCurrent = status?.observedGeneration === object.metadata.generation;
-    if (isCurrent && status?.phase === 'Ready') {
-      const nodes = `on all ${counted(status.totalNodes, 'node')}`;
-      const isUnused = (await fetchPodCounts(client, namespace))?.has(toPolicyKey(place)) === false;
-      terminal.write(`${title} is ${isUnused ? `loaded ${nodes}. No pod uses it` : `in force ${nodes}`}.\n`);
-      return;
-    }
+    if (isCurrent && status?.phase === 'Ready') return status.totalNodes;
     const isLastTry = performance.now() + POLL_MS > end;
     // A node is Missing while its agent starts, so only other issues end the wait early.
     const hasFailure = status?.nodesWithIssues.values().some(({ code }) => code === 'Failed');

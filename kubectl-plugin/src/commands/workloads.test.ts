@@ -32,7 +32,10 @@ function createShop() {
       metadata: { labels: policy ? { [POLICY_LABEL]: policy } : {} },
       spec: { containers: [{ name: 'app' }] },
     };
-    cluster.put(parseWorkload('deploy/any').resource, { metadata: { name, namespace }, spec: { template } });
+    cluster.put(parseWorkload('deploy/any').resource, {
+      metadata: { name, namespace, labels: { app: name } },
+      spec: { template },
+    });
   };
   putPolicy('cart', 'protect', [VIOLATION]);
   putWorkload('cart', 'cart');
@@ -67,10 +70,19 @@ it('lists the least protected workloads first', async () => {
       'without a policy',
       '<none>',
       '0',
-      'bind deployment/search deploy-search -n shop',
+      'protect deployment/search -n shop',
     ],
     ['shop', 'Deployment', 'web', '0', 'learning', '<none>', '0', 'proposal review deploy-web -n shop'],
-    ['shop', 'Deployment', 'cart', '0', 'protected', 'cart', '1', 'violations -n shop'],
+    [
+      'shop',
+      'Deployment',
+      'cart',
+      '0',
+      'protected',
+      'cart',
+      '1',
+      'violations --workload deployment/cart -n shop',
+    ],
   ]);
 });
 
@@ -93,6 +105,7 @@ it.each([
 it.each([
   ['--state without-policy,learning', 'search web'],
   ['--policy cart', 'cart'],
+  ['-l app=web', 'web'],
   ['--with-violations', 'cart'],
 ])('filters with %s', async (flags, names) => {
   expect((await createShop().run(`workloads ${flags} -o jsonpath={[*].name}`)).stdout).toBe(names);

@@ -25,6 +25,7 @@ import {
 import { findContainerEvents, parsePolicies, boundPodSelector } from '../cluster/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
+import { mapInParallel } from '../base/parallel.ts';
 import type { Event, Pod, Stored } from '../base/kube-types.ts';
 import { podProtections } from '../cluster/pod-protection.ts';
 import { type ClusterFacts, type CustomResource, itemsOf, type Known, type Secret } from './facts.ts';
@@ -41,7 +42,7 @@ const METRICS_PORT = 'metrics';
 const METRICS_TIMEOUT_MS = 5_000;
 /** About 100 times the usual size. */
 const MAX_METRICS_BYTES = 4 * 1024 * 1024;
-const PARALLEL_NODES = 16;
+export const PARALLEL_NODES = 16;
 /** Longer than the API server waits for any webhook. */
 const WEBHOOK_TIMEOUT_MS = 40_000;
 
@@ -165,26 +166,12 @@ async function metricsOf(
   agents: readonly Pod[],
 ): Promise<ReadonlyMap<string, Known<string>>> {
   return new Map(
-    await mapInParallel(agents, async (agent) => [objectKey(agent), await scrape(client, agent)] as const),
-  );
-}
-
-/** Maps a few items at a time, in order. After a failure it starts no further item, and throws when the others have ended. */
-export async function mapInParallel<T, U>(items: readonly T[], map: (item: T) => Promise<U>): Promise<U[]> {
-  const results: U[] = [];
-  const errors: unknown[] = [];
-  const waiting = items.entries();
-  const worker = async (): Promise<void> => {
-    for (const [index, item] of waiting) if (errors.length === 0) results[index] = await map(item);
-  };
-  await Promise.all(
-    Array.from(
-      { length: PARALLEL_NODES },
-      async () => await worker().catch((error: unknown) => errors.push(error)),
+    await mapInParallel(
+      agents,
+      PARALLEL_NODES,
+      async (agent) => [objectKey(agent), await scrape(client, agent)] as const,
     ),
   );
-  if (errors.length > 0) throw errors[0];
-  return results;
 }
 
 /** The response is untrusted, so its duration and size are limited. */

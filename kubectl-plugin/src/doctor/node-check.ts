@@ -7,7 +7,8 @@ import { isReady } from '../cluster/components.ts';
 import { getObject, PODS } from '../cluster/objects.ts';
 import { counted } from '../output/named.ts';
 import type { Finding, Severity } from './facts.ts';
-import { mapInParallel, readText } from './gather-facts.ts';
+import { mapInParallel } from '../base/parallel.ts';
+import { PARALLEL_NODES, readText } from './gather-facts.ts';
 import { describePullFailure, findPullFailures, PUSH_COMMAND } from './image-checks.ts';
 import { CHECK_DEADLINE_SECONDS, createCheckPod } from './node-check-pod.ts';
 
@@ -38,7 +39,7 @@ export async function checkNodes(nodes: readonly Node[], check: NodeCheck): Prom
   const { client } = check;
   const namespace = check.namespace ?? (await createNamespace(client));
   try {
-    return await mapInParallel(nodes, async (node) => ({
+    return await mapInParallel(nodes, PARALLEL_NODES, async (node) => ({
       node: node.metadata.name,
       findings: isReady(node)
         ? await checkNode(node, namespace, check)

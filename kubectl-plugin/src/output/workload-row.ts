@@ -1,4 +1,5 @@
 import type { PodPolicy, PodState } from '@runtime-enforcer/api/status/workload-state';
+import type { Column } from './table.ts';
 
 /** `learning`: without a policy, and with a proposal. */
 export type WorkloadState = PodState | 'learning';
@@ -33,3 +34,22 @@ export interface WorkloadRow {
   /** A policy that was made for it, and that its pod template does not name. */
   readonly unboundPolicy: string | undefined;
 }
+
+export interface ListedWorkload extends WorkloadRow {
+  /** Active ones. An exec that violates several policies counts once. Null if a status cannot be read. */
+  readonly violations: number | null;
+  /** The arguments of a command of the plugin; empty if nothing is left to do. */
+  readonly nextStep: string;
+}
+
+export const WORKLOAD_COLUMNS: readonly Column<ListedWorkload>[] = [
+  { title: 'NAMESPACE', cell: ({ namespace }) => namespace },
+  { title: 'KIND', cell: ({ kind }) => kind },
+  { title: 'NAME', cell: ({ name }) => name },
+  { title: 'PODS', cell: ({ pods }) => String(pods) },
+  { title: 'STATE', cell: ({ state }) => STATE_NAMES[state] },
+  { title: 'POLICIES', cell: ({ policies }) => policies.map(({ name }) => name).join(',') },
+  { title: 'VIOLATIONS', cell: ({ violations }) => String(violations ?? 'unknown') },
+  { title: 'NEXT STEP', cell: ({ nextStep }) => nextStep },
+  { title: 'NOTE', wide: true, cell: ({ note }) => note },
+];

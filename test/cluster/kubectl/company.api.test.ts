@@ -28,3 +28,36 @@ it('lists the workloads of a company by state', async () => {
     exempt: 1,
   });
 });
+
+async function succeed(command: string): Promise<string> {
+  const { code, stdout, stderr } = await shell.plugin(command);
+  expect(code, `${command}: ${stdout}${stderr}`).toBe(0);
+  return stdout;
+}
+
+it('shows the few proposals that need a look', async () => {
+  const rows = (await succeed('proposal list -A --no-headers')).trim().split('\n');
+  const cells = rows.map((row) => row.split(/ {3,}/));
+  expect(cells.filter((row) => row[6] !== '-').map((row) => [row[0], row[1], row[6]])).toEqual([
+    ['analytics', 'sts-db', 'no start seen'],
+    ['marketing', 'deploy-web', 'dangerous, only from kubectl exec'],
+    ['support', 'deploy-worker', 'in a world-writable directory'],
+  ]);
+});
+
+it('plans for all workloads, and leaves out those with gaps or violations', async () => {
+  expect(await succeed('protect workloads -A --dry-run')).toContain(
+    '121 workloads: 47 to change, 9 left out, 65 with nothing to do.',
+  );
+  const plan = await succeed('protect workloads -n billing --mode protect --dry-run');
+  expect(plan).toMatch(/deployment\/api +protect mode would deny \/usr\/bin\/wkhtmltopdf /);
+  expect(plan).toContain('8 workloads: 6 to change, 2 left out, 0 with nothing to do.');
+});
+
+it('acknowledges the sessions of all namespaces together', async () => {
+  await succeed('policy ack -A --origin exec --reason audit');
+  const annotated =
+    '{.items[?(@.metadata.annotations.runtimeenforcer\\.kubewarden\\.io/acknowledge-0)].metadata.namespace}';
+  const { stdout } = await shell.kubectl(['get', 'wp', '-A', '-o', `jsonpath=${annotated}`]);
+  expect(stdout).toBe('billing checkout identity');
+});

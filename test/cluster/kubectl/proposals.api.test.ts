@@ -241,8 +241,10 @@ describe('viewing proposals', () => {
   it('lists them', async () => {
     const { code, stdout } = await shell.plugin('proposal list deploy-web');
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^NAME +WORKLOAD +CONTAINERS +PATHS +PROMOTE +AGE\n/);
-    expect(stdout).toMatch(/\ndeploy-web +Deployment\/web +app +3 +<none> +\d+s\n$/);
+    expect(stdout).toMatch(/^NAME +WORKLOAD +CONTAINERS +PATHS +PROMOTE +LOOK AT +AGE\n/);
+    expect(stdout).toMatch(
+      /\ndeploy-web +Deployment\/web +app +3 +<none> +.*only from kubectl exec.* +\d+s\n$/,
+    );
   });
 
   it('prints the same objects as kubectl get', async () => {

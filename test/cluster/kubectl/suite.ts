@@ -14,7 +14,9 @@ const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
 /** The kubectl suite: the packaged plugin, run by a real kubectl against a real API server. */
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
-    report.note('more policies and more repairs by doctor run by name: npm test -- kubectl');
+    report.note(
+      'more policies, more repairs by doctor and a company of 120 workloads run by name: npm test -- kubectl',
+    );
   return await runPluginTests(report, import.meta.dirname, scope);
 };
 

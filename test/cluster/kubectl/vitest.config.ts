@@ -1,11 +1,13 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 
 export default defineConfig({
   test: {
     root: REPOSITORY,
     include: ['test/cluster/kubectl/**/*.api.test.ts'],
+    exclude: IS_WHOLE_SUITE ? [] : ['**/company*.api.test.ts'],
     globalSetup: [join(import.meta.dirname, '../../harness/plugin/package-plugin.ts')],
     // Every command starts two programs, on a machine that may be busy.
     expect: { poll: { timeout: 60_000 } },

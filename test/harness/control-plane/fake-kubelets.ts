@@ -2,7 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { listAllPages } from '@runtime-enforcer/kube/paged-list';
+import { createObjectStore } from '@runtime-enforcer/kube/object-store';
+import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { collectionPath, objectPath, PODS, type Resource } from '@runtime-enforcer/kube/resource-path';
 
 const NODES: Resource = { group: '', version: 'v1', plural: 'nodes' };
@@ -22,11 +23,23 @@ export async function startFakeKubelets(client: ApiClient, nodes: readonly strin
   for (const node of nodes) await joinNode(client, node);
   const ended = new AbortController();
   const { signal } = ended;
+  const changed = new Map<string, KubeObject>();
+  const pods = createReflector({
+    client,
+    resource: PODS,
+    store: createObjectStore<KubeObject>({ transform: (object) => object }),
+    onChange(change) {
+      if (change.type === 'deleted') changed.delete(change.key);
+      else changed.set(change.key, change.value);
+    },
+    onError: () => undefined,
+  });
+  pods.start();
   const kubelets = {
     podAddress: undefined as string | undefined,
     async stop() {
       ended.abort();
-      await running;
+      await Promise.all([running, pods.stop()]);
     },
   };
   const running = serve();
@@ -39,8 +52,9 @@ export async function startFakeKubelets(client: ApiClient, nodes: readonly strin
         beatAtMs = performance.now();
         for (const node of nodes) await beat(client, node);
       }
-      const { objects } = await listAllPages(client, { path: collectionPath(PODS), query: {} });
-      for (const pod of objects) await reconcilePod(client, pod, kubelets.podAddress);
+      const batch = [...changed.values()];
+      changed.clear();
+      await Promise.all(batch.map(async (pod) => await reconcilePod(client, pod, kubelets.podAddress)));
       await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
     }
   }
@@ -74,7 +88,7 @@ async function beat(client: ApiClient, name: string, more: object = {}): Promise
 }
 
 async function reconcilePod(client: ApiClient, pod: KubeObject, address: string | undefined): Promise<void> {
-  const { name, namespace = '', deletionTimestamp } = pod.metadata;
+  const { name, namespace = '', uid, resourceVersion, deletionTimestamp } = pod.metadata;
   const { spec, status } = pod;
   if (!isJsonObject(spec) || typeof spec['nodeName'] !== 'string') return;
   const phase = isJsonObject(status) ? status['phase'] : undefined;
@@ -84,14 +98,14 @@ async function reconcilePod(client: ApiClient, pod: KubeObject, address: string 
       await client.request({
         method: 'DELETE',
         path: objectPath(reference),
-        query: { gracePeriodSeconds: 0 },
+        body: { gracePeriodSeconds: 0, preconditions: { uid } },
       });
     } else if (phase === 'Pending') {
       await client.request({
         method: 'PATCH',
         path: objectPath({ ...reference, subresource: 'status' }),
         patchType: 'application/merge-patch+json',
-        body: { status: runningStatus(pod, spec, address) },
+        body: { metadata: { resourceVersion }, status: runningStatus(pod, spec, address) },
       });
     }
   } catch (error) {

@@ -7,7 +7,7 @@ import { type ClusterContents, createClusterContents, PODS, violation } from './
 
 // A company with 15 namespaces. Each has the same services, and is at one stage of the rollout.
 
-const COMPANY_NODES = ['node-1', 'node-2', 'node-3'] as const;
+export const COMPANY_NODES = ['node-1', 'node-2', 'node-3'] as const;
 
 const HASH = '7d4b9c6f58';
 const POD_SUFFIXES = ['x2x4l', 'k9q7m', 'b5w8z'];
@@ -112,6 +112,16 @@ export async function createCompany(client: ApiClient, { size = 120 }: CompanyOp
     if (stage === 'learning')
       await createProposal(contents, workload, owner, UNUSUAL_LEARNING[keyOf(workload)]);
     else if (stage !== 'none') await createPolicy(contents, workload);
+  });
+}
+
+/** Creates the company's workloads, each with a proposal that is ready to promote. Workload controllers create the pods. */
+export async function createLearningCompany(
+  client: ApiClient,
+  { size = 120 }: CompanyOptions = {},
+): Promise<void> {
+  await forEachWorkload(client, size, async (contents, workload) => {
+    await createProposal(contents, workload, await createWorkload(client, workload, {}));
   });
 }
 

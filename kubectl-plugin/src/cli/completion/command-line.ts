@@ -39,6 +39,7 @@ export function completable(words: readonly string[], root: CommandSpec): Comple
       values.set(pending.long, [...(values.get(pending.long) ?? []), word]);
       pending = undefined;
     } else if (onlyOperands || !word.startsWith('-') || word === '-') {
+      command = impliedBy(word, command);
       const next = operands.length === 0 ? command.subcommands?.find(({ name }) => name === word) : undefined;
       if (next === undefined) operands.push(word);
       else command = next;
@@ -64,9 +65,15 @@ export function completable(words: readonly string[], root: CommandSpec): Comple
     if (option !== undefined) return { ...given, prefix: prefix.slice(equals + 1), ...valueOf(option) };
     return { ...given, prefix, candidates: optionCandidates(command, used) };
   }
+  command = impliedBy(prefix, command);
   const candidates = operands.length > 0 ? [] : subcommandCandidates(command);
   const operand = command.operands?.[operands.length] ?? repeatedOperand(command);
   return { ...given, prefix, candidates, ...(operand?.completes && { source: operand.completes }) };
+}
+
+function impliedBy(word: string, command: CommandSpec): CommandSpec {
+  const implied = command.subcommands?.find(({ name }) => name === command.implied);
+  return implied !== undefined && word.includes('/') ? implied : command;
 }
 
 function repeatedOperand({ operands = [] }: CommandSpec) {

@@ -64,7 +64,11 @@ export function isImplicit({ spec }: WorkloadPolicy): boolean {
 }
 
 /** The name of the ClusterWorkloadPolicy that manages a policy. */
-export function managerOf({ metadata }: WorkloadPolicy): string | undefined {
+export function managerOf({
+  metadata,
+}: {
+  readonly metadata: Pick<WorkloadPolicy['metadata'], 'labels'>;
+}): string | undefined {
   return metadata.labels.get(CLUSTER_POLICY_LABEL);
 }
 

@@ -1,0 +1,18 @@
+/** Maps `limit` items at a time, in order. After a failure it starts no further item, and throws when the others have ended. */
+export async function mapInParallel<T, U>(
+  items: readonly T[],
+  limit: number,
+  map: (item: T) => Promise<U>,
+): Promise<U[]> {
+  const results: U[] = [];
+  const errors: unknown[] = [];
+  const waiting = items.entries();
+  const worker = async (): Promise<void> => {
+    for (const [index, item] of waiting) if (errors.length === 0) results[index] = await map(item);
+  };
+  await Promise.all(
+    Array.from({ length: limit }, async () => await worker().catch((error: unknown) => errors.push(error))),
+  );
+  if (errors.length > 0) throw errors[0];
+  return results;
+}
