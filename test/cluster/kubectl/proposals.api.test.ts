@@ -78,8 +78,8 @@ describe('promote with a controller', () => {
         allowed: ['/pg/postgres'],
         allowedInScripts: expect.arrayContaining(['/bin/dash', '/bin/env']) as unknown,
         allowedCommands: [
-          { command: CHAINS.postgres.probe },
           { command: ['sh', '-c', 'locale -a'], startedBy: 'Anyone' },
+          { command: CHAINS.postgres.probe },
         ],
         drift: 'Deny',
       }),
