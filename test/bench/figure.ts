@@ -11,8 +11,8 @@ export interface Figure {
   readonly commit: string;
 }
 
-/** The result of a benchmark. */
-export type Measured = Pick<Figure, 'figure' | 'value' | 'unit' | 'kernel'>;
+/** The result of a benchmark. It names the commit if that is not the checkout's. */
+export type Measured = Omit<Figure, 'commit'> & Partial<Pick<Figure, 'commit'>>;
 
 export type Report = (name: string, value: number, unit: string) => void;
 

@@ -25,8 +25,7 @@ const BUILT = [
 export async function measureInGuest(
   file: string,
   report: (measured: Measured) => void,
-  guest: Pick<GuestOptions, 'instructionCounted' | 'memoryMib' | 'timeoutMs'> &
-    Partial<Pick<GuestOptions, 'kernel' | 'payload'>>,
+  guest: Pick<GuestOptions, 'timeoutMs'> & Partial<Omit<GuestOptions, 'command' | 'onLine'>>,
 ): Promise<void> {
   const { place, execstorm, fileuse, tiny } = await buildGuestPrograms();
   const entry = `import ${JSON.stringify(join(import.meta.dirname, file))};`;

@@ -32,6 +32,7 @@ const BENCHES: readonly {
   { name: 'load', load: async () => (await import('./load.ts')).benchLoad },
   { name: 'memory', load: async () => (await import('./memory.ts')).benchMemory },
   { name: 'nri', load: async () => (await import('./nri.ts')).benchNri },
+  { name: 'node', load: async () => (await import('./node.ts')).benchNode },
   { name: 'agent', load: async () => (await import('./agent.ts')).benchAgent },
   {
     name: 'journal',
@@ -74,7 +75,7 @@ async function main(names: readonly string[]): Promise<number> {
     let count = 0;
     const report = (measured: Measured): void => {
       count++;
-      console.log(figureLine({ ...measured, commit }));
+      console.log(figureLine({ commit, ...measured }));
       problems.push(...missedBar(measured));
     };
     try {

@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createAuthority, issueCertificate } from '@runtime-enforcer/certs/authority';
+import { type CertifiedKey, createAuthority, issueCertificate } from '@runtime-enforcer/certs/authority';
 import { collectionPath } from '@runtime-enforcer/kube/resource-path';
 import { type ControlPlane, startControlPlane } from '../control-plane/control-plane.ts';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
@@ -28,6 +28,8 @@ export interface AgentAccess {
   readonly controllerCertificates: string;
   /** The certificate authority, as PEM. */
   readonly authority: string;
+  /** The same authority, with its key. */
+  readonly issuer: CertifiedKey;
   readonly nodeName: string;
 }
 
@@ -137,11 +139,11 @@ async function makeOwnPod(make: (path: string, body: object) => Promise<Made>): 
 async function writeAccess(plane: ControlPlane, server: string, directory: string): Promise<AgentAccess> {
   const now = new Date();
   const authority = await createAuthority({ commonName: 'bench', now, validForMs: VALID_MS });
-  const files = async (name: string, dnsName: string, usage: 'client' | 'server'): Promise<string> => {
+  const files = async (name: string, dnsName: string, ...usages: ('client' | 'server')[]): Promise<string> => {
     const { certificate, key } = await issueCertificate(authority, {
       commonName: dnsName,
       dnsNames: [dnsName],
-      usages: [usage],
+      usages,
       now,
       validForMs: VALID_MS,
     });
@@ -170,9 +172,10 @@ async function writeAccess(plane: ControlPlane, server: string, directory: strin
   );
   return {
     kubeconfig,
-    certificates: await files('agent-certificates', `${AGENT_POD}.${AGENT_NAMESPACE}`, 'server'),
+    certificates: await files('agent-certificates', `${AGENT_POD}.${AGENT_NAMESPACE}`, 'server', 'client'),
     controllerCertificates: await files('controller-certificates', 'controller', 'client'),
     authority: authority.certificate,
+    issuer: authority,
     nodeName: NODE,
   };
 }

@@ -15,7 +15,7 @@ import { runGuestProcess } from './guest-process.ts';
 import type { KernelSeries } from './kernel-series.ts';
 import { createRunDirectory } from './run-directory.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
-import { type GuestNetwork, qemuArguments } from './qemu-command.ts';
+import { type GuestNetwork, type InstructionCounting, qemuArguments } from './qemu-command.ts';
 
 export type { KernelSeries } from './kernel-series.ts';
 
@@ -39,13 +39,15 @@ export interface GuestOptions extends ContainerdOptions {
   /** Added to the kernel's command line, such as `preempt=full`. */
   append?: string;
   /** Guest time is the number of executed instructions; one processor. */
-  instructionCounted?: boolean;
+  instructionCounted?: InstructionCounting;
   /** `hybrid` is systemd's layout of that name: controllers in version 1, version 2 at `/sys/fs/cgroup/unified`. */
   cgroups?: 'v2' | 'hybrid';
   /** Adds a network interface. */
   network?: GuestNetwork;
   /** A disk from {@link diskAsset}, instead of the default. */
   disk?: string;
+  /** A file system image, which appears as `/dev/vdb`. */
+  secondDisk?: string;
   /** Reboots after a reset or panic, and keeps the disk's content. By default the guest stops. */
   mayReboot?: true;
   /** Kills the guest. */
@@ -111,10 +113,11 @@ export async function runInGuest(options: GuestOptions): Promise<GuestResult> {
       initramfs,
       disk,
       consoleLog,
-      cpus: options.cpus ?? (instructionCounted ? 1 : DEFAULT_CPUS),
+      cpus: options.cpus ?? (instructionCounted === false ? DEFAULT_CPUS : 1),
       memoryMib: options.memoryMib ?? DEFAULT_MEMORY_MIB,
       append: `${options.containerd === true ? COARSE_TIMERS : ''} ${options.append ?? ''}`,
       instructionCounted,
+      ...(options.secondDisk !== undefined && { secondDisk: options.secondDisk }),
       ...(options.mayReboot === true && { mayReboot: true }),
       ...(options.network !== undefined && { network: options.network }),
     };

@@ -3,12 +3,17 @@ import type { ArchitectureName } from '../../../tools/host/architecture.ts';
 /** QEMU's user network (host 10.0.2.2; the guest must configure 10.0.2.15), or a tap device of the host. */
 export type GuestNetwork = 'user' | { readonly tap: string };
 
+/** With `true`, an idle guest skips to its next timer. `with idle time` waits for it, as a client of the host must. */
+export type InstructionCounting = boolean | 'with idle time';
+
 /** All paths are on the host. */
 export interface Machine {
   architecture: ArchitectureName;
   kernelImage: string;
   initramfs: string;
   disk: string;
+  /** Appears as `/dev/vdb`. */
+  secondDisk?: string;
   /** Where the first serial port, the kernel's console, is written. */
   consoleLog: string;
   cpus: number;
@@ -16,7 +21,7 @@ export interface Machine {
   /** Added to the kernel's command line. */
   append: string;
   /** Guest time is the number of executed instructions, on one processor. */
-  instructionCounted: boolean;
+  instructionCounted: InstructionCounting;
   /** Reboots after a reset. */
   mayReboot?: boolean;
   network?: GuestNetwork;
@@ -50,13 +55,13 @@ export const PLATFORMS = {
  * @throws RangeError for an instruction-counted guest with more than one CPU
  */
 export function qemuArguments(machine: Machine): string[] {
-  if (machine.instructionCounted && machine.cpus !== 1) {
+  if (machine.instructionCounted !== false && machine.cpus !== 1) {
     throw new RangeError(`cpus is ${machine.cpus}: an instruction-counted guest has exactly 1`);
   }
   const platform = PLATFORMS[machine.architecture];
-  const accelerator = machine.instructionCounted
-    ? ['-accel', 'tcg', '-icount', 'shift=0,sleep=off']
-    : ['-accel', 'tcg,thread=multi'];
+  const accelerator = machine.instructionCounted === false
+    ? ['-accel', 'tcg,thread=multi']
+    : ['-accel', 'tcg', '-icount', `shift=0,sleep=${machine.instructionCounted === true ? 'off' : 'on'}`];
   return [
     '-nodefaults',
     '-no-user-config',
@@ -78,8 +83,8 @@ export function qemuArguments(machine: Machine): string[] {
     machine.initramfs,
     '-append',
     `${platform.append} ${KERNEL_COMMAND_LINE} ${machine.append}`.trimEnd(),
-    '-drive',
-    `file=${escapeOption(machine.disk)},format=raw,if=virtio,snapshot=on,cache=unsafe`,
+    ...diskArguments(machine.disk),
+    ...diskArguments(machine.secondDisk),
     ...networkArguments(machine.network),
     '-chardev',
     `file,id=console,path=${escapeOption(machine.consoleLog)}`,
@@ -90,6 +95,11 @@ export function qemuArguments(machine: Machine): string[] {
     '-serial',
     'chardev:output',
   ];
+}
+
+function diskArguments(disk: string | undefined): string[] {
+  if (disk === undefined) return [];
+  return ['-drive', `file=${escapeOption(disk)},format=raw,if=virtio,snapshot=on,cache=unsafe`];
 }
 
 function networkArguments(network: GuestNetwork | undefined): string[] {

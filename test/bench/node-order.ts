@@ -1,0 +1,37 @@
+/** What the host and the guest of the node benchmark share. */
+
+export const NODE_FIGURES = [
+  'ready',
+  'idle',
+  'working_set_mib',
+  'ready_1000',
+  'start',
+  'edit',
+  'idle_20',
+  'working_set_20_mib',
+  'idle_100',
+] as const;
+export type NodeFigure = (typeof NODE_FIGURES)[number];
+
+export const POLICIES = 1_000;
+export const ENTRYPOINT = '/opt/test/pause';
+/** The containers of each pod. Pod N names the policy `policy-N`. Large pods save sandboxes, which are slow to emulate. */
+export const POD_SIZES = [1, 1, 1, 1, 16, 16, 16, 16, 16, 16] as const;
+
+export const FILES = '/run/payload/node';
+
+/** The content of `order.json` in {@link FILES}. */
+export interface NodeOrder {
+  readonly figures: readonly NodeFigure[];
+  /** As in the image's configuration. */
+  readonly entrypoint: readonly string[];
+  readonly environment: readonly string[];
+  readonly nodeName: string;
+  readonly isProfiled: boolean;
+  /** On the host. `control` serves `/policies`, `/edits/N` and `/files/NAME`. */
+  readonly ports: { readonly api: number; readonly collector: number; readonly control: number };
+}
+
+export function containerNames(count: number): string[] {
+  return Array.from({ length: count }, (_, index) => (index === 0 ? 'main' : `main-${index}`));
+}

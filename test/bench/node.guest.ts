@@ -1,0 +1,153 @@
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { type IncomingMessage, request } from 'node:http';
+import { release } from 'node:os';
+import { text } from 'node:stream/consumers';
+import { setTimeout as delay } from 'node:timers/promises';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_NAMESPACE } from '../harness/host-agent/workload.ts';
+import { openCri } from '../harness/runtime/cri.ts';
+import { linkContainerLog } from '../harness/runtime/kubelet-link.ts';
+import { runSandbox, startContainer, type Pod } from '../harness/runtime/pod.ts';
+import { forwardHostPorts } from '../node/cluster-agent/host-network.ts';
+import { PROFILE, startMeasuredAgent, type MeasuredAgent } from './node-agent.ts';
+import {
+  containerNames,
+  ENTRYPOINT,
+  FILES,
+  POD_SIZES,
+  POLICIES,
+  type NodeFigure,
+  type NodeOrder,
+} from './node-order.ts';
+
+const IDLE_SECONDS = 60;
+/** V8 returns the garbage of a busy period some 8 s after it. */
+const WARM_UP_MS = 15_000;
+const EDITS = 20;
+const STARTS = 4;
+/** The least time for an edit and the time after a start, which include the work that the agent defers. */
+const EDIT_MS = 1_000;
+const AFTER_START_MS = 250;
+
+const order = JSON.parse(readFileSync(`${FILES}/order.json`, 'utf8')) as NodeOrder;
+const cri = openCri();
+
+const isWanted = (...figures: NodeFigure[]): boolean => figures.some((each) => order.figures.includes(each));
+
+function report(figure: NodeFigure, value: number): void {
+  if (!isWanted(figure)) return;
+  const unit = figure.endsWith('_mib') ? 'MiB' : `million instructions${figure.startsWith('idle') ? '/s' : ''}`;
+  console.log(JSON.stringify({ figure: `node.${figure}`, value, unit, kernel: release() }));
+}
+
+async function askHost(path: string, body?: Buffer): Promise<void> {
+  const asked = request({ host: '127.0.0.1', port: order.ports.control, method: 'POST', path, agent: false });
+  const [response] = (await once(asked.end(body), 'response')) as [IncomingMessage];
+  const answer = await text(response);
+  if (response.statusCode !== 200) throw new Error(`${path} has failed on the host: ${answer}`);
+}
+
+/** Reports the mean cost of `count` steps. Prints the cost of each, and the wake-ups of each thread. */
+async function measure(
+  agent: MeasuredAgent,
+  figure: NodeFigure,
+  count: number,
+  step: (index: number) => Promise<unknown>,
+): Promise<void> {
+  const previous = agent.threads();
+  const costs: number[] = [];
+  let counted = agent.instructions();
+  for (let index = 0; index < count; index++) {
+    await step(index);
+    const now = agent.instructions();
+    costs.push(now - counted);
+    counted = now;
+  }
+  report(figure, costs.reduce((sum, cost) => sum + cost) / count);
+  console.log(`${figure}, each step: ${costs.map((cost) => cost.toFixed(2)).join(' ')}`);
+  for (const [thread, now] of agent.threads()) {
+    const wakeUps = now.wakeUps - (previous.get(thread)?.wakeUps ?? 0);
+    const instructions = now.instructions - (previous.get(thread)?.instructions ?? 0);
+    if (wakeUps > 0) console.log(`${figure}, ${thread}: ${wakeUps} wake-ups, ${instructions.toFixed(1)} million`);
+  }
+}
+
+async function measureIdle(agent: MeasuredAgent, idle: NodeFigure, memory?: NodeFigure): Promise<void> {
+  if (!isWanted(idle, memory ?? idle)) return;
+  await delay(WARM_UP_MS);
+  const start = performance.now();
+  await measure(agent, idle, IDLE_SECONDS, (second) => delay(start + (second + 1) * 1_000 - performance.now()));
+  const { workingSet, parts } = agent.memory();
+  if (memory !== undefined) report(memory, workingSet);
+  console.log(`${idle}, MiB: ${parts}`);
+}
+
+async function stop(agent: MeasuredAgent, name: string): Promise<void> {
+  await agent.stop();
+  if (order.isProfiled) await askHost(`/files/${name}.cpuprofile`, readFileSync(PROFILE));
+}
+
+function runPodSandbox(number: number): Promise<Pod> {
+  const labels = { [POLICY_LABEL]: `policy-${number}` };
+  return runSandbox(cri, { name: `pod-${number}`, namespace: WORKLOAD_NAMESPACE, labels, runtime: 'crun', containers: [] });
+}
+
+async function runContainer(pod: Pod, name: string): Promise<void> {
+  const { id } = await startContainer(cri, pod, { name, command: [ENTRYPOINT] });
+  await linkContainerLog(pod, name, id);
+}
+
+async function runPods(first: number, end: number): Promise<void> {
+  for (let number = first; number < end; number++) {
+    const pod = await runPodSandbox(number);
+    for (const name of containerNames(POD_SIZES[number] ?? 0)) await runContainer(pod, name);
+  }
+}
+
+async function measureWithoutPolicies(): Promise<void> {
+  const agent = await startMeasuredAgent(order, 0);
+  report('ready', agent.instructions());
+  await agent.connect();
+  await measureIdle(agent, 'idle', 'working_set_mib');
+  await agent.check(0);
+  await stop(agent, 'no-policy');
+}
+
+async function measureWithPolicies(): Promise<void> {
+  await askHost('/policies');
+  const agent = await startMeasuredAgent(order, POLICIES);
+  report('ready_1000', agent.instructions());
+  await agent.connect();
+  await delay(WARM_UP_MS);
+
+  const pods: Pod[] = [];
+  for (let number = 0; number < STARTS; number++) pods.push(await runPodSandbox(number));
+  await measure(agent, 'start', STARTS, async (index) => {
+    for (const pod of pods.slice(index, index + 1)) await runContainer(pod, 'main');
+    await delay(AFTER_START_MS);
+  });
+  await agent.check(STARTS);
+  if (isWanted('edit')) {
+    await measure(agent, 'edit', EDITS, (edit) =>
+      Promise.all([agent.reported(), askHost(`/edits/${edit + 1}`), delay(EDIT_MS)]),
+    );
+  }
+  if (isWanted('idle_20', 'working_set_20_mib', 'idle_100')) {
+    await runPods(STARTS, STARTS + 1);
+    await measureIdle(agent, 'idle_20', 'working_set_20_mib');
+    await agent.check(20);
+  }
+  if (isWanted('idle_100')) {
+    await runPods(STARTS + 1, POD_SIZES.length);
+    await measureIdle(agent, 'idle_100');
+    await agent.check(100);
+  }
+  await stop(agent, 'policies');
+}
+
+const ports = await forwardHostPorts(Object.values(order.ports));
+if (isWanted('ready', 'idle', 'working_set_mib')) await measureWithoutPolicies();
+if (isWanted('ready_1000', 'start', 'edit', 'idle_20', 'working_set_20_mib', 'idle_100')) await measureWithPolicies();
+ports.close();
+cri.close();
