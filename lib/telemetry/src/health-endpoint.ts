@@ -1,4 +1,18 @@
-import { createHttpEndpoint, type EndpointAddress, type HttpEndpoint } from './http-endpoint.ts';
+import { STATUS_CODES } from 'node:http';
+import { createServer, type Socket } from 'node:net';
+import {
+  INTERNAL_ERROR,
+  listen,
+  REQUEST_TIMEOUT_MS,
+  TEXT_TYPE,
+  type EndpointAddress,
+  type HttpEndpoint,
+  type TextAnswer,
+} from './http-endpoint.ts';
+
+/** Node's limit for the headers of a request. */
+const MAX_REQUEST_BYTES = 16 * 1024;
+const REQUEST_LINE = /^([A-Z]+) ([^ ?]+)\S* HTTP\/1\.[01]\r\n/;
 
 /** Returns the reasons why a probe fails; none if it succeeds. Called for each probe. */
 export interface HealthChecks {
@@ -8,18 +22,60 @@ export interface HealthChecks {
   readonly ready: () => readonly string[];
 }
 
-/** Serves `/healthz` and `/readyz`. A failed probe gets the status 503 and the reasons. */
+/**
+ * Serves `/healthz` and `/readyz`. A failed probe gets the status 503 and the reasons.
+ *
+ * Probes are most of what an idle agent does. Each has its own connection, and only its first line matters, so this
+ * server answers one request and closes, without the objects and timers of `node:http`.
+ */
 export function createHealthEndpoint(address: EndpointAddress, checks: HealthChecks): HttpEndpoint {
-  return createHttpEndpoint({
-    address,
-    nothing: 'not found; use /healthz or /readyz\n',
-    answer(path) {
-      const check = path === '/healthz' ? checks.live : path === '/readyz' ? checks.ready : undefined;
-      if (check === undefined) return undefined;
-      const problems = check();
-      return problems.length === 0
-        ? { status: 200, text: 'ok\n' }
-        : { status: 503, text: problems.map((problem) => `${problem}\n`).join('') };
-    },
+  const sockets = new Set<Socket>();
+  const server = createServer((socket) => {
+    const close = (): void => {
+      clearTimeout(deadline);
+      sockets.delete(socket);
+      socket.destroy();
+    };
+    const deadline = setTimeout(close, REQUEST_TIMEOUT_MS);
+    let request = '';
+    const read = (chunk: Buffer): void => {
+      request += chunk.toString('latin1');
+      if (request.length <= MAX_REQUEST_BYTES && !request.includes('\r\n\r\n')) return;
+      socket.off('data', read).write(respond(request, checks), close);
+    };
+    sockets.add(socket.on('data', read).on('error', close).on('close', close));
   });
+
+  return {
+    start: () => listen(server, address),
+    async stop() {
+      if (!server.listening) return;
+      const closed = Promise.withResolvers<undefined>();
+      server.close(() => closed.resolve(undefined));
+      for (const socket of sockets) socket.destroy();
+      await closed.promise;
+    },
+  };
+}
+
+function respond(request: string, checks: HealthChecks): string {
+  const [, method, path] = (request.length <= MAX_REQUEST_BYTES && REQUEST_LINE.exec(request)) || [];
+  const { status, text } = answer(method, path, checks);
+  return (
+    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\ncontent-type: ${TEXT_TYPE}\r\n` +
+    `content-length: ${Buffer.byteLength(text)}\r\nconnection: close\r\n\r\n${method === 'HEAD' ? '' : text}`
+  );
+}
+
+function answer(method: string | undefined, path: string | undefined, checks: HealthChecks): TextAnswer {
+  if (method === undefined) return { status: 400, text: 'expected an HTTP/1 request of up to 16 KiB\n' };
+  const check = path === '/healthz' ? checks.live : path === '/readyz' ? checks.ready : undefined;
+  if (check === undefined || (method !== 'GET' && method !== 'HEAD'))
+    return { status: 404, text: 'not found; use /healthz or /readyz\n' };
+  try {
+    const problems = check();
+    return problems.length === 0 ? { status: 200, text: 'ok\n' } : { status: 503, text: `${problems.join('\n')}\n` };
+  } catch {
+    return INTERNAL_ERROR;
+  }
 }

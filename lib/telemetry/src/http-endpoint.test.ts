@@ -3,6 +3,8 @@ import { get as httpsGet } from 'node:https';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { TLSSocket } from 'node:tls';
 import { type CertifiedKey, createAuthority, issueCertificate } from '@runtime-enforcer/certs/authority';
 import { createCertificateStore } from '@runtime-enforcer/certs/certificate-store';
@@ -102,6 +104,23 @@ describe('the health endpoint', () => {
     problems = [];
     expect((await answerOf(`${url}/readyz`)).status).toBe(200);
     expect((await answerOf(`${url}/other`)).status).toBe(404);
+  });
+
+  it.each([
+    ['in pieces', ['GET /rea', 'dyz?verbose HTTP/1.1\r\nHost: a\r\n\r', '\n'], /^HTTP\/1.1 200 OK\r\n.*\r\nok\n$/s],
+    ['for the headers', ['HEAD /healthz HTTP/1.0\r\n\r\n'], /^HTTP\/1.1 200 .*length: 3\r\n.*\r\n\r\n$/s],
+    ['that writes', ['POST /readyz HTTP/1.1\r\n\r\n'], /^HTTP\/1.1 404 /],
+    ['of another protocol', ['PRI * HTTP/2.0\r\n\r\n'], /^HTTP\/1.1 400 /],
+    ['without an end', [`GET /readyz HTTP/1.1\r\nA: ${'a'.repeat(17_000)}`], /^HTTP\/1.1 400 /],
+  ])('answers a request %s, and closes the connection', async (_, pieces, expected) => {
+    const endpoint = createHealthEndpoint(ADDRESS, { live: () => [], ready: () => [] });
+    const socket = connect({ port: await endpoint.start(), host: '127.0.0.1', noDelay: true });
+    stops.push(() => endpoint.stop());
+    for (const piece of pieces) {
+      await new Promise((resolve) => socket.write(piece, resolve));
+      await nextTurn();
+    }
+    expect(await text(socket)).toMatch(expected);
   });
 
   it('fails if a check throws', async () => {

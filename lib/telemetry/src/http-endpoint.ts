@@ -5,11 +5,14 @@ import {
   type ServerResponse,
 } from 'node:http';
 import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https';
+import type { Server as NetServer } from 'node:net';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 
 const MAX_CONNECTIONS = 32;
-const REQUEST_TIMEOUT_MS = 10_000;
+export const REQUEST_TIMEOUT_MS = 10_000;
 const MIN_VERSION = 'TLSv1.2';
+export const TEXT_TYPE = 'text/plain; charset=utf-8';
+export const INTERNAL_ERROR: TextAnswer = { status: 500, text: 'internal server error\n' };
 
 /** Where to listen; port 0 takes a free one. */
 export interface EndpointAddress {
@@ -69,11 +72,11 @@ export function createHttpEndpoint(options: {
       const found = isRead ? await answer(url?.split('?', 1)[0] ?? '') : undefined;
       return found ?? { status: 404, text: nothing };
     } catch {
-      return { status: 500, text: 'internal server error\n' };
+      return INTERNAL_ERROR;
     }
   };
   const handle = (request: IncomingMessage, response: ServerResponse): void => {
-    void answerTo(request).then(({ status, text, contentType = 'text/plain; charset=utf-8' }) => {
+    void answerTo(request).then(({ status, text, contentType = TEXT_TYPE }) => {
       response.writeHead(status, { 'content-type': contentType }).end(text);
     });
   };
@@ -101,16 +104,8 @@ export function createHttpEndpoint(options: {
 
   return {
     async start() {
-      const created = create();
-      server = created;
-      created.maxConnections = MAX_CONNECTIONS;
-      const listening = Promise.withResolvers<undefined>();
-      created.once('error', listening.reject);
-      created.listen(address.port, address.host, () => listening.resolve(undefined));
-      await listening.promise;
-      created.on('error', () => undefined);
-      const bound = created.address();
-      return typeof bound === 'object' && bound !== null ? bound.port : address.port;
+      server = create();
+      return await listen(server, address);
     },
     async stop() {
       endChanges?.();
@@ -121,4 +116,16 @@ export function createHttpEndpoint(options: {
       await closed.promise;
     },
   };
+}
+
+/** Implements {@link HttpEndpoint.start}, with a limit on connections. */
+export async function listen(server: NetServer, address: EndpointAddress): Promise<number> {
+  server.maxConnections = MAX_CONNECTIONS;
+  const listening = Promise.withResolvers<undefined>();
+  server.once('error', listening.reject);
+  server.listen(address.port, address.host, () => listening.resolve(undefined));
+  await listening.promise;
+  server.on('error', () => undefined);
+  const bound = server.address();
+  return typeof bound === 'object' && bound !== null ? bound.port : address.port;
 }

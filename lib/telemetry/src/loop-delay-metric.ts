@@ -1,43 +1,48 @@
-import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { createHistogram, performance } from 'node:perf_hooks';
+import { clearImmediate, setImmediate } from 'node:timers';
 import { Gauge, type Registry } from 'prom-client';
 
-/**
- * Sampling interval of the event loop's delay. A shorter one wakes an idle process more often, and shorter delays do not matter
- * to runtimes and probes.
- */
-const LOOP_DELAY_RESOLUTION_MS = 100;
 /** Window of the maximum delay. */
 const LOOP_DELAY_WINDOW_MS = 60_000;
-const NANOSECONDS = 1e9;
+const MICROSECONDS_PER_MS = 1e3;
+const MICROSECONDS = 1e6;
 
-/** Measures the delay of the event loop as a metric. Returns a function that stops it. */
+/**
+ * Measures how long each iteration of the event loop works, which is how long an event can wait for it. Returns a
+ * function that stops the measurement.
+ */
 export function observeLoopDelay(registry: Registry): () => void {
-  const histogram = monitorEventLoopDelay({ resolution: LOOP_DELAY_RESOLUTION_MS });
-  histogram.enable();
+  const { nodeTiming } = performance;
+  const histogram = createHistogram({ figures: 2 });
   let previousMax = 0;
-  const timer = setInterval(() => {
-    previousMax = histogram.max;
-    histogram.reset();
-  }, LOOP_DELAY_WINDOW_MS);
-  timer.unref();
-  const seconds = (nanoseconds: number): number =>
-    Number.isFinite(nanoseconds) ? nanoseconds / NANOSECONDS : 0;
+  let windowStartMs = performance.now();
+  let workedMs = windowStartMs - nodeTiming.idleTime;
+
+  const sample = (): void => {
+    const now = performance.now();
+    if (now - windowStartMs >= LOOP_DELAY_WINDOW_MS) {
+      previousMax = histogram.max;
+      histogram.reset();
+      windowStartMs = now;
+    }
+    const previous = workedMs;
+    workedMs = now - nodeTiming.idleTime;
+    histogram.record(Math.max(1, Math.round((workedMs - previous) * MICROSECONDS_PER_MS)));
+    // An immediate without a reference runs in the next iteration, but does not cause one: an idle process sleeps.
+    next = setImmediate(sample).unref();
+  };
+  let next = setImmediate(sample).unref();
+
   new Gauge({
     name: 'runtime_enforcer_event_loop_delay_seconds',
-    help: 'Quantiles of the event loop delay over the last one to two minutes.',
+    help: 'Quantiles of the time for which one iteration blocks the event loop, over the last one to two minutes.',
     labelNames: ['share'],
     registers: [registry],
     collect() {
-      const clock = LOOP_DELAY_RESOLUTION_MS / 1000;
-      for (const percent of [50, 99]) {
-        const delay = seconds(histogram.percentile(percent)) - clock;
-        this.set({ share: String(percent / 100) }, Math.max(delay, 0));
-      }
-      this.set({ share: '1' }, Math.max(seconds(Math.max(previousMax, histogram.max)) - clock, 0));
+      for (const percent of [50, 99])
+        this.set({ share: String(percent / 100) }, histogram.percentile(percent) / MICROSECONDS);
+      this.set({ share: '1' }, Math.max(previousMax, histogram.max) / MICROSECONDS);
     },
   });
-  return () => {
-    clearInterval(timer);
-    histogram.disable();
-  };
+  return () => clearImmediate(next);
 }
