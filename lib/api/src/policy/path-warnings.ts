@@ -12,6 +12,9 @@ const VARIABLE =
 /** An option, a second path, or any word after a program in a `bin` directory. */
 const ARGUMENTS = / (?:--?\w|\.?\/)|\/s?bin\/[^/ ]+ \S/;
 
+/** Nearly every path. None of the mistakes can be written with these characters. */
+const ORDINARY = /^[\w/.+-]*$/;
+
 const DATED = "appears to contain the kubelet's dated directory, which patterns do not see; remove it";
 
 /** Paths that are usually links: those below a merged `/usr`, and the applets of busybox that people want to deny. */
@@ -78,6 +81,7 @@ function findDropped({ executables: own }: ContainerRules, defaults: ContainerRu
 }
 
 function mistakeIn(path: string): string | undefined {
+  if (ORDINARY.test(path)) return undefined;
   const variable = VARIABLE.exec(path)?.[0];
   if (variable !== undefined) return `contains the unexpanded variable ${variable}`;
   if (path.includes('*')) return 'contains "*", which is a wildcard only in allowedPatterns';
