@@ -109,7 +109,9 @@ export async function startMeasuredAgent(order: NodeOrder, policies: number): Pr
       else if (event.report.policies?.more === false) reports.emit('policies');
     }
   };
-  const reported = async (): Promise<void> => void (await once(reports, 'policies', { signal: AbortSignal.timeout(READY_TIMEOUT_MS) }));
+  const reported = async (): Promise<void> => {
+    await once(reports, 'policies', { signal: AbortSignal.timeout(READY_TIMEOUT_MS) });
+  };
 
   return {
     instructions: () => read('cpu.stat', 'usage_usec') / 1_000,

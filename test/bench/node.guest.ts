@@ -37,7 +37,9 @@ const isWanted = (...figures: NodeFigure[]): boolean => figures.some((each) => o
 
 function report(figure: NodeFigure, value: number): void {
   if (!isWanted(figure)) return;
-  const unit = figure.endsWith('_mib') ? 'MiB' : `million instructions${figure.startsWith('idle') ? '/s' : ''}`;
+  const unit = figure.endsWith('_mib')
+    ? 'MiB'
+    : `million instructions${figure.startsWith('idle') ? '/s' : ''}`;
   console.log(JSON.stringify({ figure: `node.${figure}`, value, unit, kernel: release() }));
 }
 
@@ -69,7 +71,8 @@ async function measure(
   for (const [thread, now] of agent.threads()) {
     const wakeUps = now.wakeUps - (previous.get(thread)?.wakeUps ?? 0);
     const instructions = now.instructions - (previous.get(thread)?.instructions ?? 0);
-    if (wakeUps > 0) console.log(`${figure}, ${thread}: ${wakeUps} wake-ups, ${instructions.toFixed(1)} million`);
+    if (wakeUps > 0)
+      console.log(`${figure}, ${thread}: ${wakeUps} wake-ups, ${instructions.toFixed(1)} million`);
   }
 }
 
@@ -77,7 +80,9 @@ async function measureIdle(agent: MeasuredAgent, idle: NodeFigure, memory?: Node
   if (!isWanted(idle, memory ?? idle)) return;
   await delay(WARM_UP_MS);
   const start = performance.now();
-  await measure(agent, idle, IDLE_SECONDS, (second) => delay(start + (second + 1) * 1_000 - performance.now()));
+  await measure(agent, idle, IDLE_SECONDS, (second) =>
+    delay(start + (second + 1) * 1_000 - performance.now()),
+  );
   const { workingSet, parts } = agent.memory();
   if (memory !== undefined) report(memory, workingSet);
   console.log(`${idle}, MiB: ${parts}`);
@@ -90,7 +95,13 @@ async function stop(agent: MeasuredAgent, name: string): Promise<void> {
 
 function runPodSandbox(number: number): Promise<Pod> {
   const labels = { [POLICY_LABEL]: `policy-${number}` };
-  return runSandbox(cri, { name: `pod-${number}`, namespace: WORKLOAD_NAMESPACE, labels, runtime: 'crun', containers: [] });
+  return runSandbox(cri, {
+    name: `pod-${number}`,
+    namespace: WORKLOAD_NAMESPACE,
+    labels,
+    runtime: 'crun',
+    containers: [],
+  });
 }
 
 async function runContainer(pod: Pod, name: string): Promise<void> {
@@ -148,6 +159,7 @@ async function measureWithPolicies(): Promise<void> {
 
 const ports = await forwardHostPorts(Object.values(order.ports));
 if (isWanted('ready', 'idle', 'working_set_mib')) await measureWithoutPolicies();
-if (isWanted('ready_1000', 'start', 'edit', 'idle_20', 'working_set_20_mib', 'idle_100')) await measureWithPolicies();
+if (isWanted('ready_1000', 'start', 'edit', 'idle_20', 'working_set_20_mib', 'idle_100'))
+  await measureWithPolicies();
 ports.close();
 cri.close();

@@ -152,7 +152,9 @@ async function obey(request: IncomingMessage, cluster: BenchCluster, profiles = 
 async function editPolicy({ plane }: BenchCluster, pod: number, edit: number): Promise<void> {
   const paths = [...workloadLists(pod + 1)].at(-1) ?? [];
   const allowed = [ENTRYPOINT, `/usr/bin/edit-${edit}`, ...paths.slice(2)];
-  const rules = containerNames(POD_SIZES[pod] ?? 1).map((name) => [name, { executables: { allowed } }] as const);
+  const rules = containerNames(POD_SIZES[pod] ?? 1).map(
+    (name) => [name, { executables: { allowed } }] as const,
+  );
   await plane.admin.client.request({
     method: 'PATCH',
     path: objectPath({ resource: WORKLOAD_POLICIES, namespace: WORKLOAD_NAMESPACE, name: `policy-${pod}` }),

@@ -11,14 +11,15 @@ export interface PeriodicTask {
 export function createPeriodicTask(options: {
   /** From the end of a run, successful or not, to the start of the next. */
   readonly intervalMs: number;
-  readonly run: () => Promise<void> | void;
+  /** May return the delay of the next run, in place of the interval. */
+  readonly run: (() => Promise<number> | number) | (() => Promise<void> | void);
   readonly onFailure: (error: unknown) => void;
 }): PeriodicTask {
   const { intervalMs, run, onFailure } = options;
   const queue = createWorkQueue({
     async process() {
-      await run();
-      return intervalMs;
+      const delayMs = await run();
+      return typeof delayMs === 'number' ? delayMs : intervalMs;
     },
     backOff: { baseMs: intervalMs, maxMs: intervalMs, jitter: 0 },
     maxFailures: Number.POSITIVE_INFINITY,

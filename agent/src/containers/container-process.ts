@@ -62,13 +62,17 @@ export function hasNoStartingProcess(directory: string, pid: number): boolean {
   }
 }
 
-/** Whether the process still runs in that mount namespace. */
-export async function isFirstProcessOf({
+/** Whether the process still runs in that mount namespace. Synchronous, because /proc is in memory. */
+export function isFirstProcessOf({
   initPid,
   mountNamespace,
-}: Pick<Slot, 'initPid' | 'mountNamespace'>): Promise<boolean> {
+}: Pick<Slot, 'initPid' | 'mountNamespace'>): boolean {
   if (initPid === 0 || mountNamespace === 0) return false;
-  return (await readMountNamespace(initPid).catch(() => 0)) === mountNamespace;
+  try {
+    return statSync(mountNamespaceFile(initPid)).ino === mountNamespace;
+  } catch {
+    return false;
+  }
 }
 
 /** The processes of a cgroup and of those below it, until `wanted` is among them. */

@@ -1,4 +1,5 @@
-import { open, readFile, readlink, type FileHandle } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
+import { open, readlink, type FileHandle } from 'node:fs/promises';
 import { O_PATH } from '../kernel/load/process-probe.ts';
 
 /** The agent runs in the host PID namespace, so this process has the host mount namespace. */
@@ -41,7 +42,7 @@ export async function isOnHostMount(pid: number): Promise<boolean> {
 async function readMountId(path: string): Promise<string> {
   const file = await open(path, O_PATH);
   try {
-    const info = await readFile(`/proc/self/fdinfo/${file.fd}`, 'utf8');
+    const info = readFileSync(`/proc/self/fdinfo/${file.fd}`, 'utf8');
     return /^mnt_id:\s*(\d+)$/m.exec(info)?.[1] ?? '';
   } finally {
     await file.close();

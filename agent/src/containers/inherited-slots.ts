@@ -35,11 +35,11 @@ export function createInheritedSlots(parts: {
       return slot;
     },
     /** Claims the slot of a refused container whose cgroup is unknown, by its first process. */
-    async claimRefused(pid: number): Promise<Slot | undefined> {
+    claimRefused(pid: number): Slot | undefined {
       const slot = Array.from(inherited.values()).find(
         ({ cgroupId, initPid }) => cgroupId === 0n && initPid === pid,
       );
-      if (slot === undefined || !(await isFirstProcessOf(slot))) return undefined;
+      if (slot === undefined || !isFirstProcessOf(slot)) return undefined;
       inherited.delete(keyOf(slot));
       return slot;
     },
@@ -51,7 +51,7 @@ export function createInheritedSlots(parts: {
       const living = await populatedCgroups(native, tree, new Set(cgroupIds));
       const ended: Slot[] = [];
       for (const slot of inherited.values()) {
-        if (!living.has(slot.cgroupId) && !(await isFirstProcessOf(slot))) ended.push(slot);
+        if (!living.has(slot.cgroupId) && !isFirstProcessOf(slot)) ended.push(slot);
       }
       for (const slot of ended) inherited.delete(keyOf(slot));
       await Promise.all(ended.map(release));

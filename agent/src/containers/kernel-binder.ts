@@ -46,11 +46,12 @@ export function createKernelBinder(parts: KernelBinderParts): ContainerBinder {
     if (cgroupPath === '') {
       if (state === 'unbound') return true;
       if (state === 'notEnforceable') return pid !== 0 && !isProcessPresent(pid);
-      return mountNamespace !== 0 && !(await isFirstProcessOf({ initPid: pid, mountNamespace }));
+      return mountNamespace !== 0 && !isFirstProcessOf({ initPid: pid, mountNamespace });
     }
-    const { pids, incomplete } = await processesBelow(`${tree.root}${cgroupPath}`);
     // A process that has left its cgroup is still the container's.
-    return pids.size === 0 && !incomplete && !(await isFirstProcessOf({ initPid: pid, mountNamespace }));
+    if (isFirstProcessOf({ initPid: pid, mountNamespace })) return false;
+    const { pids, incomplete } = await processesBelow(`${tree.root}${cgroupPath}`);
+    return pids.size === 0 && !incomplete;
   };
 
   const unbind = (containerId: string): Promise<void> =>

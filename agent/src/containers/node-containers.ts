@@ -15,6 +15,7 @@ const KUBEPODS = /^(?:.+-)?kubepods(?:\.slice)?$/;
 const POD = /(?:^|-)pod([0-9a-f][0-9a-f_-]*)(?:\.slice)?$/;
 /** `ID`, `crio-ID`, `cri-containerd-ID.scope`, `crio-ID.scope`; CRI-O's monitors have one of their own. */
 const CONTAINER = /^(?!.*conmon)(?:.*-)?([0-9a-f]{64})(?:\.scope)?$/;
+const ID_LENGTH = 64;
 
 /** Limit of a search for cgroups by id. */
 const SEARCHED_MAX = 65_536;
@@ -50,9 +51,10 @@ export async function listPodCgroups({ root }: Pick<CgroupTree, 'root'>): Promis
         if (level < POD_LEVELS_MAX) await readPods(path, level + 1);
         continue;
       }
-      for (const container of await cgroupsIn(root, path)) {
-        const containerId = CONTAINER.exec(basename(container))?.[1];
-        if (containerId !== undefined) found.push({ containerId, podUid, path: container });
+      // No file of a cgroup has such a name, so the entries' types are not needed.
+      for (const name of await namesIn(`${root}${path}`)) {
+        const containerId = name.length < ID_LENGTH ? undefined : CONTAINER.exec(name)?.[1];
+        if (containerId !== undefined) found.push({ containerId, podUid, path: `${path}/${name}` });
       }
     }
   };
@@ -109,6 +111,10 @@ async function cgroupsIn(root: string, parent: string): Promise<readonly string[
 
 /** The names of kubelet's links; none where there is no kubelet. */
 export async function listContainerLinks(directory: string): Promise<readonly string[]> {
+  return await namesIn(directory);
+}
+
+async function namesIn(directory: string): Promise<readonly string[]> {
   try {
     return await readdir(directory);
   } catch (error) {
@@ -135,13 +141,13 @@ export async function findContainerNames(
     const isMatch = link.endsWith(`-${containerId}${LINK_SUFFIX}`);
     const isTruncated = link.length === LINK_NAME_MAX && linkedContainerId(link) === undefined;
     if (!isMatch && !isTruncated) continue;
-    const names = namesIn(await readlink(`${directory}/${link}`).catch(() => ''));
+    const names = parseLinkTarget(await readlink(`${directory}/${link}`).catch(() => ''));
     if (names !== undefined && linkName(names, containerId) === link) return names;
   }
   return undefined;
 }
 
-function namesIn(target: string): ContainerNames | undefined {
+function parseLinkTarget(target: string): ContainerNames | undefined {
   const [, namespace, podName, podUid, containerName] =
     /(?:^|\/)([^/_]+)_([^/_]+)_([^/_]+)\/([^/]+)\/[^/]+$/.exec(target) ?? [];
   if (namespace === undefined || podName === undefined) return undefined;

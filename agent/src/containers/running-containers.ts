@@ -3,6 +3,7 @@ import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
+import { createPacer } from '../policies/pacer.ts';
 import {
   PolicyNotReadyError,
   type ContainerBinder,
@@ -69,7 +70,7 @@ export function createRunningContainers(
       return ['kept', { ...before, errors: [] }];
     }
     await inherited.load();
-    const refused = changes.mayHavePolicy(known) ? await inherited.claimRefused(container.pid) : undefined;
+    const refused = changes.mayHavePolicy(known) ? inherited.claimRefused(container.pid) : undefined;
     if (refused !== undefined) return ['bound', await changes.choose(takeOver(known, refused).container)];
     const found = await changes.locate(known, 'running');
     if ('errors' in found) return ['bound', found];
@@ -87,10 +88,14 @@ export function createRunningContainers(
     return ['late', { ...after, container: late }];
   };
 
+  const pace = createPacer();
+  const isDamaged = (entry: Entry | undefined): boolean =>
+    entry?.slot !== undefined && !slots.holds(entry.slot);
+
   /** Binds a container again if its map entries have changed. */
   const repair = (containerId: string): BoundContainer | undefined => {
     const entry = entries.get(containerId);
-    if (entry?.slot === undefined || slots.holds(entry.slot)) return undefined;
+    if (entry === undefined || !isDamaged(entry)) return undefined;
     return changes.write(entry.container, entry, { isDamaged: true }).container;
   };
 
@@ -129,7 +134,9 @@ export function createRunningContainers(
     async verify() {
       const repaired: BoundContainer[] = [];
       for (const containerId of Array.from(entries.keys())) {
+        await pace();
         try {
+          if (!isDamaged(entries.get(containerId))) continue;
           const container = await serialized(containerId, () => Promise.resolve(repair(containerId)));
           if (container !== undefined) repaired.push(container);
         } catch (error) {

@@ -1,4 +1,5 @@
 import { type ExecutableKind, executablePathBytes } from '@runtime-enforcer/api/paths/executable-path';
+import { statSync } from 'node:fs';
 import { opendir, readFile, readlink, stat } from 'node:fs/promises';
 import { type FileState, isChanged } from '@runtime-enforcer/api/resources/file-state';
 import { findScript } from './container-files.ts';
@@ -143,6 +144,8 @@ export async function processesBelow(
         if (pids.size >= PROCESSES_MAX) incomplete = true;
         else pids.add(Number(pid));
       }
+      // A cgroup has two links, and one more for each child.
+      if (statSync(directory).nlink === 2) continue;
       for await (const entry of await opendir(directory)) {
         if (!entry.isDirectory()) continue;
         if (waiting.length >= CGROUPS_MAX) {

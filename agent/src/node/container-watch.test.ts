@@ -44,7 +44,7 @@ afterEach(async () => {
   await rm(root, { recursive: true });
 });
 
-function start(source: ReadPod | PodSource = {}): void {
+function start(source: ReadPod | PodSource = {}, timings = TIMINGS): void {
   watch = createContainerWatch({
     tree: { root: join(root, 'cgroup') },
     logDirectory: join(root, 'log'),
@@ -63,7 +63,7 @@ function start(source: ReadPod | PodSource = {}): void {
     },
     log: reporting.log,
     failures: () => undefined,
-    timings: TIMINGS,
+    timings,
   });
   watch.start();
 }
@@ -225,6 +225,37 @@ describe('connected to the runtime', () => {
     await expect.poll(() => kernel.binder.container(id('restored'))?.policy).toBe('shop/web');
     await awaitComparisons(5);
     expect(registrations).toBe(0);
+  });
+
+  it.each(['exists', 'is replaced', 'is created later'])(
+    'binds a container by its log link, without a comparison, if the directory %s',
+    async (history) => {
+      isConnected = true;
+      await createCgroup('sandbox');
+      const verify = vi.spyOn(kernel.binder, 'verify');
+      if (history === 'is created later') await rm(join(root, 'log'), { recursive: true });
+      start({}, { ...TIMINGS, compareMs: 3_600_000 });
+      watch.remember([pod]);
+      await expect.poll(() => verify.mock.calls).toHaveLength(1);
+      if (history === 'is replaced') await rm(join(root, 'log'), { recursive: true });
+      await mkdir(join(root, 'log'), { recursive: true });
+      for (const name of ['restored', 'next']) {
+        await createCgroup(name);
+        await createLink(name);
+        await expect.poll(() => kernel.binder.container(id(name))?.policy).toBe('shop/web');
+      }
+      expect(verify).toHaveBeenCalledOnce();
+    },
+  );
+
+  it('compares at once when the connection is lost', async () => {
+    isConnected = true;
+    const verify = vi.spyOn(kernel.binder, 'verify');
+    start({}, { ...TIMINGS, compareMs: 3_600_000 });
+    await expect.poll(() => verify.mock.calls).toHaveLength(1);
+    isConnected = false;
+    watch.connectionChanged();
+    await expect.poll(() => complete).toEqual([true]);
   });
 
   it('binds a created container that starts without an event or a log link', async () => {

@@ -1,3 +1,4 @@
+import { createDirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { CgroupTree } from '../containers/cgroup-tree.ts';
 import type { ContainerBinder, ReconcileReport } from '../containers/container-binder.ts';
@@ -13,8 +14,9 @@ import {
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createPeriodicTask } from '../base/periodic-task.ts';
+import { createPacer } from '../policies/pacer.ts';
 
-/** Polling interval for the log links, which the kubelet creates right after a container starts. */
+/** Polling interval while the log links cannot be watched, and the longest time from a notification to the scan. */
 const POLL_MS = 500;
 /** A working runtime has synchronized by then. */
 const FIRST_POLL_MS = 1_000;
@@ -46,10 +48,12 @@ export interface PodSource {
 
 /**
  * Binds containers that start without an NRI event: restored checkpoints, and all while the agent is disconnected.
- * Also removes ended containers and repairs the BPF maps.
+ * It is notified of the log link that the kubelet creates right after each start. Also removes ended containers and repairs the BPF maps.
  */
 export interface ContainerWatch {
   start(): void;
+  /** Call when `isConnected` has changed. */
+  connectionChanged(): void;
   /** Caches pods from NRI, and a container created in the first of them. */
   remember(pods: readonly NriPodSandbox[], created?: NriContainer): void;
   stop(): Promise<void>;
@@ -89,14 +93,19 @@ export function createContainerWatch(parts: {
   let registerAt = 0;
   let registerAgainMs = REGISTER_AGAIN_MS.first;
   let isFailing = false;
+  let hasScanned = false;
+  const pollMs = timings?.pollMs ?? POLL_MS;
+  const pace = createPacer();
   const stopping = new AbortController();
+
+  const isUnknown = (link: string): boolean => binder.container(linkedContainerId(link) ?? '') === undefined;
 
   /** Whether the kubelet has started an unknown container since the previous poll. */
   const hasNewLinks = async (): Promise<boolean> => {
     const present = await listContainerLinks(logDirectory);
     const added = present.filter((link) => !links.has(link));
     links = new Set(present);
-    return added.some((link) => binder.container(linkedContainerId(link) ?? '') === undefined);
+    return added.some(isUnknown);
   };
 
   const removeEnded = async (): Promise<void> => {
@@ -104,6 +113,7 @@ export function createContainerWatch(parts: {
       if (stopping.signal.aborted) return;
       // The cgroup of an ignored container is never resolved.
       if (cgroupPath === '' && state !== 'refused' && state !== 'notEnforceable') continue;
+      await pace();
       try {
         if (await binder.hasEnded(containerId)) await remove(containerId);
       } catch (error) {
@@ -280,11 +290,20 @@ export function createContainerWatch(parts: {
     await registerIfNeeded(lasting);
   };
 
+  const scanSoon = (): void => {
+    if (hasScanned) task.schedule();
+  };
+  const linkWatch = createDirectoryWatch(logDirectory, (link = '') => {
+    if (isUnknown(link)) scanSoon();
+  });
   const task = createPeriodicTask({
-    intervalMs: timings?.pollMs ?? POLL_MS,
+    intervalMs: pollMs,
     async run() {
+      hasScanned = true;
+      const isWatched = await linkWatch.follow();
       await poll();
       isFailing = false;
+      return Math.max(pollMs, isWatched ? Math.min(compareAt, readAgainAt) - performance.now() + 1 : 0);
     },
     onFailure(err) {
       failures('container_watch');
@@ -296,8 +315,10 @@ export function createContainerWatch(parts: {
 
   return {
     start: () => task.schedule(timings?.firstPollMs ?? FIRST_POLL_MS),
+    connectionChanged: scanSoon,
     remember(named, container) {
       hasNewPods ||= named.some(({ uid }) => !pods.has(uid));
+      if (hasNewPods && podSource.storePods !== undefined) scanSoon();
       // Annotations can be large and are not needed.
       for (const pod of named) setNewest(pods, pod.uid, { ...pod, annotations: new Map() }, CACHE_SIZE);
       const [pod] = named;
@@ -308,6 +329,7 @@ export function createContainerWatch(parts: {
     },
     async stop() {
       stopping.abort();
+      linkWatch.close();
       await task.stop();
     },
   };

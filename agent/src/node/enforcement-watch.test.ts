@@ -1,18 +1,29 @@
-import { afterEach, expect, it } from 'vitest';
+import { mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
+import type { Override } from '../kernel/node-settings.ts';
 import { createEnforcementWatch, type EnforcementWatch } from './enforcement-watch.ts';
 import { fakeReporting } from '../testing/fake-kernel.ts';
 
 const NOT_CALLED = 'no exec is checked';
+const HOUR_MS = 3_600_000;
 let watch: EnforcementWatch | undefined;
 afterEach(async () => await watch?.stop());
 
-function startWatch() {
-  const node = { attached: true, notCalled: undefined as string | undefined, tests: 0, looks: 0 };
+function startWatch(testMs = 30, pinDirectory?: string) {
+  const node = {
+    override: 'none' as Override,
+    attached: true,
+    notCalled: undefined as string | undefined,
+    tests: 0,
+    looks: 0,
+  };
   const { log, lines } = fakeReporting();
   const failures: string[] = [];
   watch = createEnforcementWatch({
     enforcer: {
-      override: () => 'none',
+      override: () => node.override,
       attached() {
         node.looks++;
         return Promise.resolve(node.attached);
@@ -25,18 +36,33 @@ function startWatch() {
       },
     },
     log,
-    lookMs: 1,
+    pinDirectory,
+    timings: { pollMs: 1, testMs, debounceMs: 1 },
     failures: (place) => void failures.push(place),
   });
   watch.start();
   return { node, watch, failures, messages: () => lines.map(({ level, message }) => `${level}: ${message}`) };
 }
 
-it('runs the self-test at the start and at every thirtieth poll', async () => {
-  const { node } = startWatch();
-  await expect.poll(() => node.tests).toBe(1);
+it('polls without notifications, and runs the self-test only at its own interval', async () => {
+  const { node } = startWatch(HOUR_MS);
   await expect.poll(() => node.looks, { interval: 1 }).toBeGreaterThan(65);
-  expect(node.tests).toBe(Math.ceil(node.looks / 30));
+  expect(node.tests).toBe(1);
+});
+
+it('reads the state only when the pins change or their directory is touched', async () => {
+  const pins = await mkdtemp(join(tmpdir(), 'enforcement-watch-'));
+  onTestFinished(() => rm(pins, { recursive: true }));
+  await writeFile(join(pins, 'link_check'), '');
+  const { node, watch: started, messages } = startWatch(HOUR_MS, pins);
+  await expect.poll(() => node.tests).toBe(1);
+  node.override = 'monitor';
+  await utimes(pins, new Date(), new Date());
+  await expect.poll(messages).toEqual(['warn: override of this node changed']);
+  expect(node.looks).toBe(2);
+  node.attached = false;
+  await rm(join(pins, 'link_check'));
+  await expect.poll(() => started.attached).toBe(false);
 });
 
 it('logs the failure and the recovery of the self-test once each', async () => {

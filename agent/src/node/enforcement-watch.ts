@@ -1,10 +1,16 @@
+import { createDirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { KernelEnforcer } from '../kernel/enforcer.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 
-const POLL_MS = 2_000;
-/** While the self-test fails, it runs at every poll. */
-const POLLS_PER_TEST = 30;
+const TIMINGS = {
+  /** While something is wrong, or notifications are unavailable. */
+  pollMs: 2_000,
+  /** Interval of the self-test, which is also the fallback for notifications. */
+  testMs: 60_000,
+  /** Pins change several at a time. */
+  debounceMs: 100,
+};
 
 /** Detects a changed override, a detached program, and an attached program that the kernel does not call. */
 export interface EnforcementWatch {
@@ -17,36 +23,43 @@ export interface EnforcementWatch {
 
 export function createEnforcementWatch(parts: {
   enforcer: Pick<KernelEnforcer, 'override' | 'attached' | 'selfTest'>;
+  /** Where the links are pinned. `agent override` touches it too. Without it, the watch polls. */
+  pinDirectory?: string | undefined;
   log: Logger;
   failures: (place: string) => void;
   /** Called when the override, `attached` or `notCalled` has changed. */
   onChange?: (() => void) | undefined;
-  lookMs?: number;
+  timings?: typeof TIMINGS;
 }): EnforcementWatch {
-  const { enforcer, log, failures, lookMs = POLL_MS } = parts;
+  const { enforcer, pinDirectory, log, failures, timings = TIMINGS } = parts;
   let override = 'none';
   let attached = true;
   let notCalled: string | undefined;
-  let pollsUntilTest = 0;
+  let testAt = 0;
+  const pins =
+    pinDirectory === undefined
+      ? undefined
+      : createDirectoryWatch(pinDirectory, () => task.schedule(timings.debounceMs));
 
   const test = async (): Promise<void> => {
     if (!attached) {
-      pollsUntilTest = 0;
+      testAt = 0;
       notCalled = undefined;
       return;
     }
-    if (pollsUntilTest-- > 0) return;
+    if (performance.now() < testAt) return;
     const now = await enforcer.selfTest();
     if (now !== undefined && notCalled === undefined) log.error({}, now);
     if (now === undefined && notCalled !== undefined) log.info({}, 'the kernel calls the program again');
     const previous = notCalled;
     notCalled = now;
     if (now !== previous) parts.onChange?.();
-    pollsUntilTest = now === undefined ? POLLS_PER_TEST - 1 : 0;
+    if (now === undefined) testAt = performance.now() + timings.testMs;
   };
   const task = createPeriodicTask({
-    intervalMs: lookMs,
+    intervalMs: timings.pollMs,
     async run() {
+      const isWatched = (await pins?.follow()) === true;
       const now = enforcer.override();
       if (now !== override) {
         log.warn({ override: now, before: override }, 'override of this node changed');
@@ -61,6 +74,7 @@ export function createEnforcementWatch(parts: {
         parts.onChange?.();
       }
       await test();
+      return Math.max(timings.pollMs, isWatched ? testAt - performance.now() + 1 : 0);
     },
     onFailure(err) {
       failures('enforcement_watch');
@@ -76,6 +90,9 @@ export function createEnforcementWatch(parts: {
       return notCalled;
     },
     start: () => task.schedule(0),
-    stop: () => task.stop(),
+    async stop() {
+      pins?.close();
+      await task.stop();
+    },
   };
 }

@@ -15,12 +15,13 @@ import { readMountNamespace } from '../containers/running-programs.ts';
 import { loadNative } from '../kernel/addon.ts';
 import { boundCgroups } from '../kernel/bound-cgroups.ts';
 import type { KernelEnforcer } from '../kernel/enforcer.ts';
+import { ABI_VERSION } from '../kernel/gen/abi.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
 import type { Native } from '../kernel/native.ts';
 import { openProcessProbe } from '../kernel/load/process-probe.ts';
 import { openEnforcer } from '../kernel/load/open-enforcer.ts';
 import { acquireOwnership, DEFAULT_LOCK_PATH, type Ownership } from '../kernel/owner-lock.ts';
-import { DEFAULT_PIN_ROOT } from '../kernel/load/pins.ts';
+import { DEFAULT_PIN_ROOT, pinDirectory } from '../kernel/load/pins.ts';
 import { probeNode, type NodeReport } from '../kernel/load/probe.ts';
 import { createPolicyTable, type LoadedPolicies } from '../policies/policy-table.ts';
 
@@ -31,6 +32,8 @@ export interface KernelHandles {
   readonly binder: ContainerBinder;
   readonly readings: KernelReadings;
   readonly tree: Pick<CgroupTree, 'root'>;
+  /** Absent if nothing is pinned. */
+  readonly pinDirectory?: string;
 }
 
 export interface OpenKernelHandles extends KernelHandles {
@@ -128,6 +131,7 @@ async function open(
       binder,
       readings: createKernelReadings(native, tree, maps, hostMountNamespace),
       tree,
+      pinDirectory: pinDirectory(DEFAULT_PIN_ROOT, ABI_VERSION).path,
       async close({ release: everything }) {
         await slots.settled();
         await table.settled();

@@ -12,20 +12,23 @@ import { CONTAINER_LOG_DIRECTORY } from '../containers/node-containers.ts';
 import { isOwnPod, readAgentPod } from '../containers/own-pods.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
+import { createPeriodicTask } from '../base/periodic-task.ts';
 import { createNriPlugin } from '../nri/plugin.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
 import type { AgentStatus } from './agent-status.ts';
 import { createContainerWatch, type PodSource } from './container-watch.ts';
+import { createCounterReading } from './counter-reading.ts';
 import { createEnforcementWatch } from './enforcement-watch.ts';
 import type { KernelHandles } from './kernel-side.ts';
 import { createOversizedPods } from './oversized-list.ts';
-import { createPeriodicReading } from './periodic-reading.ts';
 import { createPolicyApplier, type PolicyApplier } from './policy-applier.ts';
 import type { PolicyExistence } from './refusals.ts';
 import { createRunningProcessCheck } from './running-process-check.ts';
 import { createRuntimeHandlers, type ContainerNotices } from './runtime-handlers.ts';
 
 const PLUGIN_NAME = 'runtime-enforcer-agent';
+/** How often the wall clock is compared with the kernel's. Only monitor windows depend on it. */
+const CLOCK_MS = { withWindows: 3_000, otherwise: 60_000 };
 
 /** The part of the agent that cluster mode and standalone mode share. */
 export interface NodeAgent {
@@ -92,8 +95,9 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
   };
 
   const lookup = (slot: number, generation: number) => binder.lookup(slot, generation);
-  const reading = createPeriodicReading({
+  const reading = createCounterReading({
     containers: () => binder.containers(),
+    rearm: (slot) => enforcer.rearm(slot),
     total: (slot) => enforcer.containerTotals(slot).violations,
     seen: () => enforcer.seen(lookup),
     onContainer: (container, total, seen) => {
@@ -103,27 +107,44 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     onRead: (presentIds) => {
       tracker.endScan(presentIds);
       learner?.counted(presentIds);
-      table.followClock();
     },
     onFailure: () => counters.add('flush_failures'),
     log,
   });
   binder.onReplaced((previous) => reading.leave(previous));
-  const watch = createEnforcementWatch({ enforcer, log, failures, onChange: parts.onStateChange });
+  const clock = createPeriodicTask({
+    intervalMs: CLOCK_MS.withWindows,
+    run: () => (table.followClock() ? CLOCK_MS.withWindows : CLOCK_MS.otherwise),
+    onFailure(err) {
+      counters.add('flush_failures');
+      log.warn({ err }, 'failed to adjust the monitor windows to the clock; will retry');
+    },
+  });
+  const watch = createEnforcementWatch({
+    enforcer,
+    pinDirectory: kernel.pinDirectory,
+    log,
+    failures,
+    onChange: parts.onStateChange,
+  });
 
   let isActive = false;
   /** Activates the program and its maps, and starts reading its records. */
   const activate = async (): Promise<void> => {
     await enforcer.commit();
-    if (isActive) return;
+    if (isActive) {
+      reading.start();
+      return;
+    }
     isActive = true;
     enforcer.startEvents(lookup, {
       violation: (events) => tracker.events(events),
       learned: (events) => learner?.events(events),
       failed: (count) => counters.add('events_failed', count),
     });
-    reading.start();
     watch.start();
+    await enforcer.onMarked((slot) => reading.mark(slot));
+    reading.start();
   };
   let reconciled: Promise<void> | undefined;
   const onReconciled = async (): Promise<void> => {
@@ -167,6 +188,10 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
   const nodeFiles = { tree, logDirectory: CONTAINER_LOG_DIRECTORY };
   const oversizedList = createOversizedPods({ ...nodeFiles, binder, log, failures });
   const runtimeLabels = createRuntimeLabels();
+  const onConnectionChanged = (): void => {
+    containerWatch.connectionChanged();
+    parts.onStateChange?.();
+  };
   const plugin = createNriPlugin({
     socketPath: options.nriSocketPath,
     pluginName: PLUGIN_NAME,
@@ -178,9 +203,9 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
       ...handlers,
       connected() {
         oversizedList.reset();
-        parts.onStateChange?.();
+        onConnectionChanged();
       },
-      disconnected: () => parts.onStateChange?.(),
+      disconnected: onConnectionChanged,
       unsynchronized: () => oversizedList.failed(),
       async synchronize(pods, containers, runtime) {
         runtimeLabels.connected(runtime);
@@ -219,6 +244,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
       log,
       counters,
       onBoundLate,
+      onMonitorWindow: () => clock.schedule(0),
       onImplicitChanged: parts.onImplicitChanged,
       onChanged: (container, previous) => processCheck.addChanged(container, previous),
     }),
@@ -241,6 +267,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     },
     async start() {
       containerWatch.start();
+      clock.schedule();
       await plugin.start();
     },
     async stop() {
@@ -248,6 +275,7 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
       await plugin.stop();
       await oversizedList.settled();
       await watch.stop();
+      await clock.stop();
       await processCheck.settled();
       await reading.read();
       await reading.stop();

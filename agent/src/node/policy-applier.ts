@@ -23,6 +23,8 @@ export function createPolicyApplier(parts: {
   /** Called when the policies that apply to a namespace without being named may have changed. */
   onImplicitChanged?: ((namespace: string) => void) | undefined;
   onBoundLate: (container: LateContainer) => void;
+  /** Called after a policy with a monitor window was applied. */
+  onMonitorWindow?: () => void;
   /** Called for each container of a policy that has changed. */
   onChanged?: (container: BoundContainer, previous: WorkloadPolicySpec) => void;
   log: Logger;
@@ -81,6 +83,7 @@ export function createPolicyApplier(parts: {
       return catchErrors(key, async () => {
         const concerned = updateImplicit(key, policy);
         const { state, mode, message, paths, digest } = await table.apply(policy);
+        if (policy.spec.allowPodMonitorUntil !== undefined) parts.onMonitorWindow?.();
         const fields = { policy: key, mode, paths, digest, ...origin };
         if (state === 'failed') {
           counters.add('policies_failed');

@@ -1,11 +1,14 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
+import { createDirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
 import { writeFileAtomically } from '../base/atomic-file.ts';
+import { createPeriodicTask } from '../base/periodic-task.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
 
 const NAME = 'released';
+/** While notifications are unavailable, and otherwise. */
 const POLL_MS = 1_000;
+const FALLBACK_MS = 60_000;
 
 /** The file that disables enforcement on a node from `agent release` until `agent resume`. */
 export interface ReleaseMark {
@@ -43,16 +46,33 @@ export function describeRelease({ since }: ReleaseMark): string {
   return `enforcement was removed from this node by agent release${since === '' ? '' : ` at ${since}`}; agent resume restores it`;
 }
 
-/** Polls until the mark is set or removed, or `signal` aborts. Read errors count as no change. Never rejects. */
+/** Waits until the mark is set or removed, or `signal` aborts. Read errors count as no change. Never rejects. */
 export async function waitForReleaseMark(
   is: 'set' | 'removed',
   stateDirectory: string,
   signal: AbortSignal,
 ): Promise<ReleaseMark | undefined> {
-  while (!signal.aborted) {
-    await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
-    const mark = await readReleaseMark(stateDirectory).catch(() => 'unknown' as const);
-    if (mark !== 'unknown' && (mark !== undefined) === (is === 'set')) return mark;
-  }
-  return undefined;
+  if (signal.aborted) return undefined;
+  const found = Promise.withResolvers<ReleaseMark | undefined>();
+  const watch = createDirectoryWatch(stateDirectory, (name = NAME) => {
+    if (name === NAME) task.schedule(0);
+  });
+  const task = createPeriodicTask({
+    intervalMs: POLL_MS,
+    async run() {
+      const isWatched = await watch.follow();
+      const mark = await readReleaseMark(stateDirectory);
+      if ((mark !== undefined) === (is === 'set')) found.resolve(mark);
+      return isWatched ? FALLBACK_MS : POLL_MS;
+    },
+    onFailure: () => undefined,
+  });
+  const abort = (): void => found.resolve(undefined);
+  signal.addEventListener('abort', abort);
+  task.schedule(0);
+  const mark = await found.promise;
+  signal.removeEventListener('abort', abort);
+  watch.close();
+  await task.stop();
+  return mark;
 }

@@ -55,8 +55,8 @@ export interface PolicyTable {
   retain(use: RuleReference): RuleReference;
   /** Removes the previous agent's policies that no container inherited. */
   dropInherited(): Promise<void>;
-  /** Call periodically: adjusts the monitor windows if the wall clock was set. Throws a NativeError. */
-  followClock(): void;
+  /** Adjusts the monitor windows if the wall clock was set, and returns whether there are any. Throws a NativeError. */
+  followClock(): boolean;
   /** Resolves when background removals have finished. */
   settled(): Promise<void>;
 }

@@ -30,8 +30,11 @@ export interface PolicyWords {
   free(id: number): void;
   /** Returns the previous agent's words and marks their IDs as allocated. */
   adopt(): Promise<Map<number, PolicyWord>>;
-  /** Writes the monitor windows again if the wall clock was set: the kernel counts from its boot. Throws a NativeError. */
-  followClock(): void;
+  /**
+   * Writes the monitor windows again if the wall clock was set: the kernel counts from its boot. Returns whether there
+   * are any. Throws a NativeError.
+   */
+  followClock(): boolean;
   readonly capacity: number;
 }
 
@@ -70,9 +73,11 @@ export function createPolicyWords(
     capacity,
     followClock() {
       const current = readBootTime();
-      if (Math.abs(current - bootedAtMs) < 1_000) return;
-      bootedAtMs = current;
-      for (const [id, untilMs] of windows) storeWindow(id, untilMs);
+      if (Math.abs(current - bootedAtMs) >= 1_000) {
+        bootedAtMs = current;
+        for (const [id, untilMs] of windows) storeWindow(id, untilMs);
+      }
+      return windows.size > 0;
     },
     allocate() {
       if (taken.size >= capacity) return undefined;

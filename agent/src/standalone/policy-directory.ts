@@ -1,6 +1,5 @@
-import { watch, type FSWatcher } from 'node:fs';
-import { stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
+import { createDirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { CommandError } from '../base/command-error.ts';
 import type { AgentCounters } from '../base/metrics.ts';
@@ -39,33 +38,16 @@ export function createPolicyDirectory(options: {
   const { directory, onChanges, log, counters } = options;
   const files = createDirectoryScan(directory);
   let isStarted = false;
-  let stopped = false;
-  let watched: { readonly watcher: FSWatcher; readonly identity: string } | undefined;
   let lastProblem = '';
 
-  /** Watches the current directory of this name. */
-  const follow = async (): Promise<void> => {
-    const { dev, ino } = await stat(directory, { bigint: true });
-    const identity = `${dev}:${ino}`;
-    if (watched?.identity === identity || stopped) return;
-    watched?.watcher.close();
-    watched = undefined;
-    const watcher = watch(directory, { persistent: false }, () => {
-      if (isStarted) task.schedule(COALESCE_MS);
-    });
-    watched = { watcher, identity };
-    watcher.on('error', (error) => {
-      log.debug({ err: error, directory }, 'watching the policy directory failed; falling back to polling');
-      watcher.close();
-      if (watched?.watcher === watcher) watched = undefined;
-    });
-  };
+  const watch = createDirectoryWatch(directory, () => {
+    if (isStarted) task.schedule(COALESCE_MS);
+  });
 
   const scan = async (): Promise<ScanResult> => {
     // The watch starts before the scan, so that no change is missed.
-    await follow().catch((error: unknown) =>
-      log.debug({ err: error, directory }, 'watching the policy directory failed; falling back to polling'),
-    );
+    if (!(await watch.follow()))
+      log.debug({ directory }, 'watching the policy directory failed; falling back to polling');
     const result = await files.scan();
     if (result.changes.length > 0) await onChanges(result.changes);
     return result;
@@ -116,8 +98,7 @@ export function createPolicyDirectory(options: {
       task.schedule(COALESCE_MS);
     },
     async stop() {
-      stopped = true;
-      watched?.watcher.close();
+      watch.close();
       await task.stop();
     },
   };

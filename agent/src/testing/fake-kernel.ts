@@ -137,7 +137,7 @@ export function createFakeKernel(): FakeKernel {
         return Promise.resolve();
       },
       complete: () => void (fake.completed = true),
-      followClock: () => undefined,
+      followClock: () => false,
       state: (key) => states.get(key),
       states: () => states,
     },

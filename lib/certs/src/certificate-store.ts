@@ -1,11 +1,7 @@
-import { type FSWatcher, watch } from 'node:fs';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type CertificateFileNames, readCertificateDirectory } from './certificate-directory.ts';
 import { type KeyPair, parseKeyPair } from './key-pair.ts';
-
-const POLL_MS = 10_000;
-/** A volume update causes several notifications; the files are read once. */
-const DEBOUNCE_MS = 50;
+import { createReloading } from './reloading.ts';
 
 export interface CertificateStoreOptions {
   /** Holds `tls.crt`, `tls.key` and `ca.crt`, usually a mounted volume. */
@@ -16,7 +12,7 @@ export interface CertificateStoreOptions {
   readonly onRefused: (error: unknown) => void;
   /** Creates a temporary pair, for programs that must not wait for the first valid one. */
   readonly placeholder?: () => Promise<KeyPair>;
-  /** Polling interval in milliseconds, in addition to notifications of the file system. The default is 10,000. */
+  /** Polling interval in milliseconds, in addition to notifications of the file system. */
   readonly pollMs?: number;
   readonly now?: () => Date;
 }
@@ -42,12 +38,9 @@ export interface CertificateStore {
 
 /** An invalid, incomplete or mismatched pair never replaces a valid one. */
 export function createCertificateStore(options: CertificateStoreOptions): CertificateStore {
-  const { directory, names, onRefused, placeholder, pollMs = POLL_MS, now = () => new Date() } = options;
+  const { directory, names, onRefused, placeholder, pollMs, now = () => new Date() } = options;
   const listeners = new Set<(pair: KeyPair) => void>();
   let pair: KeyPair | undefined;
-  let watcher: FSWatcher | undefined;
-  let poll: NodeJS.Timeout | undefined;
-  let debounceTimer: NodeJS.Timeout | undefined;
   let reading: Promise<boolean> = Promise.resolve(false);
   let lastRefusal: string | undefined;
 
@@ -89,50 +82,17 @@ export function createCertificateStore(options: CertificateStoreOptions): Certif
     }
   }
 
-  function reloadSoon(): void {
-    clearTimeout(debounceTimer);
-    debounceTimer = setTimeout(() => void reload(), DEBOUNCE_MS);
-  }
-
-  /** The next poll waits for the previous one, so that slow reads do not queue up. */
-  function pollLater(): void {
-    poll = setTimeout(() => {
-      watcher ??= openWatcher();
-      void reload().then(() => {
-        if (poll !== undefined) pollLater();
-      });
-    }, pollMs);
-    poll.unref();
-  }
-
-  function openWatcher(): FSWatcher | undefined {
-    try {
-      const opened = watch(directory, { persistent: false }, reloadSoon);
-      opened.on('error', () => {
-        opened.close();
-        watcher = undefined;
-      });
-      return opened;
-    } catch {
-      // Without notifications (no inotify watch left) polling finds every change.
-      return undefined;
-    }
-  }
+  const isValid = (): boolean => lastRefusal === undefined;
+  const reloading = createReloading({ directories: [directory], reload, isValid, pollMs });
 
   return {
     async start() {
+      await reloading.watch();
       if (placeholder === undefined) await read();
       else if (!(await reload())) pair ??= await placeholder();
-      watcher = openWatcher();
-      pollLater();
+      reloading.start();
     },
-    stop() {
-      clearTimeout(poll);
-      poll = undefined;
-      clearTimeout(debounceTimer);
-      watcher?.close();
-      watcher = undefined;
-    },
+    stop: () => reloading.stop(),
     current() {
       if (pair === undefined) throw new Error('the certificate store has not been started');
       return pair;

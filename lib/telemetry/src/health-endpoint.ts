@@ -59,7 +59,7 @@ export function createHealthEndpoint(address: EndpointAddress, checks: HealthChe
 }
 
 function respond(request: string, checks: HealthChecks): string {
-  const [, method, path] = (request.length <= MAX_REQUEST_BYTES && REQUEST_LINE.exec(request)) || [];
+  const [, method, path] = request.length > MAX_REQUEST_BYTES ? [] : (REQUEST_LINE.exec(request) ?? []);
   const { status, text } = answer(method, path, checks);
   return (
     `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\ncontent-type: ${TEXT_TYPE}\r\n` +
@@ -74,7 +74,9 @@ function answer(method: string | undefined, path: string | undefined, checks: He
     return { status: 404, text: 'not found; use /healthz or /readyz\n' };
   try {
     const problems = check();
-    return problems.length === 0 ? { status: 200, text: 'ok\n' } : { status: 503, text: `${problems.join('\n')}\n` };
+    return problems.length === 0
+      ? { status: 200, text: 'ok\n' }
+      : { status: 503, text: `${problems.join('\n')}\n` };
   } catch {
     return INTERNAL_ERROR;
   }

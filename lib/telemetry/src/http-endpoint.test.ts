@@ -107,7 +107,11 @@ describe('the health endpoint', () => {
   });
 
   it.each([
-    ['in pieces', ['GET /rea', 'dyz?verbose HTTP/1.1\r\nHost: a\r\n\r', '\n'], /^HTTP\/1.1 200 OK\r\n.*\r\nok\n$/s],
+    [
+      'in pieces',
+      ['GET /rea', 'dyz?verbose HTTP/1.1\r\nHost: a\r\n\r', '\n'],
+      /^HTTP\/1.1 200 OK\r\n.*\r\nok\n$/s,
+    ],
     ['for the headers', ['HEAD /healthz HTTP/1.0\r\n\r\n'], /^HTTP\/1.1 200 .*length: 3\r\n.*\r\n\r\n$/s],
     ['that writes', ['POST /readyz HTTP/1.1\r\n\r\n'], /^HTTP\/1.1 404 /],
     ['of another protocol', ['PRI * HTTP/2.0\r\n\r\n'], /^HTTP\/1.1 400 /],

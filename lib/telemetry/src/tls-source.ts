@@ -1,9 +1,10 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
+import { createReloading } from '@runtime-enforcer/certs/reloading';
 
-const POLL_MS = 10_000;
 const MAX_FILE_BYTES = 1024 * 1024;
 
 /** Certificates of one side of a TLS connection, as PEM. */
@@ -41,22 +42,20 @@ export function createTlsFromStore(store: CertificateStore): TlsSource {
 }
 
 /**
- * Reads single files, and reads them again every few seconds. Invalid files never replace valid ones.
+ * Reads single files, and reads them again when they change. Invalid files never replace valid ones.
  *
  * @param onRefused called with the error of invalid files, once for each reason
  */
 export async function createTlsFromFiles(
   files: TlsFiles,
   onRefused: (error: unknown) => void,
-  pollMs = POLL_MS,
+  pollMs?: number,
 ): Promise<TlsSource> {
   let material: TlsMaterial | undefined;
   let refusal = '';
-  let reading = false;
+  let reading = Promise.resolve();
   const listeners = new Set<() => void>();
-  const poll = async (): Promise<void> => {
-    if (reading) return;
-    reading = true;
+  const read = async (): Promise<void> => {
     try {
       const next = await readMaterial(files);
       refusal = '';
@@ -67,20 +66,25 @@ export async function createTlsFromFiles(
       const text = describeError(error);
       if (text !== refusal) onRefused(error);
       refusal = text;
-    } finally {
-      reading = false;
     }
   };
-  await poll();
-  const timer = setInterval(() => void poll(), pollMs);
-  timer.unref();
+  const paths = [files.authorities, files.certificate, files.key].filter((path) => path !== undefined);
+  const reloading = createReloading({
+    directories: paths.map((path) => dirname(path)),
+    reload: () => (reading = reading.then(read)),
+    isValid: () => refusal === '',
+    pollMs,
+  });
+  await reloading.watch();
+  await read();
+  reloading.start();
   return {
     current: () => material,
     onChange(listener) {
       listeners.add(listener);
       return () => listeners.delete(listener);
     },
-    stop: () => clearInterval(timer),
+    stop: () => reloading.stop(),
   };
 }
 

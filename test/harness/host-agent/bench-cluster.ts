@@ -139,7 +139,11 @@ async function makeOwnPod(make: (path: string, body: object) => Promise<Made>): 
 async function writeAccess(plane: ControlPlane, server: string, directory: string): Promise<AgentAccess> {
   const now = new Date();
   const authority = await createAuthority({ commonName: 'bench', now, validForMs: VALID_MS });
-  const files = async (name: string, dnsName: string, ...usages: ('client' | 'server')[]): Promise<string> => {
+  const files = async (
+    name: string,
+    dnsName: string,
+    ...usages: ('client' | 'server')[]
+  ): Promise<string> => {
     const { certificate, key } = await issueCertificate(authority, {
       commonName: dnsName,
       dnsNames: [dnsName],

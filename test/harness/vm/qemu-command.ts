@@ -59,9 +59,10 @@ export function qemuArguments(machine: Machine): string[] {
     throw new RangeError(`cpus is ${machine.cpus}: an instruction-counted guest has exactly 1`);
   }
   const platform = PLATFORMS[machine.architecture];
-  const accelerator = machine.instructionCounted === false
-    ? ['-accel', 'tcg,thread=multi']
-    : ['-accel', 'tcg', '-icount', `shift=0,sleep=${machine.instructionCounted === true ? 'off' : 'on'}`];
+  const accelerator =
+    machine.instructionCounted === false
+      ? ['-accel', 'tcg,thread=multi']
+      : ['-accel', 'tcg', '-icount', `shift=0,sleep=${machine.instructionCounted === true ? 'off' : 'on'}`];
   return [
     '-nodefaults',
     '-no-user-config',

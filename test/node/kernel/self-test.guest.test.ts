@@ -77,7 +77,7 @@ describe('an attached program that the kernel does not call', () => {
     const watch = createEnforcementWatch({
       enforcer: kernel.enforcer,
       log,
-      lookMs: 20,
+      timings: { pollMs: 20, testMs: 600, debounceMs: 20 },
       failures: (place) => void logLines.push(`failure: ${place}`),
     });
     watch.start();

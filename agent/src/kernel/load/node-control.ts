@@ -1,3 +1,4 @@
+import { utimes } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ABI_VERSION } from '../gen/abi.ts';
 import type { Native } from '../native.ts';
@@ -54,7 +55,10 @@ export async function setOverrideOnNode(
   for (let write = 0; write < WRITES_MAX; write++) {
     withSettings(native, pinRoot, (settings) => settings.setOverride(override));
     await delay(AGENT_WRITE_MS);
-    if (withSettings(native, pinRoot, (settings) => settings.override()) === override) return;
+    if (withSettings(native, pinRoot, (settings) => settings.override()) !== override) continue;
+    // Notifies a running agent. Without this, it finds the change within a minute.
+    await utimes(pinDirectory(pinRoot, ABI_VERSION).path, new Date(), new Date()).catch(() => undefined);
+    return;
   }
   throw new Error(`failed to set the override '${override}': another process on this node keeps changing it`);
 }

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { SeenEntry } from '../kernel/enforcer.ts';
 import { fakeContainer, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
-import { createPeriodicReading } from './periodic-reading.ts';
+import { createCounterReading } from './counter-reading.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -11,14 +11,19 @@ function createFixture(seen: () => Promise<readonly SeenEntry[]>) {
   const readings: Map<string, bigint>[] = [];
   const reported: [containerId: string, total: bigint, seen: number][] = [];
   const failures: string[] = [];
+  const calls: string[] = [];
   const containers = [
     fakeContainer(),
     fakeContainer({ containerId: 'c2', slot: 2, state: 'learning' }),
     fakeContainer({ containerId: 'c3', slot: 0, state: 'waiting' }),
   ];
-  const reading = createPeriodicReading({
+  const reading = createCounterReading({
     containers: () => containers,
-    total: (slot) => BigInt(slot) * 10n,
+    rearm: (slot) => void calls.push(`rearm ${slot}`),
+    total(slot) {
+      calls.push(`total ${slot}`);
+      return BigInt(slot) * 10n;
+    },
     seen,
     log: reporting.log,
     onContainer: ({ containerId }, total, changed) =>
@@ -29,21 +34,57 @@ function createFixture(seen: () => Promise<readonly SeenEntry[]>) {
       ),
     onFailure: () => void failures.push('failed'),
   });
-  return { reading, readings, reported, containers, failures, ...reporting };
+  return { reading, readings, reported, containers, failures, calls, ...reporting };
 }
 
-it('reads periodically, with totals only for enforced containers', async () => {
+it('reads all containers at the start and once a minute, with totals only for enforced containers', async () => {
   const { reading, readings } = createFixture(() => Promise.resolve([]));
   reading.start();
-  await vi.advanceTimersByTimeAsync(10_000);
+  await vi.advanceTimersByTimeAsync(130_000);
   await reading.stop();
-  await vi.advanceTimersByTimeAsync(10_000);
+  await vi.advanceTimersByTimeAsync(130_000);
   const each = new Map([
     ['c1', 10n],
     ['c2', 0n],
     ['c3', 0n],
   ]);
   expect(readings).toEqual([each, each, each]);
+});
+
+it('reads only a marked container, twice, and then waits again', async () => {
+  const { reading, readings, reported, containers, calls } = createFixture(() => Promise.resolve([]));
+  containers.push(fakeContainer({ containerId: 'c4', slot: 4 }));
+  reading.start();
+  await vi.advanceTimersByTimeAsync(10_000);
+  reported.length = calls.length = 0;
+  reading.mark(4);
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect(reported).toEqual([['c4', 40n, 0]]);
+  await vi.advanceTimersByTimeAsync(40_000);
+  expect(calls).toEqual(['rearm 4', 'total 4', 'total 4']);
+  expect(readings.map((ids) => ids.size)).toEqual([4, 4, 4]);
+});
+
+it('keeps the counts that changed before their mark arrived', async () => {
+  let seen: SeenEntry[] = [];
+  const { reading, reported } = createFixture(() => Promise.resolve(seen.splice(0)));
+  reading.start();
+  await vi.advanceTimersByTimeAsync(10_000);
+  seen = [fakeSeen(fakeContainer(), 'k', 2n)];
+  reading.mark(2);
+  await vi.advanceTimersByTimeAsync(3_000);
+  reading.mark(1);
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect(reported.findLast(([id]) => id === 'c1')).toEqual(['c1', 10n, 1]);
+});
+
+it('reads a removed container without a mark, and then reports that it has ended', async () => {
+  const { reading, readings } = createFixture(() => Promise.resolve([]));
+  reading.start();
+  await vi.advanceTimersByTimeAsync(10_000);
+  reading.leave(fakeContainer({ containerId: 'removed', slot: 7 }));
+  await vi.advanceTimersByTimeAsync(6_000);
+  expect(readings.map((ids) => ids.has('removed'))).toEqual([false, true, false]);
 });
 
 it('reports the final counts of a removed container', async () => {
