@@ -62,8 +62,7 @@ enum policy_flag {
 	POLICY_ALLOWS_READ_ONLY_VOLUMES = 512,
 	POLICY_HAS_RESTRICTED_PROGRAMS = 1024,
 	POLICY_DENIES_UNLISTED_COMMANDS = 2048,
-	POLICY_HAS_COMMAND_PREFIXES = 4096,
-	POLICY_RECORDS_ARGUMENTS = 8192,
+	POLICY_RECORDS_ARGUMENTS = 4096,
 };
 
 enum container_flag {
@@ -97,8 +96,8 @@ enum container_flag {
 #define RESTRICTED_MARK_BYTE 83
 
 /*
- * The entry of a command is a mark, each argument with a zero byte, and a last byte. The marks are 'R' for the
- * runtime and 'P' for programs. The last byte is '.', or '+' if further arguments may follow.
+ * The entry of a command is a mark, each argument with a zero byte, and a last byte. The marks are 'R' for
+ * the runtime and 'P' for programs. The last byte is '.', or '+' if further arguments may follow.
  */
 #define RUNTIME_COMMAND_MARK_BYTE 82
 #define PROGRAM_COMMAND_MARK_BYTE 80
@@ -312,7 +311,8 @@ struct exec_event {
 
 #define CALLER_BYTES_MAX 3072
 
-/* Follows the path of a record. The caller's path follows it, and then the arguments, each with a zero byte. */
+/* Follows the path of a record. The caller's path follows it, and then the arguments, each with a zero byte.
+ */
 struct call {
 	__u16 caller_bytes; /* 0: not a program, or its path could not be read */
 	__u16 arguments_bytes;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR MIT) */
-/* Is the path in the scratch buffer on a policy's allow-list, or among its denied paths? */
+/* Is the path in the scratch buffer on a policy's allow-list, or among its marked entries? */
 #ifndef RUNTIME_ENFORCER_ALLOW_LIST_H
 #define RUNTIME_ENFORCER_ALLOW_LIST_H
 
+#include "path.h"
 #include "pattern.h"
 #include "policies.h"
 
@@ -30,42 +31,41 @@ static __always_inline bool is_allowed_path(struct scratch *scratch, __u32 scrat
 	       (has_flag(policy, POLICY_HAS_PATTERNS) && matches_pattern(scratch_id, (__u32)policy));
 }
 
-/* Like is_allowed_path, with `mark` in front of the path unless that is 0. */
+/* Like is_allowed_path, with `mark` in front of the path. */
+static __always_inline bool is_marked(struct scratch *scratch, __u32 scratch_id, __u64 policy, __u32 mark)
+{
+	__u32 start = scratch->start;
+	__u64 before = start - 1;
+
+	barrier_var(before);
+	if (before >= PATH_ROOM)
+		return false;
+	scratch->text[PATH_START_MIN + before] = mark;
+	scratch->start = before;
+	barrier();
+
+	bool found = is_allowed_path(scratch, scratch_id, policy);
+
+	scratch->start = start;
+	return found;
+}
+
+/* One of the two as a call, which is slower to run and faster to verify. `mark` 0 is no mark. */
 __attribute__((noinline)) int has_entry(__u32 scratch_id, __u64 policy, __u32 mark)
 {
 	struct scratch *scratch = scratch_by_id(scratch_id);
 
 	if (!scratch)
 		return false;
-
-	__u32 start = scratch->start;
-	__u64 before = start - 1;
-
-	barrier_var(before);
-	if (mark) {
-		if (before >= PATH_ROOM)
-			return false;
-		scratch->text[PATH_START_MIN + before] = mark;
-		scratch->start = before;
-	}
-	barrier();
-
-	bool allowed = is_allowed_path(scratch, scratch_id, policy);
-
-	scratch->start = start;
-	return allowed;
+	return mark ? is_marked(scratch, scratch_id, policy, mark)
+		    : is_allowed_path(scratch, scratch_id, policy);
 }
 
-/*
- * Compares the path with a policy's denied paths. `path_reason` is the result of building it. Returns
- * REASON_DENIED, REASON_NONE, or why the path cannot be compared: then nothing may exempt the file.
- */
-static __always_inline __u32 denied_reason(__u32 scratch_id, __u64 policy, __u32 path_reason)
+/* Whether a path is compared with the denied ones, as that of a deleted file is too. */
+static __always_inline bool may_be_denied(__u64 policy, __u32 path_reason)
 {
-	if (path_reason == REASON_UNRESOLVED || path_reason == REASON_TOO_LONG)
-		return path_reason;
-	return path_reason != REASON_MEMFD && has_entry(scratch_id, policy, DENIED_MARK_BYTE) ? REASON_DENIED
-											      : REASON_NONE;
+	return has_flag(policy, POLICY_HAS_DENIED) && !is_incomplete(path_reason) &&
+	       path_reason != REASON_MEMFD;
 }
 
 #endif

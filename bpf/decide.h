@@ -6,27 +6,34 @@
 #include "enforce.h"
 #include "self_test.h"
 
-/* Reports the executable to the agent. Returns the outcome for a container without a policy. */
-static __always_inline __u32 learn(struct exec *exec, struct found *found, struct scratch *scratch,
-				   __u32 scratch_id)
+/* Reports the path in the buffer to the agent. Returns the outcome for a container without a policy. */
+__attribute__((noinline)) int learn(__u32 scratch_id, __u32 slot)
 {
-	__u32 slot = found->slot;
-	__u32 reason = build_exec_path(exec, scratch, scratch_id);
-
-	if (is_host_file(exec, reason)) {
-		reason = REASON_FOREIGN_MOUNT | OF_HOST_FILE;
-	} else if (reason || exec->other_namespace) {
-		/* what can never match is never proposed */
-		if (!found->container->policy && !exec->other_namespace)
-			count_reason(reason);
-		return OUTCOME_UNBOUND;
-	}
-
+	struct scratch *scratch = scratch_by_id(scratch_id);
+	struct container *container = bpf_map_lookup_elem(&containers, &slot);
 	struct container_counters *counters = bpf_map_lookup_elem(&container_counters, &slot);
 
-	if (counters)
-		__sync_fetch_and_add(&counters->learned, 1);
-	send_record(scratch_id, slot, 0, REPORT(EVENT_LEARNED, MODE_NONE, reason));
+	if (!scratch || !container || !counters)
+		return OUTCOME_UNBOUND;
+
+	struct exec_facts *facts = &scratch->facts;
+	__u32 reason = REASON_NONE;
+	bool with_arguments = false;
+
+	if (is_host_file(facts)) {
+		reason = REASON_FOREIGN_MOUNT | OF_HOST_FILE;
+	} else if (facts->path_reason || facts->other_namespace) {
+		/* what can never match is never proposed */
+		if (!container->policy && !facts->other_namespace)
+			count_reason(facts->path_reason);
+		return OUTCOME_UNBOUND;
+	} else if (container->flags & CONTAINER_LEARN_COMMANDS && caller_of(slot) == CALLER_PROGRAM) {
+		read_arguments(scratch_id);
+		with_arguments = is_shell_command(&scratch->arguments);
+	}
+	__sync_fetch_and_add(&counters->learned, 1);
+	send_record(scratch_id, slot, 0, REPORT(EVENT_LEARNED, MODE_NONE, reason), with_arguments);
+	mark_slot(slot);
 	return OUTCOME_LEARNED;
 }
 
@@ -84,27 +91,71 @@ static __always_inline bool is_learned(struct exec *exec, struct container *cont
 	       !is_check_only(exec->bprm);
 }
 
+/* The outcome for a container whose policies do not apply, or UNDECIDED. */
+static __always_inline __u32 unenforced_outcome(struct exec *exec, struct container *container)
+{
+	if (!container->policy)
+		return OUTCOME_UNBOUND;
+	return exec->node->override == OVERRIDE_OFF ? OUTCOME_OVERRIDDEN : UNDECIDED;
+}
+
+/* Builds the path once, checks the policies, and learns. `policy` is the word of the first. Returns the
+ * outcome. */
+static __always_inline __u32 decide_with_path(struct exec *exec, struct found *found, __u64 policy,
+					      struct scratch *scratch, __u32 scratch_id)
+{
+	struct exec_facts *facts = &scratch->facts;
+
+	scratch->parked = policy;
+	facts->other_namespace = exec->other_namespace;
+	barrier();
+
+	__u32 path_reason = build_path(scratch, scratch_id, exec->bprm->file, exec->namespace);
+
+	barrier();
+	if (path_reason || facts->other_namespace)
+		facts->listing = LISTING_OPEN;
+	else if (check_listing(exec, found, scratch, scratch_id))
+		return OUTCOME_ALLOWED;
+	store_facts(facts, exec, found, path_reason);
+
+	__u32 outcome = unenforced_outcome(exec, found->container);
+
+	if (outcome == UNDECIDED)
+		outcome = check_with_path(exec, found, scratch, scratch_id);
+	if (outcome == OUTCOME_DENIED || !is_learned(exec, found->container))
+		return outcome;
+
+	__u32 learned = learn(scratch_id, found->slot);
+
+	return outcome == OUTCOME_UNBOUND ? learned : outcome;
+}
+
 static __always_inline int decide(struct exec *exec, struct found *found, __u32 scratch_id)
 {
 	if (exec->other_namespace && is_runtime_bootstrap(exec->task, exec->node))
 		return conclude(exec, OUTCOME_BOOTSTRAP);
-	if (found->container->policy) {
-		if (enforce(exec, found, scratch_id) != ALLOW)
-			return answer(false);
-		if (!is_learned(exec, found->container))
-			return ALLOW;
-	} else if (!is_learned(exec, found->container)) {
-		return conclude(exec, OUTCOME_UNBOUND);
-	}
+
+	__u64 policy = policy_of(found->container);
+	__u32 outcome = UNDECIDED, open_slot = 0;
+
+	/* a container without a policy has no policy word */
+	if (has_flag(policy, EXEMPTING_FLAGS) && exec->node->override != OVERRIDE_OFF)
+		outcome = check_without_path(exec, found, policy, &open_slot);
+	else if (!policy || exec->node->override)
+		outcome = unenforced_outcome(exec, found->container);
+	if (outcome != UNDECIDED && !is_learned(exec, found->container))
+		return conclude(exec, outcome);
 
 	struct scratch *scratch = take_scratch(exec->attachment, found->slot, &scratch_id);
-	__u32 outcome = OUTCOME_UNBOUND;
 
-	if (scratch) {
-		outcome = learn(exec, found, scratch, scratch_id);
-		return_scratch(exec->attachment, scratch);
-	}
-	return found->container->policy ? ALLOW : conclude(exec, outcome);
+	if (!scratch && outcome == UNDECIDED)
+		outcome = check_without_scratch(open_slot ?: found->slot, exec->node->override);
+	if (!scratch)
+		return conclude(exec, outcome);
+	outcome = decide_with_path(exec, found, policy, scratch, scratch_id);
+	return_scratch(exec->attachment, scratch);
+	return conclude(exec, outcome);
 }
 
 /* The whole check of one exec; the caller is one of the attached programs. */

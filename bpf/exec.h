@@ -74,46 +74,58 @@ struct exec {
 	enum attachment attachment;
 };
 
+/* The kernel refuses writes to the file since the exec opened it, so its content cannot change any more. */
+static __always_inline bool is_unchanged(struct linux_binprm *bprm, __u32 device)
+{
+	return is_image_file(bprm->file->f_inode, device, has_typed_cast);
+}
+
+/* `other_namespace` is stored already. */
+static __always_inline void store_facts(struct exec_facts *facts, struct exec *exec, struct found *found,
+					__u32 path_reason)
+{
+	facts->bprm = exec->bprm;
+	facts->first_slot = found->slot;
+	facts->root_device = root_device(found->container);
+	facts->path_reason = path_reason;
+	facts->image_test = IMAGE_TEST_OPEN;
+	facts->override = exec->node->override;
+	facts->is_check_only = is_check_only(exec->bprm);
+	facts->is_copy = !is_primary(exec->attachment);
+	barrier();
+}
+
+static __always_inline struct mount *mount_of_file(struct exec_facts *facts)
+{
+	struct linux_binprm *bprm = facts->bprm;
+
+	return mount_of(BPF_CORE_READ(bprm, file, f_path.mnt));
+}
+
 /*
  * Whether the file is on a mount of the host's namespace, and the task is in that namespace (nsenter) or in
- * the container's (/proc/1/root). `reason` is the result of build_path.
+ * the container's (/proc/1/root).
  */
-static __always_inline bool is_host_file(struct exec *exec, __u32 reason)
+static __always_inline bool is_host_file(struct exec_facts *facts)
 {
-	if (reason != (exec->other_namespace ? REASON_NONE : REASON_FOREIGN_MOUNT))
+	if (facts->path_reason != (facts->other_namespace ? REASON_NONE : REASON_FOREIGN_MOUNT))
 		return false;
 
-	struct mount *mount = mount_of(exec->bprm->file->f_path.mnt);
+	struct mount *mount = mount_of_file(facts);
 
 	return BPF_CORE_READ(mount, mnt_ns, ns.inum) == host_mount_namespace;
 }
 
-static __always_inline __u32 build_exec_path(struct exec *exec, struct scratch *scratch, __u32 scratch_id)
+static __always_inline __u32 state_of(struct exec_facts *facts)
 {
-	scratch->parked.other_namespace = exec->other_namespace;
+	struct linux_binprm *bprm = facts->bprm;
 
-	__u32 reason = build_path(scratch, scratch_id, exec->bprm->file, exec->namespace);
-
-	exec->other_namespace = scratch->parked.other_namespace;
-	return reason;
+	return read_file_state((__u64)BPF_CORE_READ(bprm, file, f_inode), facts->root_device);
 }
 
-/* The kernel refuses writes to the file since the exec opened it, so its content cannot change any more. */
-static __always_inline bool is_unchanged(struct linux_binprm *bprm, struct container *container)
+static __always_inline bool is_on_read_only_volume(struct exec_facts *facts)
 {
-	return is_image_file(bprm->file->f_inode, root_device(container), has_typed_cast);
-}
-
-static __always_inline __u32 state_of(struct linux_binprm *bprm, struct container *container)
-{
-	return read_file_state((__u64)BPF_CORE_READ(bprm, file, f_inode), root_device(container));
-}
-
-static __always_inline bool is_on_read_only_volume(struct exec *exec, struct found *found)
-{
-	struct linux_binprm *bprm = exec->bprm;
-
-	return is_read_only_volume(found->slot, (__u64)mount_of(BPF_CORE_READ(bprm, file, f_path.mnt)));
+	return is_read_only_volume(facts->first_slot, (__u64)mount_of_file(facts));
 }
 
 /* Counts the outcome of an exec and answers it. */

@@ -76,16 +76,6 @@ static __always_inline __u32 find_policy_flags(struct found *found)
 	return policy_of(found->container) >> POLICY_FLAGS_SHIFT;
 }
 
-/* What all policies of a container need to know about a file. */
-struct checked_file {
-	struct mount *mount;
-	__u32 state;
-	__u32 path_reason; /* the result of read_path */
-	enum file_use use;
-	bool other_namespace;
-	bool read_only_volume;
-};
-
 /* Whether a policy lets the file pass whatever its path is, apart from denied paths. */
 static __always_inline bool is_exempt(struct checked_file *file, __u64 policy)
 {
@@ -123,11 +113,11 @@ static __always_inline bool skip_exempting(struct checked_file *file, struct bin
 static __always_inline __u32 file_reason(struct checked_file *file, __u64 policy, __u32 scratch_id)
 {
 	__u32 reason = file->path_reason;
-	__u32 denied = checks_denied(file, policy) ? denied_reason(scratch_id, policy, reason) : REASON_NONE;
 
-	if (denied == REASON_DENIED)
-		return denied;
-	if (!denied && is_exempt(file, policy))
+	if (checks_denied(file, policy) && may_be_denied(policy, reason) &&
+	    has_entry(scratch_id, policy, DENIED_MARK_BYTE))
+		return REASON_DENIED;
+	if (is_exempt(file, policy) && !(checks_denied(file, policy) && is_incomplete(reason)))
 		return REASON_NONE;
 	if (file->use == USE_LIBRARY) {
 		if (!has_flag(policy,
@@ -149,7 +139,34 @@ static __always_inline __u32 file_reason(struct checked_file *file, __u64 policy
 		return reason;
 	if (file->state != FILE_VOLUME)
 		return REASON_CHANGED;
+	if (has_flag(policy, POLICY_HAS_RESTRICTED_PROGRAMS) &&
+	    has_entry(scratch_id, policy, RESTRICTED_MARK_BYTE))
+		return REASON_NONE;
 	return has_entry(scratch_id, policy, 0) ? REASON_NONE : REASON_UNLISTED;
+}
+
+/* Checks a file against the policy of `slot`, and reports a violation. Returns whether the file may be used.
+ */
+__attribute__((noinline)) int check_file_policy(__u32 scratch_id, __u32 slot, __u64 policy, __u32 override)
+{
+	struct scratch *scratch = scratch_by_id(scratch_id);
+	struct binding binding = {bpf_map_lookup_elem(&containers, &slot), policy, slot};
+
+	if (!scratch || !binding.container)
+		return false;
+
+	struct checked_file *file = &scratch->file;
+	__u32 reason = needs_path(file, policy) ? file_reason(file, policy, scratch_id) : REASON_NONE;
+
+	if (!reason)
+		return true;
+
+	__u32 mode = file->use == USE_SCRIPT ? MODE_MONITOR : mode_of(&binding, override);
+
+	reason |= OF_FILE(file->state, file->use) | (file->read_only_volume ? OF_READ_ONLY_VOLUME : 0);
+	send_record(scratch_id, slot, (__u32)policy, REPORT(EVENT_VIOLATION, mode, reason), false);
+	count_violation(slot);
+	return mode == MODE_MONITOR;
 }
 
 /* Devices and anonymous memory are not checked. */
@@ -187,30 +204,17 @@ static __always_inline int check_file(struct found *found, struct path *path, en
 		return ALLOW;
 
 	struct scratch *scratch = take_scratch(attachment, found->slot, &scratch_id);
-	__u32 facts = OF_FILE(file.state, use) | (file.read_only_volume ? OF_READ_ONLY_VOLUME : 0);
 	bool allowed = true;
 
-	if (scratch)
-		file.path_reason = read_path(scratch_id, (__u64)file.mount, (__u64)dentry);
-	FOR_EACH_BINDING (&binding) {
-		if (!needs_path(&file, binding.policy))
-			continue;
-
-		__u32 reason = scratch ? file_reason(&file, binding.policy, scratch_id) : REASON_NO_SCRATCH;
-
-		if (!reason)
-			continue;
-
-		__u32 mode = use == USE_SCRIPT ? MODE_MONITOR : mode_of(&binding, node->override);
-
-		allowed &= mode == MODE_MONITOR;
-		if (scratch)
-			send_record(scratch_id, binding.slot, (__u32)binding.policy,
-				    REPORT(EVENT_VIOLATION, mode, reason | facts));
-		count_violation(binding.slot);
-	}
-	if (scratch)
-		return_scratch(attachment, scratch);
+	if (!scratch)
+		return answer(check_without_scratch(binding.slot, node->override) == OUTCOME_MONITORED ||
+			      use == USE_SCRIPT);
+	file.path_reason = read_path(scratch_id, (__u64)file.mount, (__u64)dentry);
+	scratch->file = file;
+	barrier();
+	FOR_EACH_BINDING (&binding)
+		allowed &= !!check_file_policy(scratch_id, binding.slot, binding.policy, node->override);
+	return_scratch(attachment, scratch);
 	return answer(allowed);
 }
 
@@ -225,7 +229,7 @@ static __always_inline int check_interpreter(struct linux_binprm *bprm, enum att
 	__u32 flags = find_policy_flags(&found);
 
 	if (!(flags & (POLICY_DENIES_DRIFT | POLICY_HAS_DENIED)) ||
-	    (!(flags & POLICY_HAS_DENIED) && is_unchanged(bprm, found.container)))
+	    (!(flags & POLICY_HAS_DENIED) && is_unchanged(bprm, root_device(found.container))))
 		return ALLOW;
 	return check_file(&found, &bprm->file->f_path, USE_INTERPRETER, attachment, HOOK_INTERPRETER);
 }

@@ -65,6 +65,7 @@ struct files_struct {
 struct qstr {
 	__u32 len;
 	const unsigned char *name;
+	__u64 hash_len;
 };
 
 struct hlist_bl_node {
@@ -182,6 +183,20 @@ struct task_struct {
 	struct pid *thread_pid;
 	unsigned int personality;
 	char comm[16];
+	void *stack;
+};
+
+union thread_union {
+	unsigned long stack[1];
+};
+
+struct pt_regs___x86 {
+	unsigned long dx, si, orig_ax;
+};
+
+struct pt_regs___arm64 {
+	__u64 regs[3];
+	__s32 syscallno;
 };
 
 struct mm_struct {

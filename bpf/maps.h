@@ -137,7 +137,8 @@ struct {
 	__uint(max_entries, 256 * 1024);
 } violation_events SEC(".maps");
 
-/* slot -> 1 if its number was sent to marked_slots. The agent resets it before it reads the slot's counters. */
+/* slot -> 1 if its number was sent to marked_slots. The agent resets it before it reads the slot's counters.
+ */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 8192);
@@ -145,7 +146,7 @@ struct {
 	__type(value, __u32);
 } slot_marks SEC(".maps");
 
-/* The slots that have new violations, so that the agent need not poll. It holds every slot twice. */
+/* The slots whose counters have changed, so that the agent need not poll. It holds every slot twice. */
 struct {
 	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 128 * 1024);

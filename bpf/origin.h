@@ -10,6 +10,7 @@
 #include "cgroup.h"
 
 #define ANCESTORS_MAX 64
+#define INITIAL_PID_NAMESPACE 0xeffffffc
 #define PID_LEVELS_MAX 32 /* the kernel's MAX_PID_NS_LEVEL */
 
 static __always_inline struct upid *number_at(struct pid *pid, __u32 level)
@@ -20,10 +21,15 @@ static __always_inline struct upid *number_at(struct pid *pid, __u32 level)
 
 /*
  * How deep the node's pid namespace lies: 0 on a machine. A node that is itself a container has one below,
- * and what its agent and runtime call a process is its number there.
+ * and what its agent and runtime call a process is its number there. Global, so that its callers are
+ * verified once and not for each level.
  */
-static __always_inline __u32 node_pid_level(struct task_struct *task)
+__attribute__((noinline)) int node_pid_level(void)
 {
+	if (node_pid_namespace == INITIAL_PID_NAMESPACE)
+		return 0;
+
+	struct task_struct *task = (void *)bpf_get_current_task();
 	struct pid *pid = BPF_CORE_READ(task, thread_pid);
 	__u32 deepest = BPF_CORE_READ(pid, level);
 
@@ -54,7 +60,7 @@ __attribute__((noinline)) int origin_of(__u32 slot)
 	if (!container || !container->init_pid)
 		return ORIGIN_UNKNOWN;
 
-	__u32 level = node_pid_level(task);
+	__u32 level = node_pid_level();
 
 #pragma clang loop unroll(disable)
 	for (int i = 0; i < ANCESTORS_MAX; i++) {

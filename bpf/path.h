@@ -255,6 +255,12 @@ static __always_inline __u32 build_path(struct scratch *scratch, __u32 scratch_i
 	return PATH_ROOM - scratch->start > path_bytes_max ? REASON_TOO_LONG : REASON_NONE;
 }
 
+/* Whether the buffer holds only a part of the path, by the result of build_path. */
+static __always_inline bool is_incomplete(__u32 path_reason)
+{
+	return path_reason == REASON_UNRESOLVED || path_reason == REASON_TOO_LONG;
+}
+
 /* Like build_path, with checked reads only: slower, but its arguments are plain addresses. */
 __attribute__((noinline)) int read_path(__u32 scratch_id, __u64 mount_address, __u64 dentry_address)
 {

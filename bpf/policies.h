@@ -114,21 +114,26 @@ __attribute__((noinline)) int combine_flags(__u32 slot)
 	return words >> POLICY_FLAGS_SHIFT;
 }
 
-/* Call it after the record was sent or counted, because the agent then reads both. */
-__attribute__((noinline)) int count_violation(__u32 slot)
+/* Makes the agent read the slot's counters. So call it after they have changed. */
+__attribute__((noinline)) int mark_slot(__u32 slot)
 {
-	struct container_counters *counters = bpf_map_lookup_elem(&container_counters, &slot);
 	volatile __u32 *mark = bpf_map_lookup_elem(&slot_marks, &slot);
 
-	if (!counters || !mark)
-		return 0;
-	__sync_fetch_and_add(&counters->violations, 1);
-	if (*mark)
+	if (!mark || *mark)
 		return 0;
 	*mark = true;
 	if (bpf_ringbuf_output(&marked_slots, &slot, sizeof(slot), 0))
 		*mark = false;
 	return 0;
+}
+
+static __always_inline void count_violation(__u32 slot)
+{
+	struct container_counters *counters = bpf_map_lookup_elem(&container_counters, &slot);
+
+	if (counters)
+		__sync_fetch_and_add(&counters->violations, 1);
+	mark_slot(slot);
 }
 
 #endif

@@ -6,6 +6,8 @@
  * be preempted and run again on the same CPU, so each run claims a buffer by compare-and-swap. A tenant can
  * keep all buffers of a CPU claimed with preempted tasks. A run then uses a spare buffer of its own
  * container, which no other container can claim.
+ *
+ * Each buffer comes with a second one, for the caller's path and for the key of a command.
  */
 #ifndef RUNTIME_ENFORCER_SCRATCH_H
 #define RUNTIME_ENFORCER_SCRATCH_H
@@ -14,11 +16,13 @@
 #include "kernel_types.h"
 
 /*
- * A path ends PATH_ROOM bytes after PATH_START_MIN. The bytes after it are always zero and pad the key. The
- * bytes in front of it take the header of a record. Positions in a path count from PATH_START_MIN.
+ * A path ends PATH_ROOM bytes after PATH_START_MIN. The bytes after it are zero and pad the key, except while
+ * a record is sent. The bytes in front of it take the header of a record.
+ * Positions in a path count from PATH_START_MIN.
  */
-#define PATH_START_MIN 256
+#define PATH_START_MIN 224
 #define PATH_ROOM 4096
+#define PATH_PADDING (4096 + 256)
 
 /* The same for the text of a pattern. The bytes in front of it take what a copy writes in excess. */
 #define PATTERN_ROOM 512
@@ -33,13 +37,50 @@ struct pattern_scratch {
 	char text[PATTERN_START_MIN + PATTERN_ROOM + 512];
 };
 
-/*
- * The verifier reads code again for each known value of a variable. It does not know a value that has passed
- * through a map, so values are parked here before long stretches of code.
- */
-struct parked {
-	volatile __u64 value;
-	volatile __u32 other_namespace;
+/* See arguments.h. It ends where the text of a pattern must be zero. */
+struct arguments {
+	volatile __u16 bytes;
+	__u16 whole;				  /* the number of arguments that were read completely */
+	__u16 ends[COMMAND_PREFIX_ARGUMENTS_MAX]; /* of the first whole ones */
+	__u32 is_cut;
+	char text[PATTERN_START_MIN + PATTERN_ROOM];
+};
+
+/* What the allow-list of the first policy says about an exec. */
+enum listing {
+	LISTING_OPEN, /* check_policy must decide */
+	LISTING_MISSING,
+	LISTING_FOUND,
+};
+
+enum image_test {
+	IMAGE_TEST_OPEN,
+	IMAGE_TEST_FAILED,
+	IMAGE_TEST_PASSED,
+};
+
+/* What global functions need to know about an exec. Before 5.12 they cannot take a pointer. */
+struct exec_facts {
+	struct linux_binprm *bprm; /* for checked reads */
+	__u32 first_slot;
+	__u32 root_device;
+	__u8 path_reason; /* the result of build_path */
+	__u8 other_namespace;
+	__u8 listing;
+	__u8 image_test; /* made before the check of a policy that needs it */
+	__u8 override;
+	__u8 is_check_only;
+	__u8 is_copy;
+};
+
+/* What all policies of a container need to know about a file. */
+struct checked_file {
+	struct mount *mount;
+	__u32 state;
+	__u32 path_reason; /* the result of read_path */
+	__u8 use;	   /* enum file_use */
+	bool other_namespace;
+	bool read_only_volume;
 };
 
 struct scratch {
@@ -50,23 +91,35 @@ struct scratch {
 	__u32 start;	 /* of the path built so far */
 	__u32 shortened; /* kubelet's dated directory was left out */
 	union {
-		struct parked parked;
 		struct pattern_scratch pattern;
+		struct arguments arguments;
 	};
-	char text[PATH_START_MIN + PATH_ROOM + 4096 + 256];
+	/*
+	 * The verifier reads code again for each known value of a variable. It does not know a value that has
+	 * passed through a map, so the policy word is parked here while the path is built.
+	 */
+	volatile __u64 parked;
+	union {
+		struct exec_facts facts;
+		struct checked_file file;
+	};
+	char text[PATH_START_MIN + PATH_ROOM + PATH_PADDING];
 };
 
-/* Ids 0 to SCRATCHES_PER_CPU - 1. */
+_Static_assert(sizeof(struct scratch) == 10296, "spare_scratches is pinned");
+
+/* Ids from 0. The second buffers follow the first ones. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
-	__uint(max_entries, SCRATCHES_PER_CPU);
+	__uint(max_entries, 2 * SCRATCHES_PER_CPU);
 	__type(key, __u32);
 	__type(value, struct scratch);
 } scratches SEC(".maps");
 
 /*
- * Ids from slot * SCRATCHES_PER_CONTAINER; no container has slot 0. The program allocates an entry on first
- * use, and the agent deletes it with the container. Deleting after each run would let a preempted task, which
+ * Ids from slot * SCRATCHES_PER_CONTAINER; no container has slot 0. The id of a second buffer is the
+ * complement. The program allocates entries on first use, and the agent deletes them with the container.
+ * Deleting after each run would let a preempted task, which
  * holds up RCU, accumulate freed entries without limit.
  */
 struct {
@@ -77,9 +130,9 @@ struct {
 	__type(value, struct scratch);
 } spare_scratches SEC(".maps");
 
-_Static_assert(SCRATCHES_PER_CPU <= SCRATCHES_PER_CONTAINER, "the ids of both maps must differ");
+_Static_assert(2 * SCRATCHES_PER_CPU <= SCRATCHES_PER_CONTAINER, "the ids of both maps must differ");
 
-/* The initial value of a spare buffer, which is too large for the stack. */
+/* Zeros: the initial value of a spare buffer, which is too large for the stack. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -90,7 +143,7 @@ struct {
 /* The barrier keeps clang from merging the lookups into one call, which the kernel could not inline. */
 static __always_inline struct scratch *scratch_by_id(__u32 id)
 {
-	if (id < SCRATCHES_PER_CPU) {
+	if (id < 2 * SCRATCHES_PER_CPU) {
 		struct scratch *scratch = bpf_map_lookup_elem(&scratches, &id);
 
 		barrier_var(scratch);
@@ -99,10 +152,9 @@ static __always_inline struct scratch *scratch_by_id(__u32 id)
 	return bpf_map_lookup_elem(&spare_scratches, &id);
 }
 
-static __always_inline __u64 hide_value(struct scratch *scratch, __u64 value)
+static __always_inline __u32 second_id(__u32 id)
 {
-	scratch->parked.value = value;
-	return scratch->parked.value;
+	return id < SCRATCHES_PER_CPU ? id + SCRATCHES_PER_CPU : ~id;
 }
 
 static __always_inline bool try_claim(struct scratch *scratch)
@@ -122,9 +174,10 @@ __attribute__((noinline)) int claim_other_scratch(__u32 slot)
 	if (!blank)
 		return 0;
 	for (__u32 i = 0; i < SCRATCHES_PER_CONTAINER; i++) {
-		__u32 id = slot * SCRATCHES_PER_CONTAINER + i;
+		__u32 id = slot * SCRATCHES_PER_CONTAINER + i, second = ~id;
 
 		bpf_map_update_elem(&spare_scratches, &id, blank, BPF_NOEXIST);
+		bpf_map_update_elem(&spare_scratches, &second, blank, BPF_NOEXIST);
 		if (try_claim(bpf_map_lookup_elem(&spare_scratches, &id)))
 			return id;
 	}

@@ -123,11 +123,20 @@ export async function applyToAllPods(
 }
 
 /** Starts a program inside the container. */
-export function stormIn(place: ContainerPlace, path: string): Storm {
+export function stormIn(place: ContainerPlace, path: string, storm = STORM): Storm {
   return async (count) => {
-    const { answer, output } = await place.run([STORM, '--count', String(count), path]);
-    if (answer !== 'ran') throw new Error(`${STORM} in the place: ${answer} ${output}`);
+    const { answer, output } = await place.run([storm, '--count', String(count), path]);
+    if (answer !== 'ran') throw new Error(`${storm} in the place: ${answer} ${output}`);
     return parseStorm(output);
+  };
+}
+
+/** Starts a command as a runtime does. Like a storm, it makes one more exec than it counts. */
+export function probesIn(place: ContainerPlace, command: readonly string[]): Storm {
+  return async (count) => {
+    const answers = await place.runAll(Array.from({ length: count + 1 }, () => command));
+    const ran = answers.filter((answer) => answer === 'ran').length - 1;
+    return { ran, denied: 0, other: count - ran };
   };
 }
 

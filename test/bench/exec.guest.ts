@@ -10,6 +10,7 @@ import {
   countInstructions,
   enforcedPlace,
   PATHS,
+  probesIn,
   stormIn,
   stormOnHost,
   UNLISTED,
@@ -20,7 +21,8 @@ import {
   costOfEmptyProgram,
   SERVICE,
 } from './checked-exec.ts';
-import { STORM } from '../harness/host-agent/container-place.ts';
+import { SCRIPT_STORM, STORM, type ContainerPlace } from '../harness/host-agent/container-place.ts';
+import { PATHS_PER_POLICY, workloadPaths } from '../harness/host-agent/workload.ts';
 import { costPerExec, type Storm } from './exec-cost.ts';
 import { openKernel } from './guest-kernel.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
@@ -86,8 +88,44 @@ async function measureOthers(native: Native, kernel: OpenKernelHandles, denied: 
     await applyRules(kernel, 'patterns', [STORM, PATHS[3]], settings);
     report(`exec.${name}.3`, await costPerExec(programs, stormIn(matched, PATHS[3]), 'ran'));
   }
+  await measureConditions(kernel, programs, matched);
   await matched.end();
   await measureFurtherPolicies(kernel, programs);
+}
+
+/** The place's own process runs a file of the host, as a runtime does. Its policy is `patterns`. */
+async function measureConditions(
+  kernel: OpenKernelHandles,
+  programs: readonly KernelProgram[],
+  place: ContainerPlace,
+): Promise<void> {
+  const probe = [PATHS[3], '-c', 'pg_isready -U postgres'];
+  const allowedCommands = [
+    ...[STORM, SCRIPT_STORM].map((path) => ({ command: [path], moreArguments: true })),
+    { command: probe },
+  ];
+  const others = workloadPaths().slice(0, PATHS_PER_POLICY - 2);
+  for (const [suffix, settings] of [
+    ['', {}],
+    ['.strict', { drift: 'Deny', unlistedCommands: 'Deny' }],
+  ] as const) {
+    const apply = async (allowed: readonly string[], restricted: readonly string[]): Promise<void> => {
+      const allowedInScripts = restricted as readonly ExecutablePath[];
+      await applyRules(kernel, 'patterns', [...allowed, ...others], {
+        allowedInScripts,
+        allowedCommands,
+        ...settings,
+      });
+    };
+    await apply([STORM, PATHS[3]], [UNLISTED]);
+    report(`exec.conditions.allowed${suffix}`, await costPerExec(programs, stormIn(place, PATHS[3]), 'ran'));
+    await apply([], [SCRIPT_STORM, PATHS[3]]);
+    report(
+      `exec.conditions.script${suffix}`,
+      await costPerExec(programs, stormIn(place, PATHS[3], SCRIPT_STORM), 'ran'),
+    );
+    report(`exec.conditions.probe${suffix}`, await costPerExec(programs, probesIn(place, probe), 'ran'));
+  }
 }
 
 /** A container with its own policy, under the namespace's, and then under the cluster's too. */

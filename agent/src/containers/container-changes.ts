@@ -1,7 +1,7 @@
 import type { EarlierBinding } from '../kernel/bound-cgroups.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';
 import { PolicyNotReadyError } from './container-binder.ts';
-import { createContainerEntries, needsOverlay, NO_OVERLAY, type Entry } from './container-entries.ts';
+import { createContainerEntries, findObstacle, type Entry } from './container-entries.ts';
 import { createContainerLocator, namedPolicy } from './container-locator.ts';
 import type { LocatedContainer, LocatorParts } from './container-locator.ts';
 import type { ContainerSlots } from './container-slots.ts';
@@ -116,6 +116,6 @@ export function createContainerChanges(parts: ChangeParts) {
 function errorOf(choice: Choice, { slot }: Entry, sandbox?: SandboxedRuntimeError): Error | undefined {
   if ('problem' in choice) return new PolicyNotReadyError(choice.policy, choice.problem, choice.message);
   // The mode label of the pod does not count: nothing could protect it when the monitor window ends.
-  if (choice.mode !== 'protect' || (sandbox === undefined && !needsOverlay(choice, slot))) return undefined;
-  return new NotEnforceableError(sandbox?.message ?? NO_OVERLAY, choice.policy);
+  const obstacle = choice.mode === 'protect' ? (sandbox?.message ?? findObstacle(choice, slot)) : undefined;
+  return obstacle === undefined ? undefined : new NotEnforceableError(obstacle, choice.policy);
 }

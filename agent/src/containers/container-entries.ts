@@ -10,7 +10,10 @@ import { isOwn, type Binding, type Rule } from './container-state.ts';
 /** Ended containers that are remembered for records still in the ring buffers. */
 const ENDED_MAX = 1_024;
 
-export const NO_OVERLAY =
+const NO_FIRST_PROCESS =
+  'the runtime did not report its first process, so the start of the container cannot be distinguished from a later exec; ' +
+  'restart the container, or remove allowedInScripts and unlistedCommands from its rules';
+const NO_OVERLAY =
   'its root file system is not an overlay snapshot, so its files cannot be compared with the image; ' +
   'use the overlayfs snapshotter, or remove drift, imageFiles and libraries from its rules';
 
@@ -120,9 +123,9 @@ function toBoundContainer(found: LocatedContainer, binding: Binding, slot: Slot 
     const place = slot && slotsOf(slot).find(({ allPods }) => allPods === role);
     return place ? [{ policy, policyId, listed, slot: place.slot, generation: place.generation }] : [];
   });
-  const lacksOverlay = rules.some((rule) => needsOverlay(rule, slot));
+  const obstacle = rules.map((rule) => findObstacle(rule, slot)).find((each) => each !== undefined);
   const isEnforced = rules.length > 0 && binding.state !== 'waiting';
-  const state = isEnforced ? (lacksOverlay ? 'notEnforceable' : 'enforced') : binding.state;
+  const state = isEnforced ? (obstacle === undefined ? 'enforced' : 'notEnforceable') : binding.state;
   return {
     ...located,
     slot: slot?.slot ?? 0,
@@ -133,14 +136,15 @@ function toBoundContainer(found: LocatedContainer, binding: Binding, slot: Slot 
     ...(allPodsPolicies.length > 0 && { allPodsPolicies }),
     ...(policy !== undefined && { policy }),
     ...(own?.role === 'default' && { byDefault: true }),
-    ...(state === 'notEnforceable' && { problem: lacksOverlay ? NO_OVERLAY : (problem ?? '') }),
+    ...(state === 'notEnforceable' && { problem: obstacle ?? problem ?? '' }),
     ...(rules.length > 0 && slot?.learn === true && { alsoLearned: true }),
   };
 }
 
-/** Whether the rule compares files with the image, and the container's root does not permit that. */
-export function needsOverlay({ use }: Rule, slot: Slot | undefined): boolean {
-  return use.checksImage && slot?.rootDevice === 0;
+/** Why the kernel cannot apply the rule to this container, if it cannot. */
+export function findObstacle({ use }: Rule, slot: Slot | undefined): string | undefined {
+  if (use.hasConditions && slot?.initPid === 0) return NO_FIRST_PROCESS;
+  return use.checksImage && slot?.rootDevice === 0 ? NO_OVERLAY : undefined;
 }
 
 /** A container whose first process has ended keeps the mount namespace of its slot. */

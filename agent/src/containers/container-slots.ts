@@ -240,8 +240,11 @@ export function createContainerSlots(parts: {
     if (isOwnNamespace(slot.mountNamespace) && pointsTo(maps.mountNamespaces, namespace, slot.slot))
       maps.mountNamespaces.delete(namespace);
     await grace.passed();
-    for (let i = 0; i < SCRATCHES_PER_CONTAINER; i++)
-      maps.spareScratches.delete(u32(slot.slot * SCRATCHES_PER_CONTAINER + i));
+    for (let i = 0; i < SCRATCHES_PER_CONTAINER; i++) {
+      const id = slot.slot * SCRATCHES_PER_CONTAINER + i;
+      // A second buffer has the complement of the first one's id.
+      for (const each of [id, ~id >>> 0]) maps.spareScratches.delete(u32(each));
+    }
     for (const each of slotsOf(slot)) taken.delete(each.slot);
   }
 

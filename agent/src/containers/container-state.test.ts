@@ -4,7 +4,14 @@ import type { ContainerState } from '../base/bound-container.ts';
 import { transition, type Binding, type Choice, type ContainerEvent, type Rule } from './container-state.ts';
 
 function loaded(role: PolicyRole, name: string, policyId: number, more = { stale: false }): Rule & Choice {
-  const use = { policyId, listed: true, checksImage: false, release: () => undefined, ...more };
+  const use = {
+    policyId,
+    listed: true,
+    checksImage: false,
+    hasConditions: false,
+    release: () => undefined,
+    ...more,
+  };
   return { role, policy: `shop/${name}`, use, mode: 'protect' };
 }
 

@@ -51,9 +51,13 @@ function openMaps() {
 }
 
 /** Its slots have no probe, so no root file system counts as an overlay. */
-async function createAgent({ learning = true, maps = openMaps() } = {}) {
+async function createAgent({
+  learning = true,
+  maps = openMaps(),
+  countFailure = (place: string): void => expect.fail(place),
+} = {}) {
   const { log, counters } = fakeReporting();
-  const common = { native, maps, log, countFailure: (place: string) => expect.fail(place) };
+  const common = { native, maps, log, countFailure };
   const table = await createPolicyTable(common);
   const slots = createContainerSlots({ ...common, ...EXAMPLE_FACTS, grace: createGracePeriod(native) });
   const own = { podUid: 'own', namespace: undefined };
@@ -267,6 +271,19 @@ describe('policies for all pods', () => {
       errors: [{ policy: 'shop/web' }, { policy: 'shop/all', name: 'NotEnforceableError' }],
     });
   });
+});
+
+it('calls a container not enforceable under conditions if its first process is unknown', async () => {
+  const failures: string[] = [];
+  const agent = await createAgent({ countFailure: (place) => void failures.push(place) });
+  const [known, example] = [await start('app', WEB), await start('app', WEB)];
+  await agent.apply(policyWith({ executables: { allowedInScripts: ['/bin/sh'] } }));
+  await agent.reconcile(known, { ...example, container: { ...example.container, pid: 0 } });
+  expect(failures).toEqual(['container_process_unknown']);
+  expect(agent.bound(known)?.state).toBe('enforced');
+  expect(agent.bound(example)?.state).toBe('notEnforceable');
+  expect(agent.bound(example)?.problem).toContain('did not report its first process');
+  expect(agent.inKernel(example)?.policy).toBeGreaterThan(0);
 });
 
 describe('a container whose root is no overlay', () => {

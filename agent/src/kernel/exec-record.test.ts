@@ -2,7 +2,14 @@ import { describe, expect, it, vi } from 'vitest';
 import type { BoundContainer } from '../base/bound-container.ts';
 import { createBootClock } from './boot-clock.ts';
 import { decodeExecEvents, readExecEvents, seenEntryAt } from './exec-record.ts';
-import { EventKind, EXEC_EVENT_LAYOUT, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';
+import {
+  Caller,
+  EventFlag,
+  EventKind,
+  EXEC_EVENT_LAYOUT,
+  SEEN_KEY_LAYOUT,
+  SEEN_VALUE_LAYOUT,
+} from './gen/abi.ts';
 import type { KernelMaps } from './maps.ts';
 import type { Native } from './native.ts';
 
@@ -90,6 +97,27 @@ describe('exec records', () => {
       },
     ]);
     expect(lookups).toEqual([[9, 3]]);
+  });
+
+  it('name the caller and the arguments, if the program has sent them', () => {
+    const withCall = (caller: number, path: string, vector: string, missing = 0): Buffer => {
+      const header = record();
+      header.writeUInt32LE(EventFlag.EVENT_HAS_CALL, AT.flags);
+      const call = Buffer.from([path.length, 0, vector.length + missing, 0, caller, 1]);
+      return Buffer.concat([header, call, Buffer.from(path + vector, 'latin1')]);
+    };
+    const { events, undecodable } = decode([
+      withCall(Caller.CALLER_PROGRAM, '/a\u00FF', 'sh\0\0\n\0'),
+      withCall(Caller.CALLER_RUNTIME, '', ''),
+      withCall(Caller.CALLER_PROGRAM, '', ''),
+      withCall(Caller.CALLER_PROGRAM, '/a', 'sh\0', 1),
+    ]);
+    expect(events.map(({ caller, arguments: vector, key }) => [caller, vector, key])).toEqual([
+      [String.raw`/a\xff`, ['sh', '', String.raw`\x0a`], '9.3.6.258.fedcba9876543210'],
+      ['Runtime', undefined, '9.3.6.258.fedcba9876543210'],
+      [undefined, undefined, '9.3.6.258.fedcba9876543210'],
+    ]);
+    expect(undecodable).toBe(1);
   });
 
   it('have no mode and reason where they were learned', () => {

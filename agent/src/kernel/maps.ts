@@ -37,7 +37,7 @@ export interface KernelMaps {
   readonly allowed: readonly AllowedTable[];
 }
 
-/** Path buffers, which are not pinned. Their size depends on the attachment. */
+/** Path buffers, which are not pinned. */
 const PRIVATE_MAPS: ReadonlySet<string> = new Set(['scratches', 'blank_scratch']);
 
 /** Maps that not every agent of this ABI pins. They may start empty beside the pinned ones. */

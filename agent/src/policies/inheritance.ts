@@ -1,5 +1,10 @@
-import { executablePathFromBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import {
+  displayExecutable,
+  executablePathFromBytes,
+  type ExecutablePath,
+} from '@runtime-enforcer/api/paths/executable-path';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { COMMAND_MARKS } from '@runtime-enforcer/api/resources/allowed-command';
 import { LISTS, withMark } from '@runtime-enforcer/api/resources/rule-settings';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { viewOf } from '../kernel/bytes.ts';
@@ -125,14 +130,8 @@ async function readLists(
         const text = entryText(key);
         // Derived from other entries of the allow-list.
         if (isShapeEntry(text) || isShortenedEntry({ keys, values, count }, i)) continue;
-        if (
-          append(
-            paths,
-            id,
-            decode(text, (bytes) => pathIn(bytes, known)),
-          )
-        )
-          continue;
+        const path = commandIn(text) ?? decode(text, (bytes) => pathIn(bytes, known));
+        if (append(paths, id, path)) continue;
         if (append(patterns, id, decode(text, parsePatternEntry))) continue;
         countFailure('inherited_list_undecodable');
       }
@@ -180,6 +179,13 @@ function decode<T extends ExecutablePath | PathPattern>(
   if (!MARKS.has(mark)) return parse(text);
   const entry = parse(text.subarray(1));
   return entry === undefined ? undefined : withMark(mark, entry);
+}
+
+/** The text of a command's entry, as `toCommandEntries` writes it. */
+function commandIn(text: Buffer): ExecutablePath | undefined {
+  const mark = text.toString('latin1', 0, 1);
+  const isCommand = mark === COMMAND_MARKS.runtime || mark === COMMAND_MARKS.program;
+  return isCommand ? (displayExecutable(text, 'file') as ExecutablePath) : undefined;
 }
 
 /** Returns false if there is no entry to append. */

@@ -1,4 +1,6 @@
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { expect, it } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
 import { exampleLog, openExampleMaps } from '../testing/kernel-maps-example.ts';
@@ -45,5 +47,31 @@ it('the digest matches again once no container uses a dropped rule', async () =>
     digest: policyDigest(fewer.spec),
   });
   await table.settled();
+  close();
+});
+
+it('the next agent reads conditions back from the maps', async () => {
+  const native = loadNative();
+  const { maps, close } = openExampleMaps(native);
+  const parts = { native, maps, log: exampleLog().log, countFailure: (place: string) => expect.fail(place) };
+  const policy = policyWith({
+    executables: {
+      allowed: ['/bin/sh', '/app'],
+      allowedInScripts: ['/bin/sh', '/scripts/*'],
+      allowedCommands: [
+        { command: ['sh', '-c', 'ls /a/* \\ ü\n', ''], startedBy: 'Anyone' },
+        { command: ['/probe'], moreArguments: true },
+      ],
+      unlistedCommands: 'Deny',
+    },
+  });
+  const key = toPolicyKey(policy.metadata);
+  const table = await createPolicyTable(parts);
+  await table.apply(policy);
+  const answer = await table.acquire(key, 'app');
+  const next = await createPolicyTable(parts);
+  next.inherit(key, 'app', answer.kind === 'enforced' ? answer.use.policyId : 0);
+  expect(next.state(key)?.digest).toBe(policyDigest(policy.spec));
+  await Promise.all([table.settled(), next.settled()]);
   close();
 });

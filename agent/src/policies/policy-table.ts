@@ -73,6 +73,8 @@ export interface RuleReference {
   readonly listed: boolean;
   /** Whether the rule, as it is now, compares files with the image. */
   readonly checksImage: boolean;
+  /** Whether the rule, as it is now, depends on the caller. */
+  readonly hasConditions: boolean;
   /** Whether a different rule applies to the container now. */
   readonly stale: boolean;
   /** Call when the BPF program can no longer look up the container. */
@@ -167,6 +169,10 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
       listed: rule.container !== UNLISTED,
       get checksImage() {
         return rule.current?.settings.enabled.some(comparesWithImage) === true;
+      },
+      get hasConditions() {
+        const enabled = rule.current?.settings.enabled ?? [];
+        return enabled.includes('allowedInScripts') || enabled.includes('unlistedCommands');
       },
       get stale() {
         return !isRetained(entry) && ruleOf(entry, containerName) !== rule;

@@ -24,6 +24,7 @@ export const GUEST_PROGRAMS = [
   'pathlengths',
   'pause',
   'place',
+  'relay',
   'tiny',
 ] as const;
 
@@ -72,6 +73,7 @@ export async function buildGuestPrograms(
     pathlengths: path('pathlengths'),
     pause: path('pause'),
     place: path('place'),
+    relay: path('relay'),
     tiny: path('tiny'),
   };
 }

@@ -10,6 +10,8 @@ import { WORKLOAD_CONTAINER, WORKLOAD_NAMESPACE } from './workload.ts';
 const PROGRAMS = '/run/payload';
 /** The path of the exec loop inside a container. */
 export const STORM = '/execstorm';
+/** The same loop at a path of three components, as that of a shell has. */
+export const SCRIPT_STORM = '/usr/local/execstorm';
 
 /** A minimal container: a cgroup, a mount namespace, and a pivoted overlay root. */
 export interface ContainerPlace {
@@ -17,6 +19,8 @@ export interface ContainerPlace {
   readonly container: NriContainer;
   /** Runs a program in the container. Resolves with the result of `place` ("ran") and the output. */
   run(command: readonly string[]): Promise<{ readonly answer: string; readonly output: string }>;
+  /** Runs programs that print nothing, in turn. */
+  runAll(commands: readonly (readonly string[])[]): Promise<string[]>;
   /** Ends its first process. */
   end(): Promise<void>;
 }
@@ -59,9 +63,15 @@ export async function createPlace(
       child.stdin.write(Buffer.from(`${command.join('\0')}\0\0`));
       const came = await answer();
       // The counts come through another pipe, and may arrive after the answer.
-      if (came === 'ran' && command[0] === STORM)
+      if (came === 'ran' && command[0]?.endsWith(STORM) === true)
         while (!output.join('').endsWith('\n')) await once(child.stderr, 'data');
       return { answer: came, output: output.join('') };
+    },
+    async runAll(commands) {
+      child.stdin.write(commands.map((each) => `${each.join('\0')}\0\0`).join(''));
+      const all: string[] = [];
+      while (all.length < commands.length) all.push(await answer());
+      return all;
     },
     async end() {
       const ended = new Promise((resolve) => child.once('close', resolve));
@@ -84,7 +94,8 @@ function overlayRoot(name: string, programs: readonly string[], image: string | 
     mkdirSync(dirname(join(lower, path)), { recursive: true });
     copyFileSync(join(PROGRAMS, 'tiny'), join(lower, path));
   }
-  copyFileSync(join(PROGRAMS, 'execstorm'), join(lower, STORM));
+  mkdirSync(dirname(join(lower, SCRIPT_STORM)), { recursive: true });
+  for (const path of [STORM, SCRIPT_STORM]) copyFileSync(join(PROGRAMS, 'execstorm'), join(lower, path));
   const layers = `lowerdir=${image === undefined ? lower : `${lower}:${image}`},upperdir=${String(upper)},workdir=${String(work)}`;
   command(['mount', '-t', 'overlay', '-o', layers, 'overlay', root]);
   return root;

@@ -44,6 +44,7 @@ const BOOTS: readonly Boot[] = [
     directory: 'kernel',
     files: [
       ...DEFAULT_FILES,
+      'conditions',
       'evasion',
       'cgroups',
       'containers',

@@ -32,7 +32,7 @@ interface Boot {
 /** The suites that `npm test` runs on each kernel. */
 const ON_EACH = ['decisions', 'containers'];
 /** The suites that `npm test` adds on the oldest kernel. Before Linux 6.2, the image check uses other code. */
-const ON_OLDEST = ['rules', 'drift', 'several-policies'];
+const ON_OLDEST = ['rules', 'drift', 'several-policies', 'conditions'];
 /** The suites that `npm test` adds on the kernel of Debian's stable release. */
 const ON_STABLE = [
   ...ON_OLDEST,
@@ -82,7 +82,7 @@ const BOOTS: readonly Boot[] = [
   {
     title: 'cgroups of version 1 and 2, on Linux 6.1',
     guest: { kernel: '6.1', cgroups: 'hybrid' },
-    suites: ['cgroups', 'outcomes'],
+    suites: ['cgroups', 'outcomes', 'conditions'],
   },
   ...(['6.1', '6.12'] as const).map((kernel) => ({
     title: `full preemption, on Linux ${kernel}`,

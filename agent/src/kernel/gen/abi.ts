@@ -63,8 +63,7 @@ export const PolicyFlag = Object.freeze({
   POLICY_ALLOWS_READ_ONLY_VOLUMES: 512,
   POLICY_HAS_RESTRICTED_PROGRAMS: 1024,
   POLICY_DENIES_UNLISTED_COMMANDS: 2048,
-  POLICY_HAS_COMMAND_PREFIXES: 4096,
-  POLICY_RECORDS_ARGUMENTS: 8192,
+  POLICY_RECORDS_ARGUMENTS: 4096,
 } as const);
 export type PolicyFlag = (typeof PolicyFlag)[keyof typeof PolicyFlag];
 

@@ -10,16 +10,9 @@ describe('load plan', () => {
       allowed_32: 65_536,
       allowed_128: 16_384,
       allowed_4100: 1_024,
-      scratches: 4,
     });
     expect(plan.pathBytesMax).toBe(4_095);
     expect(plan.usableKeyBytes).toEqual([...ALLOWED_KEY_BYTES]);
-    const copies = planLoad(
-      EXAMPLE_FACTS,
-      ['check_fmod_ret', 'check_copy', 'check_late_copy'],
-      DEFAULT_CAPACITY,
-    );
-    expect(copies.maxEntries['scratches']).toBe(3);
   });
 
   it('keeps the number of containers and the mask that finds them in agreement', () => {

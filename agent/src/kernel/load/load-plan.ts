@@ -1,11 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import {
-  ALLOWED_KEY_BYTES,
-  KEY_BYTES_MAX_BEFORE_5_11,
-  LIST_ID_BYTES,
-  PATH_BYTES_MAX,
-  SCRATCHES_PER_CPU,
-} from '../gen/abi.ts';
+import { ALLOWED_KEY_BYTES, KEY_BYTES_MAX_BEFORE_5_11, LIST_ID_BYTES, PATH_BYTES_MAX } from '../gen/abi.ts';
 
 /** In paths of up to 28 bytes. */
 export const DEFAULT_CAPACITY = 65_536;
@@ -69,7 +63,6 @@ export function planLoad(facts: LoadFacts, programs: readonly string[], capacity
     mount_namespaces: CONTAINERS_MAX,
     policies,
     monitor_windows: policies,
-    scratches: programs.includes('check_lsm') ? SCRATCHES_PER_CPU : Math.max(1, programs.length),
   };
   const keySizes: Record<string, number> = {};
   const usableKeyBytes = ALLOWED_KEY_BYTES.filter(

@@ -5,8 +5,8 @@ import type { Attachment } from './attachment.ts';
 import { carryOverBindings, openPinnedBindings } from './carry-over.ts';
 import type { EnforcerAttachment, KernelEnforcer } from '../enforcer.ts';
 import type { CountFailure } from '../failures.ts';
-import { createFileChecks, FILE_HOOKS, isFileHook, type OwnedFileChecks } from '../file-checks.ts';
-import { ABI_VERSION, SCRATCHES_PER_CPU } from '../gen/abi.ts';
+import { createFileChecks, isFileHook, type OwnedFileChecks } from '../file-checks.ts';
+import { ABI_VERSION } from '../gen/abi.ts';
 import { DEFAULT_CAPACITY, planLoad, randomHashSeed, type LoadFacts, type LoadPlan } from './load-plan.ts';
 import {
   isSameDefinition,
@@ -249,18 +249,15 @@ function openFileChecks(
   maps: ReadonlyMap<string, NativeMap>,
 ): OwnedFileChecks {
   const { native, objectPath, attachment, log, countFailure } = options;
-  const maxEntries = { ...plan.maxEntries, scratches: Math.max(SCRATCHES_PER_CPU, FILE_HOOKS.length) };
   return createFileChecks({
     kind: attachment.kind,
     log,
     countFailure,
     load: (programs) =>
-      native
-        .loadAsync(objectPath, toLoadOptions({ ...plan, programs, maxEntries }, maps))
-        .catch((error: unknown) => {
-          logVerifierError(options, programs, error);
-          throw error;
-        }),
+      native.loadAsync(objectPath, toLoadOptions({ ...plan, programs }, maps)).catch((error: unknown) => {
+        logVerifierError(options, programs, error);
+        throw error;
+      }),
   });
 }
 

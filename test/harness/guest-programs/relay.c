@@ -1,0 +1,60 @@
+/*
+ * relay [OPTION...] PATH ARGUMENT...: executes PATH with PATH and the arguments, so that a copy of it can
+ * stand for a shell, a launcher or an application. Without PATH it exits with 0, and with -c TEXT with the
+ * number that TEXT begins with.
+ *
+ * --wait            prints "ready" inside the place, and waits for the end of its input
+ * --fork            a child makes the exec
+ * --set NAME=VALUE  sets a variable
+ * --race            a second thread keeps switching the first byte of the last argument to 7 and back
+ */
+#include "exec-report.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static void *switch_first_byte(void *text)
+{
+	volatile char *first = text;
+
+	for (char difference = *first ^ '7';;)
+		*first ^= difference;
+	return NULL;
+}
+
+int main(int count, char **arguments)
+{
+	char **next = arguments + 1;
+	pthread_t thread;
+	int status = 0;
+
+	enter_place();
+	unsetenv("ENTER_CGROUP");
+	unsetenv("ENTER_PID");
+	for (; *next && !strncmp(*next, "--", 2); next++) {
+		if (!strcmp(*next, "--wait")) {
+			puts("ready");
+			fflush(stdout);
+			while (getchar() != EOF)
+				continue;
+		} else if (!strcmp(*next, "--fork") && fork()) {
+			return wait(&status) < 0 ? REPORT_NOT_ATTEMPTED : WEXITSTATUS(status);
+		} else if (!strcmp(*next, "--set")) {
+			putenv(*++next);
+		} else if (!strcmp(*next, "--race")) {
+			if (pthread_create(&thread, NULL, switch_first_byte, arguments[count - 1]))
+				cannot_attempt("thread");
+			usleep(20000);
+		}
+	}
+	if (!*next)
+		return REPORT_RAN;
+	if (!strcmp(*next, "-c"))
+		return next[1] ? atoi(next[1]) : REPORT_RAN;
+	execv(*next, next);
+	return report_exec_failure();
+}
