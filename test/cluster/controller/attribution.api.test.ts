@@ -59,7 +59,7 @@ async function lastChange(): Promise<string | undefined> {
 
 function violate(executablePath: string, more: Partial<ReportedViolation> = {}): void {
   const now = new Date().toISOString();
-  agent.violations.put(`${more.podName} ${executablePath}`, {
+  agent.violations.put(`${more.podName} ${executablePath} ${more.arguments?.join()}`, {
     namespace: 'shop',
     policyName: 'web',
     podName: 'web-1',
@@ -255,5 +255,29 @@ describe('OpenReports', () => {
     const allowed = ['/bin/id', '/bin/sh', '/bin/own', '/bin/later'];
     await send('ann', 'PATCH', POLICY, { spec: { defaultRules: { executables: { allowed } } } });
     await expect.poll(reports).toEqual([]);
+  });
+});
+
+describe('a violation of a condition', () => {
+  const SHELL = '/usr/bin/dash';
+  const recorded = async () => statusOf(await read(POLICY)).violations.map((each) => each.arguments?.at(-1));
+
+  it('names its caller everywhere, and its arguments only in the status', async () => {
+    const executables = { allowedInScripts: [SHELL], violationArguments: 'Record' };
+    await send('ann', 'PATCH', POLICY, { spec: { defaultRules: { executables } } });
+    for (const text of ['locale', 'echo secret'])
+      violate(SHELL, { reason: 'Caller', caller: '/app', origin: 'entrypoint', arguments: ['sh', '-c', text] });
+    await expect.poll(async () => new Set(await recorded())).toEqual(new Set(['locale', 'echo secret']));
+    for (const path of ['/api/v1/namespaces/shop/events', '/apis/openreports.io/v1alpha1/reports']) {
+      const text = async () => JSON.stringify(await read(path));
+      await expect.poll(text).toContain(`${SHELL} was denied in container app, started by /app`);
+      expect(await text()).not.toContain('secret');
+    }
+  });
+
+  it('leaves the status when its own command is listed', async () => {
+    const allowedCommands = [{ command: ['sh', '-c', 'locale'], startedBy: 'Anyone' }];
+    await send('ann', 'PATCH', POLICY, { spec: { defaultRules: { executables: { allowedCommands } } } });
+    await expect.poll(recorded).toEqual(['echo secret']);
   });
 });

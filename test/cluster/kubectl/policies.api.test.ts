@@ -213,6 +213,24 @@ describe('policy allow and deny', () => {
     await cluster.remove(WORKLOAD_POLICIES, 'shared');
   });
 
+  it('resolve a violation of a condition by its command, which survives an export', async () => {
+    const command = ['sh', '-c', `test "$A" = 'on' # ä`, 'no', '010', ''];
+    const facts = { reason: 'Command', caller: 'Runtime', arguments: command, fileState: 'Image' } as const;
+    const status = violationStatus([violation(0, '/usr/bin/dash', facts)]);
+    await cluster.policy('db', { app: ['/usr/bin/postgres'] }, { status });
+    await shell.plugin('policy set db app allowedInScripts+=/usr/bin/dash unlistedCommands=Deny drift=Deny');
+    const [, printed = 'false'] = (await shell.plugin('violations db')).stderr.split('are intended: ');
+    expect((await shell.command(printed)).code).toBe(0);
+    expect((await spec('db')).rulesByContainer['app']).toMatchObject({
+      executables: { allowedInScripts: ['/usr/bin/dash'], allowedCommands: [{ command }] },
+    });
+    expect((await shell.plugin('simulate db')).code).toBe(0);
+    const exported = await shell.command('kubectl runtime-enforcer export db | kubectl apply -f -');
+    expect(exported.code, exported.stderr).toBe(0);
+    expect((await shell.plugin('simulate db')).code).toBe(0);
+    await cluster.remove(WORKLOAD_POLICIES, 'db');
+  });
+
   it('add an exception for a managed policy, or print it for an administrator', async () => {
     const path = collectionPath(CLUSTER_WORKLOAD_POLICIES, undefined);
     const executables = { drift: 'Deny', imageFiles: 'All' };
