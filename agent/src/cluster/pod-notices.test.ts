@@ -129,6 +129,13 @@ it('records a late binding only for enforced containers', async () => {
   expect(events.map(({ reason }) => reason)).toEqual(['ContainerBoundLate', 'ContainerUnchecked']);
 });
 
+it('names the caller of a denial, and never its arguments', async () => {
+  notices.violation({ ...violation, reason: 'Command', caller: 'Runtime', arguments: ['id', 'secret'] });
+  await notices.flush();
+  expect(events[0]?.message).toMatch(/denied\. Started by the runtime\. Cause: .* only with a listed command\.$/);
+  expect(JSON.stringify(events)).not.toContain('secret');
+});
+
 it('escapes the path of a denial and ignores overflow entries', async () => {
   notices.violation(violation);
   notices.violation({ ...violation, action: 'monitor', containerId: 'c2' });

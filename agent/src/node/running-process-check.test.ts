@@ -25,6 +25,7 @@ const POLICY: WorkloadPolicy = {
         {
           executables: {
             allowed: ['/bin/server', '/health/..2026_03_01_08_00_00.1/ping'] as ExecutablePath[],
+            allowedInScripts: ['/bin/dash'] as ExecutablePath[],
             otherMountNamespaces: 'deny',
           },
         },
@@ -63,6 +64,7 @@ describe('containers bound after their start', () => {
       program(2, '/usr/bin/sleep'),
       program(3, '/bin/server', { kind: 'deleted' }),
       program(4, '/bin/server', { otherMountNamespace: true }),
+      program(5, '/bin/dash'),
     ]);
     late.add(fakeContainer({ policy: 'shop/web' }));
     await late.settled();

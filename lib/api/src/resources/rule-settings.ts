@@ -1,4 +1,3 @@
-import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import { executablePathBytes, parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
 import {
   findExcessShape,
@@ -221,9 +220,7 @@ export function hasConditions(settings: Settings | undefined): boolean {
 export function toListEntries(settings: Settings): { paths: ExecutablePath[]; patterns: PathPattern[] } {
   // The kernel takes a plain entry of a path as proof that no entry restricts exactly this path.
   const restricted = new Set(settings.allowedInScripts);
-  const paths = (settings.allowed ?? []).filter(
-    (path) => restricted.size === 0 || !(restricted.has(path) || restricted.has(lookedUpInVolume(path).path)),
-  );
+  const paths = (settings.allowed ?? []).filter((path) => !restricted.has(path));
   const entries = { paths, patterns: [...(settings.allowedPatterns ?? [])] };
   for (const name of LIST_NAMES) {
     const { mark } = LISTS[name];
