@@ -132,7 +132,9 @@ it('records a late binding only for enforced containers', async () => {
 it('names the caller of a denial, and never its arguments', async () => {
   notices.violation({ ...violation, reason: 'Command', caller: 'Runtime', arguments: ['id', 'secret'] });
   await notices.flush();
-  expect(events[0]?.message).toMatch(/denied\. Started by the runtime\. Cause: .* only with a listed command\.$/);
+  expect(events[0]?.message).toMatch(
+    /denied\. Started by the runtime\. Cause: .* only with a listed command\.$/,
+  );
   expect(JSON.stringify(events)).not.toContain('secret');
 });
 

@@ -175,7 +175,7 @@ export const POLICY_COMMANDS: CommandSpec = {
           "policy set namespace-default '*' 'denied+=/usr/bin/apt*'",
           'Forbid a package manager in all containers',
         ],
-        ["policy set db postgres 'allowedCommands+=[sh, -c, pg_isready]'", 'Allow the command of a probe'],
+        ['policy set db postgres "allowedCommands+=[sh, -c, pg_isready]"', 'Allow the command of a probe'],
       ],
       load: async () => (await import('../commands/policy-settings.ts')).setSettings,
     },

@@ -266,7 +266,12 @@ describe('a violation of a condition', () => {
     const executables = { allowedInScripts: [SHELL], violationArguments: 'Record' };
     await send('ann', 'PATCH', POLICY, { spec: { defaultRules: { executables } } });
     for (const text of ['locale', 'echo secret'])
-      violate(SHELL, { reason: 'Caller', caller: '/app', origin: 'entrypoint', arguments: ['sh', '-c', text] });
+      violate(SHELL, {
+        reason: 'Caller',
+        caller: '/app',
+        origin: 'entrypoint',
+        arguments: ['sh', '-c', text],
+      });
     await expect.poll(async () => new Set(await recorded())).toEqual(new Set(['locale', 'echo secret']));
     for (const path of ['/api/v1/namespaces/shop/events', '/apis/openreports.io/v1alpha1/reports']) {
       const text = async () => JSON.stringify(await read(path));
