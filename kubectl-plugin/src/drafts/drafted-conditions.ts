@@ -8,7 +8,7 @@ import {
 import type { Analysis } from './container-draft.ts';
 import { handlersOf } from './exec-analysis/container-view.ts';
 import type { Call } from './exec-analysis/find-starts.ts';
-import { isLauncher } from './exec-analysis/launchers.ts';
+import { isWrapper } from './exec-analysis/launchers.ts';
 import { MULTI_CALL, PASSIVE, SCRIPT_TOOLS, SHELLS } from './exec-analysis/program-names.ts';
 
 const ONLY_HELPERS =
@@ -66,7 +66,7 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
 /** A script is never a caller; its interpreter is. */
 function isHelper({ command: [program = '', applet = ''], isScript }: Call): boolean {
   const name = MULTI_CALL.has(basename(program)) ? applet : basename(program);
-  return isScript || isLauncher(name) || [SHELLS, PASSIVE, SCRIPT_TOOLS].some((names) => names.has(name));
+  return isScript || isWrapper(name) || [SHELLS, PASSIVE, SCRIPT_TOOLS].some((names) => names.has(name));
 }
 
 function describeOpenShell(call: Call): readonly string[] {

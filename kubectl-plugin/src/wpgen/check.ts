@@ -5,7 +5,8 @@ import {
   WORKLOAD_POLICY_KIND,
   WORKLOAD_POLICY_PROPOSAL_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
-import { isCovered } from '@runtime-enforcer/api/policy/matcher';
+import { listedPaths } from '@runtime-enforcer/api/learning/learned-paths';
+import { isCovered, isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
@@ -116,11 +117,11 @@ async function readTargets(options: CommandOptions, names: readonly string[]): P
 
 function compare(rules: ExecutableRules, root: Directory, options: CommandOptions): Comparison {
   const formats = formatsOf(options);
-  const allowed = rules.allowed.toSorted();
+  const allowed = listedPaths(rules).toSorted();
   const notAllowed =
     rules.imageFiles === 'All'
       ? []
-      : listExecutables(root, formats).filter((path) => !isCovered(rules, path));
+      : listExecutables(root, formats).filter((path) => !isCovered(rules, path) && !isRestrictedPath(rules, path));
   const result: Comparison = {
     allowed,
     executables: [],

@@ -74,6 +74,13 @@ it('reports the status of each path', async () => {
   expect(stderr).toContain('\x1b[31m2 allowed paths are not executables');
 });
 
+it('counts restricted programs as allowed', async () => {
+  const policy = writeManifests(examplePolicy({ allowed: ['/a'], allowedInScripts: ['/b', '/old'] }));
+  expect(JSON.parse((await wpgen(`check ${policy} --image ${EXAMPLE_IMAGE} -o json`)).stdout)).toMatchObject({
+    containers: [{ executables: ['/a', '/b'], stale: [{ path: '/old' }], notAllowedCount: 0 }],
+  });
+});
+
 it.each([
   [0, [{}]],
   [1, [{}, { name: 'new' }]],

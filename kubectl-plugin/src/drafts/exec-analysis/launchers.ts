@@ -54,7 +54,7 @@ const COMPRESSORS = [
   { program: 'xz', flag: 'J', word: /^--xz$|\.t?xz$/ },
 ];
 
-export function isLauncher(name: string): boolean {
+export function isWrapper(name: string): boolean {
   return LAUNCHERS.has(name);
 }
 
