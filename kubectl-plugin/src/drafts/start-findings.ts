@@ -1,6 +1,11 @@
 import { findUnmetCondition, type PlannedExec } from '@runtime-enforcer/api/learning/denied-commands';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import { type AttemptFacts, decidePath, isCovered, isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
+import {
+  type AttemptFacts,
+  decidePath,
+  isCovered,
+  isRestrictedPath,
+} from '@runtime-enforcer/api/policy/matcher';
 import { GROUP } from '@runtime-enforcer/api/resources/api-names';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -131,7 +136,12 @@ function judgeCalls(
 function judgeIgnored({ container, policies, ignored }: Subject, { paths = [] }: Gap): Verdict | undefined {
   const isListed = (path: string) => {
     const entry = toPolicyPath(path);
-    return entry && policies.map(({ spec }) => rulesOf(spec, container)?.executables).some((rules) => isCovered(rules, entry) || isRestrictedPath(rules, entry));
+    return (
+      entry &&
+      policies
+        .map(({ spec }) => rulesOf(spec, container)?.executables)
+        .some((rules) => isCovered(rules, entry) || isRestrictedPath(rules, entry))
+    );
   };
   const path = paths.find((candidate) =>
     ignored.some(

@@ -121,7 +121,9 @@ function compare(rules: ExecutableRules, root: Directory, options: CommandOption
   const notAllowed =
     rules.imageFiles === 'All'
       ? []
-      : listExecutables(root, formats).filter((path) => !isCovered(rules, path) && !isRestrictedPath(rules, path));
+      : listExecutables(root, formats).filter(
+          (path) => !isCovered(rules, path) && !isRestrictedPath(rules, path),
+        );
   const result: Comparison = {
     allowed,
     executables: [],
