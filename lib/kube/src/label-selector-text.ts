@@ -1,10 +1,5 @@
-import {
-  comparison,
-  type LabelSelector,
-  LabelSelectorError,
-  type Requirement,
-  requirement,
-} from './label-selector.ts';
+import type { Requirement } from '@runtime-enforcer/api/policy/label-requirement';
+import { comparison, type LabelSelector, LabelSelectorError, requirement } from './label-selector.ts';
 
 const MAX_CHARACTERS = 10_000;
 const TOKEN = /\s*(?:([A-Za-z0-9][-A-Za-z0-9_./]*)|(==|!=|=|!|<|>|\(|\)|,))/y;

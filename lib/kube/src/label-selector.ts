@@ -1,11 +1,9 @@
+import {
+  meetsRequirement,
+  parseWholeNumber,
+  type Requirement,
+} from '@runtime-enforcer/api/policy/label-requirement';
 import { isJsonObject } from './kube-object.ts';
-
-/** One condition on one label. All of a selector's conditions must hold. */
-export type Requirement =
-  | { readonly key: string; readonly operator: 'In' | 'NotIn'; readonly values: readonly string[] }
-  | { readonly key: string; readonly operator: 'Exists' | 'DoesNotExist' }
-  /** The label is a whole number greater, or less, than this one. */
-  | { readonly key: string; readonly operator: 'Gt' | 'Lt'; readonly value: bigint };
 
 /** Conditions on an object's labels; none at all selects everything. */
 export type LabelSelector = readonly Requirement[];
@@ -23,7 +21,6 @@ const NAME = /^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$/;
 const MAX_NAME_CHARACTERS = 63;
 const MAX_PREFIX_CHARACTERS = 253;
 const MAX_SHOWN_CHARACTERS = 80;
-const WHOLE_NUMBER = /^[+-]?[0-9]{1,19}$/;
 
 /** Whether labels match every condition of a selector. */
 export function matchesLabels(
@@ -34,20 +31,7 @@ export function matchesLabels(
     const { key } = requirement;
     // A label can have the name of a property of `Object.prototype`.
     const value = labels !== undefined && Object.hasOwn(labels, key) ? labels[key] : undefined;
-    switch (requirement.operator) {
-      case 'In':
-        return value !== undefined && requirement.values.includes(value);
-      case 'NotIn':
-        return value === undefined || !requirement.values.includes(value);
-      case 'Exists':
-        return value !== undefined;
-      case 'DoesNotExist':
-        return value === undefined;
-      case 'Gt':
-        return value !== undefined && WHOLE_NUMBER.test(value) && BigInt(plain(value)) > requirement.value;
-      case 'Lt':
-        return value !== undefined && WHOLE_NUMBER.test(value) && BigInt(plain(value)) < requirement.value;
-    }
+    return meetsRequirement(requirement, value);
   });
 }
 
@@ -111,13 +95,9 @@ export function requirement(
 /** @throws LabelSelectorError if the text is not an integer */
 export function comparison(key: string, operator: 'Gt' | 'Lt', text: string): Requirement {
   requireKey(key);
-  if (!WHOLE_NUMBER.test(text)) throw new LabelSelectorError(`${show(text)} is not a whole number`);
-  return { key, operator, value: BigInt(plain(text)) };
-}
-
-/** BigInt takes no plus sign. */
-function plain(number: string): string {
-  return number.startsWith('+') ? number.slice(1) : number;
+  const value = parseWholeNumber(text);
+  if (value === undefined) throw new LabelSelectorError(`${show(text)} is not a whole number`);
+  return { key, operator, value };
 }
 
 function requireKey(key: string): void {

@@ -5,8 +5,8 @@ import {
   type ClusterWorkloadPolicy,
   type NamespaceSelector,
   type PolicyException,
-  type SelectorExpression,
 } from '../resources/cluster-workload-policy.ts';
+import { meetsRequirement, type Requirement } from './label-requirement.ts';
 import { extendRules, withExecutables, type ContainerRules } from '../resources/container-rules.ts';
 import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '../resources/workload-policy.ts';
@@ -41,7 +41,7 @@ export function selectClusterPolicies(
     .filter(({ spec }) => {
       const terms = termsOf(spec.namespaceSelector);
       const isNamed = terms.some(({ key, operator }) => key === NAMESPACE_NAME_LABEL && operator === 'In');
-      return (isNamed || !isExempt) && terms.every((term) => matches(term, valueOf(term.key)));
+      return (isNamed || !isExempt) && terms.every((term) => meetsRequirement(term, valueOf(term.key)));
     })
     .sort(
       (one, other) =>
@@ -49,17 +49,11 @@ export function selectClusterPolicies(
     );
 }
 
-function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSelector): SelectorExpression[] {
+function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSelector): Requirement[] {
   return [
     ...Object.entries(matchLabels).map(([key, value]) => ({ key, operator: 'In', values: [value] }) as const),
-    ...matchExpressions,
+    ...matchExpressions.map(({ key, operator, values = [] }) => ({ key, operator, values })),
   ];
-}
-
-function matches({ operator, values = [] }: SelectorExpression, value: string | undefined): boolean {
-  const isListed = value !== undefined && values.includes(value);
-  if (operator === 'In' || operator === 'NotIn') return isListed === (operator === 'In');
-  return (value !== undefined) === (operator === 'Exists');
 }
 
 /**

@@ -37,7 +37,7 @@ export type ClusterWorkloadPolicySpec = ValueOf<typeof spec>;
 
 /** A Kubernetes metav1.LabelSelector. An empty one selects everything. */
 export type NamespaceSelector = ValueOf<typeof namespaceSelector>;
-export type SelectorExpression = ValueOf<typeof expressionFields>;
+type SelectorExpression = ValueOf<typeof expressionFields>;
 
 /** Adds to the rules of one namespace, or of the containers with one name in it. */
 export type PolicyException = ValueOf<typeof exception>;
