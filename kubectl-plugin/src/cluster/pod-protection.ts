@@ -1,13 +1,13 @@
 import { isProductPod, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
-import { CONTAINER_EVENT, containerFieldPath } from '@runtime-enforcer/api/resources/container-event';
+import { containerFieldPath } from '@runtime-enforcer/api/resources/container-event';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { type ContainerEvent, eventsOfPod, findPodProblem, isUnchecked, toPodContainers } from '@runtime-enforcer/api/status/pod-containers';
 import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload-state';
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { statusErrorOf } from './objects.ts';
-import { containerNames } from './workloads.ts';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 
 /** A pod with a policy, and its enforcement state. */
@@ -51,26 +51,6 @@ export interface ProtectionFacts {
   readonly containerEvents?: readonly ContainerEvent[] | undefined;
 }
 
-/** An Event that an agent recorded for a container. */
-export interface ContainerEvent {
-  readonly podNamespace: string;
-  readonly podName: string;
-  /** Empty for a static pod. */
-  readonly podUid: string;
-  readonly fieldPath: string;
-  readonly reason: string;
-  readonly message: string;
-}
-
-const UNCHECKED_REASONS: ReadonlySet<string> = new Set([
-  CONTAINER_EVENT.unenforced,
-  CONTAINER_EVENT.unchecked,
-  CONTAINER_EVENT.notEnforceable,
-]);
-
-/** Extracts the agent's reason from the runtime's error message. */
-const REFUSAL = /was prevented from starting by runtime-enforcer: (.*?)(?:; NRI_FAILOPEN=|$)/s;
-
 /** Evaluates every pod that names a policy or has one applied to it, in input order. */
 export function podProtections(facts: ProtectionFacts): readonly JudgedPod[] {
   return judgePods(facts).filter(({ isBound }) => isBound);
@@ -92,13 +72,14 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
     const labelled = binding.kind === 'policy' ? binding.policyName : undefined;
     const named =
       labelled === undefined ? undefined : policies.get(toPolicyKey({ namespace, name: labelled }));
+    const containers = toPodContainers(pod);
     const judged = judgePod(
       {
         labels,
-        containers: activeContainers(pod),
+        containers: containers.active,
         isProductPod: isProductPod({ namespace, labels }, productNamespaces),
         node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent: agentNodes?.has(nodeName) },
-        problem: refusalOf(pod) ?? reportedProblem(pod, containerEvents),
+        problem: findPodProblem(containers, containerEvents && eventsOfPod(pod.metadata, containerEvents)),
         nowMs,
       },
       named,
@@ -142,60 +123,11 @@ export function countPodsByPolicy(pods: readonly JudgedPod[]): ReadonlyMap<Polic
   return counts;
 }
 
-/** A debug container stays in the spec after it has ended, and never starts again. */
-function activeContainers(pod: Pod): readonly string[] {
-  const ended = (pod.status?.ephemeralContainerStatuses ?? [])
-    .filter(({ state }) => state?.terminated !== undefined)
-    .map(({ name }) => name);
-  return containerNames(pod).filter((name) => !ended.includes(name));
-}
-
-function refusalOf(pod: Pod): string | undefined {
-  for (const { name, state } of containerStatuses(pod)) {
-    const reason = REFUSAL.exec(state?.waiting?.message ?? state?.terminated?.message ?? '')?.[1];
-    if (reason !== undefined) return `container ${name} was refused: ${reason}`;
-  }
-  return undefined;
-}
-
 /** The agent's message if it reports that a container runs unchecked. */
 export function uncheckedReason(pod: Pod, container: string, events: readonly ContainerEvent[] = []) {
-  return eventsOf(pod, events).find(
-    ({ fieldPath, reason }) => fieldPath === containerFieldPath(container) && UNCHECKED_REASONS.has(reason),
+  return eventsOfPod(pod.metadata, events).find(
+    (event) => event.fieldPath === containerFieldPath(container) && isUnchecked(event),
   )?.message;
-}
-
-/** Only an Event shows that a runtime has a kernel of its own. */
-function unverifiedRuntime(pod: Pod): string | undefined {
-  const name = pod.spec?.runtimeClassName ?? '';
-  if (name === '') return undefined;
-  return `RuntimeClass ${name} may not be enforceable; permission to list Events is required to verify it`;
-}
-
-function eventsOf(pod: Pod, events: readonly ContainerEvent[]): readonly ContainerEvent[] {
-  const { name, namespace = '', uid = '' } = pod.metadata;
-  return events.filter(
-    (event) => event.podName === name && event.podNamespace === namespace && ['', uid].includes(event.podUid),
-  );
-}
-
-function reportedProblem(pod: Pod, events: ProtectionFacts['containerEvents']): string | undefined {
-  if (events === undefined) return unverifiedRuntime(pod);
-  const running = new Set(
-    containerStatuses(pod)
-      .filter(({ state }) => state?.running !== undefined)
-      .map(({ name }) => containerFieldPath(name)),
-  );
-  return eventsOf(pod, events).find(
-    ({ fieldPath, reason }) =>
-      // Some runtimes omit the refusal from the container status.
-      UNCHECKED_REASONS.has(reason) || (reason === CONTAINER_EVENT.refused && !running.has(fieldPath)),
-  )?.message;
-}
-
-function containerStatuses({ status = {} }: Pod) {
-  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
-  return [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
 }
 
 function enforcementOf(pod: Pod, { state, note }: PodVerdict): Enforcement {

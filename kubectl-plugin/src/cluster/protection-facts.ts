@@ -1,9 +1,10 @@
 import { toError } from '@runtime-enforcer/api/base/errors';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { AGENT_COMPONENT, CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
+import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { type ContainerEvent, toContainerEvents } from '@runtime-enforcer/api/status/pod-containers';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
@@ -11,7 +12,6 @@ import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { reportError } from '../base/error-text.ts';
 import { type Event } from '../base/kube-types.ts';
 import {
-  type ContainerEvent,
   countPodsByPolicy,
   podProtections,
   type ProtectionFacts,
@@ -90,31 +90,6 @@ export async function findContainerEvents(
     if (error instanceof ApiError && (error.code === 403 || error.code === 404)) return undefined;
     throw error;
   }
-}
-
-/** Keeps the latest of the agents' Events for each container, oldest first. */
-export function toContainerEvents(events: readonly Event[]): readonly ContainerEvent[] {
-  const newest = new Map<string, ContainerEvent>();
-  for (const event of events.toSorted((one, other) => timeOf(one) - timeOf(other))) {
-    const { reason = '', message = '', involvedObject } = event;
-    if (!CONTAINER_REASONS.has(reason)) continue;
-    const {
-      namespace: podNamespace = '',
-      name: podName = '',
-      uid: podUid = '',
-      fieldPath = '',
-    } = involvedObject;
-    const key = JSON.stringify([podNamespace, podName, podUid, fieldPath]);
-    newest.delete(key);
-    newest.set(key, { podNamespace, podName, podUid, fieldPath, reason, message });
-  }
-  return [...newest.values()];
-}
-
-const CONTAINER_REASONS: ReadonlySet<string> = new Set(Object.values(CONTAINER_EVENT));
-
-function timeOf(event: Event): number {
-  return Date.parse(event.lastTimestamp ?? '') || 0;
 }
 
 /** Where agents run. Both sets are undefined if listing pods is forbidden. */

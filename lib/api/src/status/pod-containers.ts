@@ -1,0 +1,145 @@
+import { CONTAINER_EVENT, containerFieldPath } from '../resources/container-event.ts';
+
+/** The fields of a pod that describe its containers, as the API server returns them. */
+export interface PodWithContainers {
+  readonly spec?: Lists<
+    'initContainers' | 'containers' | 'ephemeralContainers',
+    { readonly name: string }
+  > & {
+    readonly runtimeClassName?: string;
+  };
+  readonly status?: Lists<
+    'initContainerStatuses' | 'containerStatuses' | 'ephemeralContainerStatuses',
+    ContainerStatus
+  >;
+}
+
+type Lists<Name extends string, Item> = Readonly<Partial<Record<Name, readonly Item[]>>>;
+
+interface ContainerStatus {
+  readonly name: string;
+  readonly state?: {
+    readonly running?: object;
+    readonly waiting?: { readonly message?: string };
+    readonly terminated?: { readonly message?: string };
+  };
+}
+
+export interface PodContainers {
+  /** Those that run or can still start. */
+  readonly active: readonly string[];
+  readonly running: readonly string[];
+  /** Why the agent refused one, if the runtime reports it. */
+  readonly refusal: string | undefined;
+  /** Empty for the default runtime. */
+  readonly runtimeClassName: string;
+}
+
+/** The fields of a Kubernetes Event that {@link toContainerEvents} reads. */
+export interface AgentEvent {
+  readonly reason?: string;
+  readonly message?: string;
+  readonly lastTimestamp?: string;
+  readonly involvedObject: Readonly<Partial<Record<'namespace' | 'name' | 'uid' | 'fieldPath', string>>>;
+}
+
+/** An Event that an agent recorded for a container. */
+export interface ContainerEvent {
+  readonly podNamespace: string;
+  readonly podName: string;
+  /** Empty for a static pod. */
+  readonly podUid: string;
+  readonly fieldPath: string;
+  readonly reason: string;
+  readonly message: string;
+}
+
+const CONTAINER_REASONS: ReadonlySet<string> = new Set(Object.values(CONTAINER_EVENT));
+const UNCHECKED_REASONS: ReadonlySet<string> = new Set([
+  CONTAINER_EVENT.unenforced,
+  CONTAINER_EVENT.unchecked,
+  CONTAINER_EVENT.notEnforceable,
+]);
+
+/** Extracts the agent's reason from the runtime's error message. */
+const REFUSAL = /was prevented from starting by runtime-enforcer: (.*?)(?:; NRI_FAILOPEN=|$)/s;
+
+export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): PodContainers {
+  const { initContainers = [], containers = [], ephemeralContainers = [], runtimeClassName = '' } = spec;
+  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
+  const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
+  // A debug container stays in the spec after it has ended, and never starts again.
+  const ended = namesOf(ephemeralContainerStatuses.filter(({ state }) => state?.terminated !== undefined));
+  const [refusal] = statuses.flatMap(({ name, state }) => {
+    const reason = REFUSAL.exec(state?.waiting?.message ?? state?.terminated?.message ?? '')?.[1];
+    return reason === undefined ? [] : [`container ${name} was refused: ${reason}`];
+  });
+  return {
+    active: namesOf([...initContainers, ...containers, ...ephemeralContainers]).filter(
+      (name) => !ended.includes(name),
+    ),
+    running: namesOf(statuses.filter(({ state }) => state?.running !== undefined)),
+    refusal,
+    runtimeClassName,
+  };
+}
+
+/** Keeps the latest of the agents' Events for each container, oldest first. */
+export function toContainerEvents(events: readonly AgentEvent[]): readonly ContainerEvent[] {
+  const timeOf = ({ lastTimestamp = '' }: AgentEvent): number => Date.parse(lastTimestamp) || 0;
+  const newest = new Map<string, ContainerEvent>();
+  for (const event of events.filter(isContainerEvent).sort((one, other) => timeOf(one) - timeOf(other))) {
+    const { reason = '', message = '', involvedObject } = event;
+    const {
+      namespace: podNamespace = '',
+      name: podName = '',
+      uid: podUid = '',
+      fieldPath = '',
+    } = involvedObject;
+    const key = JSON.stringify([podNamespace, podName, podUid, fieldPath]);
+    newest.delete(key);
+    newest.set(key, { podNamespace, podName, podUid, fieldPath, reason, message });
+  }
+  return [...newest.values()];
+}
+
+export function isContainerEvent({ reason = '' }: AgentEvent): boolean {
+  return CONTAINER_REASONS.has(reason);
+}
+
+/** Whether the Event reports a container that runs unchecked. */
+export function isUnchecked({ reason }: ContainerEvent): boolean {
+  return UNCHECKED_REASONS.has(reason);
+}
+
+export function eventsOfPod(
+  pod: { readonly name: string; readonly namespace?: string | undefined; readonly uid?: string | undefined },
+  events: readonly ContainerEvent[],
+): readonly ContainerEvent[] {
+  const { name, namespace = '', uid = '' } = pod;
+  return events.filter(
+    (event) => event.podName === name && event.podNamespace === namespace && ['', uid].includes(event.podUid),
+  );
+}
+
+/**
+ * Why the agent refused a container of a pod, or cannot check it.
+ * @param events of this pod; undefined if Events cannot be listed
+ */
+export function findPodProblem(
+  { refusal, running, runtimeClassName }: PodContainers,
+  events: readonly ContainerEvent[] | undefined,
+): string | undefined {
+  if (refusal !== undefined) return refusal;
+  // Only an Event shows that a runtime is sandboxed.
+  if (events === undefined && runtimeClassName !== '')
+    return `RuntimeClass ${runtimeClassName} may not be enforceable; permission to list Events is required to verify it`;
+  // Some runtimes omit the refusal from the container status.
+  const isRefused = ({ reason, fieldPath }: ContainerEvent): boolean =>
+    reason === CONTAINER_EVENT.refused && !running.map(containerFieldPath).includes(fieldPath);
+  return events?.find((event) => isUnchecked(event) || isRefused(event))?.message;
+}
+
+function namesOf(containers: readonly { readonly name: string }[]): string[] {
+  return containers.map(({ name }) => name);
+}
