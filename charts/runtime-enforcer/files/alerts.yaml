@@ -168,6 +168,24 @@ groups:
         annotations:
           summary: 'Cluster policy {{ $labels.policy_name }} has failed in {{ printf "%.0f" $value }} namespaces'
           description: The status of the cluster policy lists the namespaces and the cause.
+      - alert: RuntimeEnforcerWorkloadLostProtection
+        # A deleted workload changes only the first count, and a new one only the second.
+        expr: >-
+          (
+            max by (k8s_namespace_name) (max_over_time(runtime_enforcer_workloads{state="protected"}[1h]))
+            - max by (k8s_namespace_name) (runtime_enforcer_workloads{state="protected"})
+          ) > 0
+          and on (k8s_namespace_name)
+          (
+            max by (k8s_namespace_name, state) (runtime_enforcer_workloads{state=~"monitored|withoutPolicy|notEnforceable"})
+            > min by (k8s_namespace_name, state) (min_over_time(runtime_enforcer_workloads[1h]))
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A workload in namespace {{ $labels.k8s_namespace_name }} has lost its protection'
+          description: Fewer workloads are protected than within the last hour, and more are monitored, without a policy or not enforceable.
       - alert: RuntimeEnforcerLearningFull
         expr: sum by (node, pod) (increase(runtime_enforcer_learned_paths_refused_total[1h])) > 0
         labels:

@@ -162,6 +162,7 @@ export function createClusterPolicyLoop(options: ClusterPolicyLoopOptions): Clus
     const own = copy?.clusterPolicy === object.metadata.name ? copy : undefined;
     const counts = {
       namespace: namespace.name,
+      pods: own?.pods ?? 0,
       violationCount: own?.violationCount ?? 0,
       activeViolationCount: own?.activeViolationCount ?? 0,
     };

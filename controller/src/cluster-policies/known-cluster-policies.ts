@@ -51,13 +51,21 @@ export interface ManagedCopy {
   /** `Transitioning` until the status describes the current spec. */
   readonly phase: PolicyPhase;
   readonly message: string;
+  readonly pods: number;
   readonly violationCount: number;
   readonly activeViolationCount: number;
 }
 
 export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): ManagedCopy {
   const { namespace = '', name, uid, labels, generation, finalizers, ownerReferences } = object.metadata;
-  const { observedGeneration, phase, conditions, violationCount, activeViolationCount } = statusOf(object);
+  const {
+    observedGeneration,
+    phase,
+    conditions,
+    pods = 0,
+    violationCount,
+    activeViolationCount,
+  } = statusOf(object);
   const version = versionOf(object);
   return {
     namespace,
@@ -70,6 +78,7 @@ export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): Manag
     hasDependencies: finalizers !== undefined || ownerReferences !== undefined,
     phase: (observedGeneration === generation ? phase : undefined) ?? 'Transitioning',
     message: conditions.find(({ type }) => type === 'Ready')?.message ?? '',
+    pods,
     violationCount,
     activeViolationCount,
   };

@@ -1,6 +1,6 @@
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import { describe, expect, it } from 'vitest';
-import type { PodIndex } from './pod-index.ts';
+import type { IndexedPod, PodIndex } from './pod-index.ts';
 import {
   CACHE_DELAY_MS,
   createCacheCompleteness,
@@ -48,8 +48,8 @@ function context(
     createdAt: () => createdAt,
     uidOf: () => undefined,
     imageOf: () => undefined,
-    nodesIn: () => new Set(),
-    nodesOf: () => new Set(nodes),
+    podsIn: () => [],
+    podsOf: () => nodes.map((nodeName) => ({ nodeName }) as IndexedPod),
   };
   const base = {
     pods,

@@ -41,8 +41,9 @@ export function validateViolation(
   const answer = pods.wasOn(pod, nodeName, value.lastObservedTimestamp, mayBeImplicit ? undefined : policy);
   if (answer === 'yes') return 'accepted';
   if (answer === 'no') return 'OtherPod';
-  if (knownNodes.has(nodeName) || pods.nodesOf(policy).has(nodeName)) return 'accepted';
-  if (mayBeImplicit && pods.nodesIn(value.namespace, 'all').has(nodeName)) return 'accepted';
+  if (knownNodes.has(nodeName)) return 'accepted';
+  const others = mayBeImplicit ? pods.podsIn(value.namespace) : pods.podsOf(policy);
+  if (others.some((each) => each.nodeName === nodeName)) return 'accepted';
   return completeUntilMs - readAtMs < CACHE_DELAY_MS ? 'undecided' : 'UnknownPod';
 }
 

@@ -1,16 +1,17 @@
+import { isDeepStrictEqual } from 'node:util';
 import {
   acknowledgementRequests,
   type AcknowledgementRequest,
 } from '@runtime-enforcer/api/status/acknowledgement';
-import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
-import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
+import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
-import { NO_STATUS, type SpecReading } from '@runtime-enforcer/api/status/merge-status';
+import type { SpecReading } from '@runtime-enforcer/api/status/merge-status';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { statusMessage } from '@runtime-enforcer/api/status/status-message';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
+  NO_STATUS,
   workloadPolicyStatus,
   type WorkloadPolicyStatus,
 } from '@runtime-enforcer/api/resources/workload-policy-status';
@@ -22,8 +23,8 @@ export interface KnownPolicy {
   readonly object: KubeObject;
   readonly generation: number | undefined;
   readonly reading: SpecReading;
-  /** Set if it is valid and can apply without being named. */
-  readonly implicit: WorkloadPolicy | undefined;
+  /** Without its status. Undefined if the spec is invalid. */
+  readonly policy: WorkloadPolicy | undefined;
   /** Digest of the spec; empty if the spec is invalid. */
   readonly digest: string;
   readonly requests: readonly AcknowledgementRequest[];
@@ -31,21 +32,30 @@ export interface KnownPolicy {
   readonly createdAt: number;
 }
 
-export function toKnownPolicy(object: KubeObject): KnownPolicy {
-  const { metadata } = object;
-  const { generation, creationTimestamp } = metadata;
-  const parsed = parsePolicy(object);
+/** Keeps the parsed spec of `previous` if it is unchanged. Most updates of a policy are those of its status. */
+export function toKnownPolicy(object: KubeObject, previous?: KnownPolicy): KnownPolicy {
+  const { generation, creationTimestamp, annotations } = object.metadata;
+  const isSame = previous !== undefined && isDeepStrictEqual(specOf(previous.object), specOf(object));
+  const { reading, policy, digest } = isSame ? previous : readSpec(object);
   return {
     object: withoutManagedFields(object),
     generation: typeof generation === 'number' ? generation : undefined,
-    reading: parsed.ok
-      ? { ok: true, spec: parsed.value.spec }
-      : { ok: false, problem: statusMessage(parsed.errors.map(formatFieldError).join('; ')) },
-    implicit: parsed.ok && isImplicit(parsed.value) ? parsed.value : undefined,
-    digest: parsed.ok ? policyDigest(parsed.value.spec) : '',
-    requests: acknowledgementRequests(metadata.annotations),
+    reading,
+    policy,
+    digest,
+    requests: acknowledgementRequests(annotations),
     createdAt: Date.parse(String(creationTimestamp)) || 0,
   };
+}
+
+function readSpec(object: KubeObject): Pick<KnownPolicy, 'reading' | 'policy' | 'digest'> {
+  const parsed = parseWorkloadPolicy(specOf(object));
+  if (parsed.ok) {
+    const { spec } = parsed.value;
+    return { reading: { ok: true, spec }, policy: parsed.value, digest: policyDigest(spec) };
+  }
+  const problem = statusMessage(parsed.errors.map(formatFieldError).join('; '));
+  return { reading: { ok: false, problem }, policy: undefined, digest: '' };
 }
 
 /** The status of a policy; an invalid one counts as empty. */
@@ -54,17 +64,22 @@ export function statusOf({ status }: KubeObject): WorkloadPolicyStatus {
   return parsed.ok ? parsed.value : NO_STATUS;
 }
 
+/** `status.pods`, without the cost of parsing the status. */
+export function storedPods({ status }: KubeObject): unknown {
+  return isJsonObject(status) ? status['pods'] : undefined;
+}
+
 /** Undefined if the spec is invalid. */
 export function toPolicy(object: KubeObject): WorkloadPolicy | undefined {
-  const parsed = parsePolicy(object);
+  const parsed = parseWorkloadPolicy(specOf(object));
   return parsed.ok ? parsed.value : undefined;
 }
 
-/** Parses the spec, and the metadata that the selection of policies reads. */
-function parsePolicy({ apiVersion, kind, metadata, spec }: KubeObject): Parsed<WorkloadPolicy> {
+/** The spec, and the metadata that the selection of policies reads. */
+function specOf({ apiVersion, kind, metadata, spec }: KubeObject): object {
   const { name, namespace, creationTimestamp } = metadata;
   const labels = { [CLUSTER_POLICY_LABEL]: metadata.labels?.[CLUSTER_POLICY_LABEL] };
-  return parseWorkloadPolicy({
+  return {
     apiVersion,
     kind,
     metadata: {
@@ -74,7 +89,7 @@ function parsePolicy({ apiVersion, kind, metadata, spec }: KubeObject): Parsed<W
       ...(labels[CLUSTER_POLICY_LABEL] !== undefined && { labels }),
     },
     spec,
-  });
+  };
 }
 
 /**

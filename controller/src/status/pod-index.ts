@@ -1,6 +1,14 @@
+import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
+import { MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { MAX_IMAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
+import { type Workload, workloadFromPod } from '@runtime-enforcer/api/resources/workload';
+import {
+  type PodContainers,
+  type PodWithContainers,
+  toPodContainers,
+} from '@runtime-enforcer/api/status/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
@@ -9,8 +17,21 @@ import { PODS } from '@runtime-enforcer/kube/resource-path';
 
 /** Deleted pods that are remembered: agents report their last violations later. */
 const MAX_DELETED = 20_000;
+/** Distinct traits that new pods can share. */
+const MAX_SHARED_TRAITS = 4_096;
 
-interface IndexedPod {
+/** What the state of a pod depends on. The replicas of a workload share one object. */
+interface PodTraits {
+  /** Only those that select a policy or a mode. */
+  readonly labels: ReadonlyMap<string, string>;
+  readonly isProductPod: boolean;
+  readonly workload: Workload;
+  readonly containers: PodContainers;
+}
+
+export interface IndexedPod {
+  readonly name: string;
+  readonly traits: PodTraits;
   readonly uid: string | undefined;
   readonly nodeName: string;
   readonly namespace: string;
@@ -20,9 +41,6 @@ interface IndexedPod {
   /** Milliseconds since 1970. */
   readonly createdAt: number;
 }
-
-/** `unlabelled`: the pods that name no policy. */
-export type PodGroup = 'all' | 'unlabelled';
 
 /** The node and the policy of each pod. */
 export interface PodIndex {
@@ -43,23 +61,27 @@ export interface PodIndex {
   uidOf(key: string): string | undefined;
   /** The image of a container, for runtimes that do not report it. */
   imageOf(key: string, containerName: string): string | undefined;
-  /** Nodes with running pods that name the policy, `namespace/name`. */
-  nodesOf(policy: string): ReadonlySet<string>;
-  /** Nodes with running pods of the namespace. */
-  nodesIn(namespace: string, group: PodGroup): ReadonlySet<string>;
+  /** The unfinished pods that name the policy, `namespace/name`. */
+  podsOf(policy: string): readonly IndexedPod[];
+  /** The unfinished pods of the namespace. */
+  podsIn(namespace: string): readonly IndexedPod[];
 }
 
 export interface PodIndexOptions {
   readonly client: ApiClient;
+  /** The namespace of the controller and the agents. */
+  readonly productNamespace: string;
   /** A pod was added, changed or deleted. `policy` is empty if it names none. */
   readonly onChange: (pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>) => void;
   readonly onWatchError: (error: unknown, retryMs: number) => void;
   readonly timings?: Partial<ReflectorTimings>;
 }
 
-export function createPodIndex({ client, onChange, onWatchError, timings = {} }: PodIndexOptions): PodIndex {
+export function createPodIndex(options: PodIndexOptions): PodIndex {
+  const { client, productNamespace, onChange, onWatchError, timings = {} } = options;
+  const traitsOf = createTraitsReader(new Set([productNamespace]));
   const store = createObjectStore<IndexedPod, 'policy' | 'namespace'>({
-    transform: toIndexedPod,
+    transform: (pod) => toIndexedPod(pod, traitsOf),
     indexes: {
       policy: ({ policy, isFinished: ended }) => (ended || policy === '' ? [] : [policy]),
       namespace: ({ namespace, isFinished: ended }) => (ended ? [] : [namespace]),
@@ -73,12 +95,13 @@ export function createPodIndex({ client, onChange, onWatchError, timings = {} }:
     store,
     timings,
     onError: onWatchError,
-    onChange({ type, key, value }) {
-      if (type === 'deleted') {
-        deleted.delete(key);
-        deleted.set(key, value);
-        const [oldest] = deleted.keys();
-        if (deleted.size > MAX_DELETED && oldest !== undefined) deleted.delete(oldest);
+    onChange(change) {
+      const { key, value } = change;
+      if (change.type === 'deleted') setNewest(deleted, key, value, MAX_DELETED);
+      if (change.type === 'updated') {
+        const { traits, isFinished: wasFinished, policy } = change.previous;
+        if (traits === value.traits && wasFinished === value.isFinished) return;
+        if (policy !== value.policy) onChange(change.previous);
       }
       onChange(value);
     },
@@ -98,17 +121,31 @@ export function createPodIndex({ client, onChange, onWatchError, timings = {} }:
     uidOf: (key) => store.get(key)?.uid,
     imageOf: (key, containerName) =>
       (store.get(key) ?? deleted.get(key))?.images.find(([name]) => name === containerName)?.[1],
-    nodesOf: (policy) => nodesOf(store.byIndex('policy', policy)),
-    nodesIn: (namespace, group) =>
-      nodesOf(store.byIndex('namespace', namespace).filter(({ policy }) => group === 'all' || policy === '')),
+    podsOf: (policy) => store.byIndex('policy', policy),
+    podsIn: (namespace) => store.byIndex('namespace', namespace),
   };
 }
 
-function nodesOf(pods: readonly IndexedPod[]): ReadonlySet<string> {
-  return new Set(pods.map(({ nodeName }) => nodeName));
+function createTraitsReader(productNamespaces: ReadonlySet<string>): (pod: KubeObject) => PodTraits {
+  const shared = new Map<string, PodTraits>();
+  return (pod) => {
+    const { name, namespace = '' } = pod.metadata;
+    const labels = new Map(Object.entries(pod.metadata.labels ?? {}));
+    const selecting = [...labels].filter(([key]) => key === POLICY_LABEL || key === MODE_LABEL);
+    const others = {
+      isProductPod: isProductPod({ namespace, labels }, productNamespaces),
+      workload: workloadFromPod(name, labels),
+      containers: toPodContainers(pod as PodWithContainers),
+    };
+    const key = JSON.stringify([selecting, others]);
+    const traits = shared.get(key) ?? { labels: new Map(selecting), ...others };
+    setNewest(shared, key, traits, MAX_SHARED_TRAITS);
+    return traits;
+  };
 }
 
-function toIndexedPod({ metadata, spec, status }: KubeObject): IndexedPod | undefined {
+function toIndexedPod(pod: KubeObject, traitsOf: (pod: KubeObject) => PodTraits): IndexedPod | undefined {
+  const { metadata, spec, status } = pod;
   const nodeName = isJsonObject(spec) ? spec['nodeName'] : undefined;
   if (typeof nodeName !== 'string' || nodeName === '') return undefined;
   const name = metadata.labels?.[POLICY_LABEL] ?? '';
@@ -120,6 +157,8 @@ function toIndexedPod({ metadata, spec, status }: KubeObject): IndexedPod | unde
   );
   // `slice` drops the spare capacity of the array.
   return {
+    name: metadata.name,
+    traits: traitsOf(pod),
     uid,
     nodeName,
     namespace,

@@ -1,16 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import {
+  isImplicit,
   managerOf,
   type NamespacePolicies,
+  selectPolicies,
   summarizePolicies,
 } from '@runtime-enforcer/api/policy/applied-policies';
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import {
-  type NamedVerdict,
-  type NodeVerdict,
-  nodeVerdict,
-  type PolicyFacts,
-} from '@runtime-enforcer/api/status/node-status';
+import type { NodeVerdict } from '@runtime-enforcer/api/status/node-status';
 import { authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
 import { matchUsers } from '@runtime-enforcer/api/status/exec-sessions';
 import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violation-status';
@@ -18,27 +15,27 @@ import type { ViolatedPolicy } from '@runtime-enforcer/api/status/workload-repor
 import { policyStatus, type StatusInput } from '@runtime-enforcer/api/status/merge-status';
 import { workloadPolicyStatusObject } from '@runtime-enforcer/api/resources/plain-object';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
-import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict, isNotFound } from '@runtime-enforcer/kube/api-error';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
-import { createObjectStore } from '@runtime-enforcer/kube/object-store';
+import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import { toStatusEntry, validateViolation } from './entry-validation.ts';
-import { type KnownPolicy, toKnownPolicy, statusOf, asksToBeImplicit } from './known-policy.ts';
+import { type KnownPolicy, toKnownPolicy, statusOf, storedPods, asksToBeImplicit } from './known-policy.ts';
+import { judgeNode, judgeNodes } from './node-verdicts.ts';
 import type { PendingEntry } from './pending-entries.ts';
-import type { PodGroup } from './pod-index.ts';
+import { createPodCountQueue, type PodCountQueue } from './pod-count-queue.ts';
+import type { IndexedPod } from './pod-index.ts';
 import { recordNotStored, recordPolicyEvents, toAcknowledgedEvent } from './policy-events.ts';
 import type { SessionStore } from './session-store.ts';
 import { createStatusWriter, type StatusContext, type StatusWriter } from './status-writer.ts';
 
 /** Time that nodes have to receive a new policy. */
 const NEW_POLICY_MS = 10_000;
-const HEALTHY = { attached: true, override: 'none' };
-const NO_AGENT_MESSAGE = 'no agent runs on the node, but pods of the policy do';
 
 /** The names of the policies of a namespace that apply without being named. */
 type Selection = NamespacePolicies<string>;
@@ -49,17 +46,25 @@ export function createPolicyReconciler(
     readonly events: EventRecorder;
     readonly emit?: (event: ExportedEvent) => void;
     readonly sessionsOf?: SessionStore['sessionsOf'];
+    /** A policy of the namespace, or its state on a node, may have changed. */
     readonly onPolicyChange: (namespace: string) => void;
   },
 ): StatusWriter<KnownPolicy, ReportedViolation> & {
-  enqueueImplicit(namespace: string): void;
+  readonly podCountQueue: PodCountQueue;
+  podChanged(pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>): void;
+  /** The valid policies of a namespace. */
+  readonly policiesIn: (namespace: string) => WorkloadPolicy[];
+  readonly verdictOn: (policy: string, nodeName: string) => NodeVerdict;
   readonly violatedIn: (namespace: string) => ViolatedPolicy[];
 } {
-  const { client, pods, completeness, metrics, events, emit, sessionsOf } = context;
+  const { client, fleet, pods, completeness, metrics, events, emit, sessionsOf } = context;
   const newUntilMs = new Map<string, number>();
   let isSynced = false;
-  const store = createObjectStore<KnownPolicy, 'implicit' | 'namespace'>({
-    transform: toKnownPolicy,
+  const store: ObjectStore<KnownPolicy, 'implicit' | 'namespace'> = createObjectStore<
+    KnownPolicy,
+    'implicit' | 'namespace'
+  >({
+    transform: (object) => toKnownPolicy(object, store.get(objectKey(object))),
     indexes: {
       namespace: ({ object }) => [object.metadata.namespace ?? ''],
       implicit: ({ object }) => (asksToBeImplicit(object) ? [object.metadata.namespace ?? ''] : []),
@@ -80,26 +85,59 @@ export function createPolicyReconciler(
       context.policyReports.setWanted(key, reading?.ok ? { mode: reading.spec.mode, digest } : undefined);
       const { namespace } = parsePolicyKey(key);
       select(namespace);
+      // Pods can change during a write, and the default applies to the containers that a named policy leaves out.
+      for (const each of [key, ...implicitKeys(namespace)]) podCountQueue.add(each);
       context.onPolicyChange(namespace);
     },
     onPermanentFailure: ({ object }, error) => recordNotStored(events, object, error),
   });
   void writer.watch.synced.then(() => (isSynced = true));
 
-  function enqueueImplicit(namespace: string): void {
-    for (const { object } of store.byIndex('implicit', namespace)) writer.enqueue(objectKey(object));
+  const podCountQueue = createPodCountQueue({
+    ...context,
+    isStale(key) {
+      const known = store.get(key);
+      // The first reconcile writes the first count.
+      const stored = known && storedPods(known.object);
+      return known !== undefined && stored !== undefined && stored !== podsUsing(key, known).length;
+    },
+    write: (key) => writer.enqueue(key),
+  });
+
+  function implicitKeys(namespace: string): string[] {
+    return store.byIndex('implicit', namespace).map(({ object }) => objectKey(object));
+  }
+
+  function implicitIn(namespace: string): NamespacePolicies {
+    return summarizePolicies(store.byIndex('implicit', namespace).flatMap(({ policy }) => policy ?? []));
+  }
+
+  /** The pods that name the policy, and those with a container to which it applies. */
+  function podsUsing(key: string, { policy }: KnownPolicy): readonly IndexedPod[] {
+    if (policy === undefined || !isImplicit(policy)) return pods.podsOf(key);
+    const { namespace, name } = policy.metadata;
+    const implicit = implicitIn(namespace);
+    const groups = Map.groupBy(pods.podsIn(namespace), ({ traits }) => traits);
+    return Array.from(groups).flatMap(([{ labels, isProductPod, containers }, replicas]) => {
+      const named = replicas[0]?.policy ?? '';
+      const appliesTo = (container: string): boolean =>
+        selectPolicies({ container, labels, isProductPod }, store.get(named)?.policy, implicit).applied.some(
+          (each) => each.policy.metadata.name === name,
+        );
+      return named === key || containers.active.some(appliesTo) ? replicas : [];
+    });
   }
 
   function select(namespace: string): void {
-    const candidates = store.byIndex('implicit', namespace).flatMap(({ implicit }) => implicit ?? []);
-    const { namespaceDefault, namespaceWide, clusterWide } = summarizePolicies(candidates);
+    const { namespaceDefault, namespaceWide, clusterWide } = implicitIn(namespace);
     const selection = {
       namespaceDefault: namespaceDefault?.metadata.name,
       namespaceWide: namespaceWide?.metadata.name,
       clusterWide: clusterWide?.metadata.name,
     };
-    if (!isDeepStrictEqual(selection, selections.get(namespace))) enqueueImplicit(namespace);
-    if (candidates.length === 0) selections.delete(namespace);
+    if (!isDeepStrictEqual(selection, selections.get(namespace)))
+      for (const key of implicitKeys(namespace)) writer.enqueue(key);
+    if ((namespaceDefault ?? namespaceWide ?? clusterWide) === undefined) selections.delete(namespace);
     else selections.set(namespace, selection);
   }
 
@@ -133,21 +171,19 @@ export function createPolicyReconciler(
       entries: batch.entries.map((entry) => withUsers(toStatusEntry(withImage(entry), now), namespace)),
     }));
     const result = await writer.update(object, validated, signal, (current) => {
-      const latest = current === object ? policy : toKnownPolicy(current);
+      const latest = current === object ? policy : toKnownPolicy(current, policy);
       const before = current === object ? cachedStatus : statusOf(current);
       const { reading, generation, requests } = latest;
-      const { reach, supersededBy, allPodsSupersededBy } = standingOf(latest, selections.get(namespace));
-      const podNodes = pods
-        .nodesOf(key)
-        .union(reach === undefined ? new Set<string>() : pods.nodesIn(namespace, reach));
-      const nodes = nodesOf(context, key, latest, { isNew, podNodes, before });
+      const using = podsUsing(key, latest);
+      const podNodes = new Set(using.map(({ nodeName }) => nodeName));
+      const nodes = judgeNodes(context, key, latest, { isNew, podNodes, before });
       const outcome = policyStatus({
         reading,
         generation,
         before,
         ...nodes,
-        supersededBy,
-        allPodsSupersededBy,
+        ...supersedersOf(latest, selections.get(namespace)),
+        pods: using.length,
         batches,
         requests,
         now,
@@ -158,6 +194,7 @@ export function createPolicyReconciler(
       return { before, outcome, status: isSame ? undefined : status };
     });
     if (result === undefined) return undefined;
+    context.onPolicyChange(namespace);
     const { before, outcome } = result;
     const isWritten = result.status !== undefined;
     // A request to acknowledge an unknown violation does not change the status.
@@ -190,19 +227,33 @@ export function createPolicyReconciler(
     });
   }
 
-  return { ...writer, enqueueImplicit, violatedIn };
+  return {
+    ...writer,
+    podCountQueue,
+    podChanged({ namespace, policy, nodeName }) {
+      // A node without an agent is listed in the status as long as it has pods of the policy.
+      const hasAgent = fleet().nodes().byName.has(nodeName);
+      for (const key of [...implicitKeys(namespace), policy]) {
+        if (store.get(key) === undefined) continue;
+        if (hasAgent) podCountQueue.add(key);
+        else writer.enqueue(key);
+      }
+    },
+    policiesIn: (namespace) => store.byIndex('namespace', namespace).flatMap(({ policy }) => policy ?? []),
+    verdictOn: (key, nodeName) => judgeNode(context, key, store.get(key), nodeName),
+    violatedIn,
+  };
 }
 
-/** The pods that a policy applies to without being named, and the older policies that apply in its place. */
-function standingOf(
-  { implicit }: KnownPolicy,
+/** The older policies that apply in the place of this one. */
+function supersedersOf(
+  { policy }: KnownPolicy,
   { namespaceDefault, namespaceWide, clusterWide }: Selection = {},
-): Pick<StatusInput, 'supersededBy' | 'allPodsSupersededBy'> & { readonly reach?: PodGroup | undefined } {
-  if (implicit === undefined) return {};
-  const { name } = implicit.metadata;
-  const forAll = managerOf(implicit) === undefined ? namespaceWide : clusterWide;
+): Pick<StatusInput, 'supersededBy' | 'allPodsSupersededBy'> {
+  if (policy === undefined || !isImplicit(policy)) return {};
+  const { name } = policy.metadata;
+  const forAll = managerOf(policy) === undefined ? namespaceWide : clusterWide;
   return {
-    reach: forAll === name ? 'all' : namespaceDefault === name ? 'unlabelled' : undefined,
     supersededBy: namespaceDefault === name ? undefined : namespaceDefault,
     allPodsSupersededBy: forAll === name ? undefined : forAll,
   };
@@ -229,69 +280,4 @@ async function removeRequests(client: ApiClient, policy: KnownPolicy, signal: Ab
     // The policy was deleted, and perhaps created again.
     if (!isNotFound(error) && !isConflict(error)) throw error;
   }
-}
-
-function nodesOf(
-  { fleet, policyReports }: StatusContext,
-  key: string,
-  { reading, digest }: KnownPolicy,
-  {
-    isNew,
-    podNodes,
-    before,
-  }: {
-    readonly isNew: boolean;
-    readonly before: WorkloadPolicyStatus;
-    readonly podNodes: ReadonlySet<string>;
-  },
-): Pick<StatusInput, 'verdicts' | 'readyNodes' | 'weaknesses'> {
-  const verdicts: NamedVerdict[] = [];
-  const weaknesses = new Map<string, string>();
-  const { byName, healthy, others } = fleet().nodes();
-  if (!reading.ok) {
-    const nodeNames = new Set([...byName.keys(), ...podNodes]);
-    const verdict = { code: 'Failed', message: reading.problem } as const;
-    return { verdicts: Array.from(nodeNames, (nodeName) => ({ nodeName, ...verdict })), weaknesses };
-  }
-  const wanted = { mode: reading.spec.mode, digest, isNew };
-  const stateOn = policyReports.of(key);
-  const add = (nodeName: string, { code, message }: NodeVerdict): void =>
-    void verdicts.push({ nodeName, code, message });
-
-  let readyNodes = 0;
-  /** The state with which a node was ready. Nearly all nodes share one object. */
-  let readyWith: PolicyFacts | undefined;
-  for (const { nodeName, policies } of healthy) {
-    const policy = stateOn(policies);
-    if (policy !== undefined && policy === readyWith) {
-      readyNodes++;
-      continue;
-    }
-    const verdict = nodeVerdict(wanted, { kind: 'reported', node: HEALTHY, ...(policy && { policy }) });
-    if (verdict.code !== 'Ready') add(nodeName, verdict);
-    else {
-      readyNodes++;
-      readyWith = policy;
-    }
-  }
-  for (const { nodeName, agent } of others) {
-    const node = agent?.isReporting() === true ? agent.node : undefined;
-    const policy = agent && stateOn(agent.policies);
-    const verdict = nodeVerdict(
-      wanted,
-      node === undefined
-        ? {
-            kind: 'silent',
-            why: fleet().notReportingReason(agent, before.nodesWithIssues.get(nodeName)?.message),
-          }
-        : { kind: 'reported', node, ...(policy && { policy }) },
-    );
-    add(nodeName, verdict);
-    const degraded = node?.degraded ?? '';
-    if (degraded !== '' && verdict.code === 'Ready') weaknesses.set(nodeName, degraded);
-  }
-  for (const nodeName of podNodes) {
-    if (!byName.has(nodeName)) add(nodeName, { code: 'Missing', message: NO_AGENT_MESSAGE });
-  }
-  return { verdicts, readyNodes, weaknesses };
 }

@@ -1,7 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { PRODUCT, PRODUCT_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
-import { toWorkloadReports, type ViolatedPolicy } from '@runtime-enforcer/api/status/workload-reports';
+import {
+  type JudgedWorkload,
+  toWorkloadReports,
+  type ViolatedPolicy,
+} from '@runtime-enforcer/api/status/workload-reports';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
@@ -25,20 +29,21 @@ export interface ReportWriter {
   /** Call it when the cache of policies is synced. Nothing is written until the cluster serves reports. */
   start(): void;
   stop(): Promise<void>;
-  /** A policy of the namespace has changed. */
+  /** A policy or a workload of the namespace has changed. */
   enqueue(namespace: string): void;
 }
 
-/** Keeps an OpenReports Report for each workload with active violations. */
+/** Keeps an OpenReports Report for each workload. */
 export function createReportWriter(
   options: ReportSettings & {
     readonly client: ApiClient;
     readonly log: Logger;
     readonly intervalMs: number;
     readonly policiesIn: (namespace: string) => readonly ViolatedPolicy[];
+    readonly workloadsIn: (namespace: string) => Promise<readonly JudgedWorkload[]>;
   },
 ): ReportWriter {
-  const { client, log, intervalMs, managedBy, types, policiesIn } = options;
+  const { client, log, intervalMs, managedBy, types, policiesIn, workloadsIn } = options;
   const labels = { [PRODUCT_LABEL]: PRODUCT, [MANAGED_BY_LABEL]: managedBy };
   const store = createObjectStore<KubeObject, 'namespace'>({
     transform: withoutManagedFields,
@@ -66,11 +71,12 @@ export function createReportWriter(
   });
 
   async function reconcile(namespace: string, signal: AbortSignal): Promise<undefined> {
+    const workloads = await workloadsIn(namespace);
     const stored = new Map(
       store.byIndex('namespace', namespace).map((report) => [report.metadata.name, report]),
     );
     const pathOf = (name: string): string => objectPath({ resource: REPORTS, namespace, name });
-    const wanted = toWorkloadReports(namespace, policiesIn(namespace), types);
+    const wanted = toWorkloadReports(namespace, { policies: policiesIn(namespace), workloads }, types);
     for (const name of new Set(stored.keys()).difference(new Set(wanted.map((report) => report.name)))) {
       await client.request({ method: 'DELETE', path: pathOf(name), signal }).catch((error: unknown) => {
         if (!isNotFound(error)) throw error;
@@ -80,7 +86,7 @@ export function createReportWriter(
       const report = stored.get(name);
       const isCurrent =
         report?.metadata.labels?.[MANAGED_BY_LABEL] === managedBy &&
-        isDeepStrictEqual(report.metadata['ownerReferences'], ownerReferences) &&
+        isDeepStrictEqual(report.metadata['ownerReferences'] ?? [], ownerReferences) &&
         Object.entries(content).every(([field, value]) => isDeepStrictEqual(report[field], value));
       if (isCurrent) continue;
       const metadata = { name, labels, ownerReferences };

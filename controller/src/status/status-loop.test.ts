@@ -1,109 +1,22 @@
 import { once } from 'node:events';
-import { ACKNOWLEDGE_ANNOTATION_PREFIX, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
-import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import fc from 'fast-check';
-import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { eventually } from '../testing/eventually.ts';
-import { type MemoryApi, createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
-import { createEventCollector, SILENT_LOG } from '../testing/silent.ts';
-import { type FakeAgent, createFakeAgent } from '../testing/fake-agent.ts';
-import { statusOf } from './known-policy.ts';
-import { createStatusLoop, type StatusLoop } from './status-loop.ts';
-
-const INTERVAL_MS = 10;
-const POLICIES = '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/workloadpolicies';
-const NOW = new Date().toISOString();
-const MADE = new Date(Date.parse(NOW) - 60_000).toISOString();
-
-/** A cluster in this process: nodes with agents, and pods of the policy `web` on each. */
-function createCluster(nodeNames: readonly string[]) {
-  const api = createMemoryApi();
-  const agents = new Map<string, FakeAgent>();
-  const events = createEventCollector();
-  const emitted: ExportedEvent[] = [];
-  const loops = new Set<StatusLoop>();
-  /** Outcomes of policy reconciles. */
-  const outcomes: string[] = [];
-  for (const nodeName of nodeNames) {
-    agents.set(nodeName, createFakeAgent(nodeName));
-    api.put(`/api/v1/namespaces/runtime-enforcer/pods/agent-${nodeName}`, {
-      metadata: { labels: { app: 'agent' } },
-      spec: { nodeName },
-      status: { phase: 'Running', podIP: '127.0.0.1' },
-    });
-    api.put(`/api/v1/namespaces/shop/pods/web-${nodeName}`, pod(nodeName));
-  }
-  return {
-    api,
-    events,
-    emitted,
-    outcomes,
-    agent: (nodeName: string): FakeAgent => {
-      const agent = agents.get(nodeName);
-      if (agent === undefined) throw new Error(`there is no node ${nodeName}`);
-      return agent;
-    },
-    start(intervalMs = INTERVAL_MS): StatusLoop {
-      const loop = createStatusLoop({
-        client: api.client,
-        events: events.recorder,
-        log: SILENT_LOG,
-        namespace: 'runtime-enforcer',
-        agentSelector: 'app=agent',
-        agentPort: 1,
-        intervalMs,
-        emit: (event) => void emitted.push(event),
-        metrics: {
-          write: (kind, outcome) => kind === 'policy' && outcomes.push(outcome),
-          round: () => undefined,
-          merged: () => undefined,
-          rejected: () => undefined,
-        },
-        timings: { backOff: { baseMs: 1, maxMs: 2, jitter: 0 } },
-        connect: ({ nodeName }) => {
-          const agent = agents.get(nodeName);
-          if (agent === undefined) throw new Error(`there is no node ${nodeName}`);
-          return agent.connect();
-        },
-      });
-      loops.add(loop);
-      loop.start();
-      return loop;
-    },
-    async stop() {
-      await Promise.all([...loops].map(async (loop) => await loop.stop()));
-    },
-    status: (name = 'web'): WorkloadPolicyStatus =>
-      statusOf(api.get(`${POLICIES}/${name}`) ?? { metadata: { name } }),
-  };
-}
-
-function pod(nodeName: string, policy = 'web', creationTimestamp = MADE) {
-  return {
-    metadata: { labels: { [POLICY_LABEL]: policy }, creationTimestamp },
-    spec: { nodeName },
-    status: { phase: 'Running' },
-  };
-}
-
-function putPolicy(
-  api: MemoryApi,
-  name = 'web',
-  { annotations = {}, allowed = '/app' }: { annotations?: Record<string, string>; allowed?: string } = {},
-) {
-  const path = `${POLICIES}/${name}`;
-  const status = api.get(path)?.['status'];
-  api.put(path, {
-    apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
-    kind: 'WorkloadPolicy',
-    metadata: { generation: 1, annotations },
-    spec: { mode: 'protect', rulesByContainer: { app: { executables: { allowed: [allowed] } } } },
-    ...(status !== undefined && { status }),
-  });
-}
+import type { FakeAgent } from '../testing/fake-agent.ts';
+import {
+  advance,
+  createCluster,
+  INTERVAL_MS,
+  MADE,
+  NOW,
+  pod,
+  POLICIES,
+  putPolicy,
+  useFakeClock,
+} from '../testing/status-cluster.ts';
 
 const violation = (nodeName: string, changed: Partial<Parameters<FakeAgent['violate']>[0]> = {}) => ({
   namespace: 'shop',
@@ -140,15 +53,6 @@ const observation = (executablePath: string) => ({
 
 let cluster: ReturnType<typeof createCluster>;
 afterEach(async () => await cluster.stop());
-
-function useFakeClock(): void {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
-  onTestFinished(() => void vi.useRealTimers());
-}
-
-async function advance(ms: number): Promise<void> {
-  for (let passed = 0; passed < ms; passed += 10) await vi.advanceTimersByTimeAsync(10);
-}
 
 describe('nodes', () => {
   it('are ready, failing, changing or missing, and their states are written once', async () => {

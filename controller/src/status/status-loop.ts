@@ -23,6 +23,7 @@ import { createProposalReconciler } from './proposal-reconciler.ts';
 import { createReportWriter, type ReportSettings, type ReportWriter } from './report-writer.ts';
 import type { SessionStore } from './session-store.ts';
 import type { StatusGauges, StatusMetrics } from './status-metrics.ts';
+import { createWorkloadIndex } from './workload-index.ts';
 
 /** Longest time that a new leader waits for the first reports of all agents. */
 const FIRST_REPORTS_MS = 30_000;
@@ -94,10 +95,10 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   const pods = createPodIndex({
     client,
     timings,
-    onChange({ namespace: podNamespace, policy, nodeName }) {
-      if (fleet.nodes().byName.has(nodeName)) return;
-      policies.enqueueImplicit(podNamespace);
-      if (policy !== '') policies.enqueue(policy);
+    productNamespace: namespace,
+    onChange(pod) {
+      policies.podChanged(pod);
+      onNamespaceChange(pod.namespace);
     },
     onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
   });
@@ -113,11 +114,20 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   };
   const policies = createPolicyReconciler({
     ...context,
-    onPolicyChange: (each) => reportWriter?.enqueue(each),
+    onPolicyChange: onNamespaceChange,
   });
+  const { policiesIn, verdictOn, violatedIn } = policies;
+  const workloads = createWorkloadIndex({ ...context, policiesIn, verdictOn, onEvent: onNamespaceChange });
   const reportWriter: ReportWriter | undefined =
     options.reports &&
-    createReportWriter({ ...options.reports, client, log, intervalMs, policiesIn: policies.violatedIn });
+    createReportWriter({
+      ...options.reports,
+      client,
+      log,
+      intervalMs,
+      policiesIn: violatedIn,
+      workloadsIn: workloads.workloadsIn,
+    });
   const proposals = createProposalReconciler(context);
   const fleet: AgentFleet = createAgentFleet({
     client,
@@ -146,7 +156,19 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     onFailure: (_, err) => log.error({ err }, 'scheduling status updates failed; will retry'),
   });
   const watches = [policies.watch, proposals.watch, pods];
-  const queues = [policies.queue, proposals.queue, reportQueue, ...(reportWriter ? [reportWriter] : [])];
+  const queues = [
+    policies.queue,
+    policies.podCountQueue,
+    proposals.queue,
+    reportQueue,
+    workloads,
+    ...(reportWriter ? [reportWriter] : []),
+  ];
+
+  function onNamespaceChange(changed: string): void {
+    workloads.enqueue(changed);
+    reportWriter?.enqueue(changed);
+  }
 
   function countPending(): number {
     return policies.pending.size() + proposals.pending.size();
@@ -210,6 +232,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
           key,
           statusOf(object).violations.length,
         ]),
+        workloads: workloads.counts(),
         pending: countPending(),
         oldestPendingMs: Math.max(0, performance.now() - oldestMs),
         waitingPolicies: policies.queue.depth().waiting,

@@ -1,4 +1,5 @@
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { POD_STATES, type PodState } from '@runtime-enforcer/api/status/workload-state';
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
 import type { Rejection } from './pending-entries.ts';
 
@@ -10,6 +11,8 @@ export interface StatusGauges {
   readonly agents: Readonly<Record<string, number>>;
   /** Number of records in the status of each policy. */
   readonly activeViolations: Iterable<readonly [policy: string, count: number]>;
+  /** Number of workloads by namespace and state. */
+  readonly workloads: ReadonlyMap<string, ReadonlyMap<PodState, number>>;
   readonly pending: number;
   readonly oldestPendingMs: number;
   readonly waitingPolicies: number;
@@ -49,6 +52,19 @@ export function createStatusMetrics(
       for (const [policy, count] of gauges()?.activeViolations ?? []) {
         const { namespace, name } = parsePolicyKey(policy);
         this.set({ k8s_namespace_name: namespace, policy_name: name }, count);
+      }
+    },
+  });
+  new Gauge({
+    name: 'runtime_enforcer_workloads',
+    help: `Workloads with running pods, by the state of their least protected pod: ${POD_STATES.join(', ')}.`,
+    labelNames: ['k8s_namespace_name', 'state'],
+    registers,
+    collect() {
+      this.reset();
+      for (const [namespace, counts] of gauges()?.workloads ?? []) {
+        for (const state of POD_STATES)
+          this.set({ k8s_namespace_name: namespace, state }, counts.get(state) ?? 0);
       }
     },
   });

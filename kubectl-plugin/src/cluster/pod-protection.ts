@@ -3,7 +3,13 @@ import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { containerFieldPath } from '@runtime-enforcer/api/resources/container-event';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { type ContainerEvent, eventsOfPod, findPodProblem, isUnchecked, toPodContainers } from '@runtime-enforcer/api/status/pod-containers';
+import {
+  type ContainerEvent,
+  eventsOfPod,
+  findPodProblem,
+  isUnchecked,
+  toPodContainers,
+} from '@runtime-enforcer/api/status/pod-containers';
 import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload-state';
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

@@ -11,11 +11,7 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { reportError } from '../base/error-text.ts';
 import { type Event } from '../base/kube-types.ts';
-import {
-  countPodsByPolicy,
-  podProtections,
-  type ProtectionFacts,
-} from './pod-protection.ts';
+import { countPodsByPolicy, podProtections, type ProtectionFacts } from './pod-protection.ts';
 import { findComponents, isReady, nodeOf } from './components.ts';
 import type { Connection } from './connection.ts';
 import { ignoreForbidden, listObjects, PODS, POLICIES, policyOf, statusErrorOf } from './objects.ts';

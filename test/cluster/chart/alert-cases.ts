@@ -18,6 +18,8 @@ const AGENT_POD =
   'namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"';
 const violations = (action: string) => `runtime_enforcer_violations_total{action="${action}", ${POLICY}}`;
 const certificate = 'runtime_enforcer_certificate_end_timestamp_seconds{certificate="grpc", pod="agent-1"}';
+const workloads = (state: string, namespace = 'shop', pod = 'c1') =>
+  `runtime_enforcer_workloads{k8s_namespace_name="${namespace}", state="${state}", pod="${pod}"}`;
 const DAY_SECONDS = 86_400;
 
 /** A counter that increases once, and a constant one. */
@@ -173,6 +175,37 @@ export const ALERT_CASES: readonly AlertCase[] = [
     quiet: [
       { 'runtime_enforcer_cluster_policy_namespaces{policy_name="images", state="failed"}': '0+0x20' },
       { 'runtime_enforcer_cluster_policy_namespaces{policy_name="images", state="overridden"}': '3+0x20' },
+    ],
+  },
+  ...['monitored', 'withoutPolicy', 'notEnforceable'].map((state) => ({
+    alert: 'RuntimeEnforcerWorkloadLostProtection',
+    atMinute: 30,
+    fires: { [workloads('protected')]: '1+0x10 0+0x30', [workloads(state)]: '2+0x10 3+0x30' },
+    quiet: [
+      // Deleted, created, on a node that does not report, protected again, and in two namespaces.
+      { [workloads('protected')]: '1+0x10 0+0x30', [workloads(state)]: '2+0x40' },
+      { [workloads('protected')]: '1+0x40', [workloads(state)]: '2+0x10 3+0x30' },
+      { [workloads('protected')]: '1+0x10 0+0x30', [workloads('unknown')]: '0+0x10 1+0x30' },
+      { [workloads('protected')]: '1+0x10 0+0x4 1+0x30', [workloads(state)]: '2+0x10 3+0x4 2+0x30' },
+      { [workloads('protected')]: '1+0x10 0+0x30', [workloads(state, 'other')]: '2+0x10 3+0x30' },
+    ],
+  })),
+  {
+    // The leader changes at the same time.
+    alert: 'RuntimeEnforcerWorkloadLostProtection',
+    atMinute: 30,
+    fires: {
+      [workloads('protected')]: '1+0x10',
+      [workloads('monitored')]: '0+0x10',
+      [workloads('protected', 'shop', 'c2')]: '_x11 0+0x30',
+      [workloads('monitored', 'shop', 'c2')]: '_x11 1+0x30',
+    },
+    quiet: [
+      {
+        [workloads('protected')]: '1+0x10',
+        [workloads('protected', 'shop', 'c2')]: '_x11 1+0x30',
+        [workloads('monitored', 'shop', 'c2')]: '_x11 1+0x30',
+      },
     ],
   },
   counter('RuntimeEnforcerLearningFull', `runtime_enforcer_learned_paths_refused_total{${AGENT}}`, 70),

@@ -24,6 +24,7 @@ import {
 import {
   createAgentPod,
   createBoundPod,
+  createPodOnNode,
   createSimulatedAgent,
   type SimulatedAgent,
 } from '../../harness/controller/simulated-agents.ts';
@@ -214,7 +215,10 @@ describe('authors', () => {
 
 describe('OpenReports', () => {
   const REPORTS = '/apis/openreports.io/v1alpha1/namespaces/shop/reports';
-  const reports = async () => (await read(REPORTS))['items'] as KubeObject[];
+  const all = async () => (await read(REPORTS))['items'] as KubeObject[];
+  // The pods of this test have no owner, and the agent reports their violations for a Deployment.
+  const isOfPod = ({ metadata }: KubeObject): boolean => metadata.name.startsWith('pod-');
+  const reports = async () => (await all()).filter((report) => !isOfPod(report));
 
   it('has one report for the workload, with its active violations', async () => {
     await expect.poll(reports).toMatchObject([
@@ -237,6 +241,43 @@ describe('OpenReports', () => {
         ],
       },
     ]);
+  });
+
+  it('has a report for each workload without violations, and does not write it while nothing changes', async () => {
+    const ofPods = async () => (await all()).filter(isOfPod);
+    const { nodeName } = agent;
+    const { client } = plane.admin;
+    await createPodOnNode(client, { namespace: 'shop', name: 'free', nodeName, labels: {} });
+    await createBoundPod(client, { namespace: 'shop', name: 'lost', nodeName, policy: 'missing' });
+    const passed = { summary: { pass: 1 }, results: [{ policy: 'web', result: 'pass' }] };
+    await expect.poll(ofPods).toMatchObject([
+      {
+        scope: { apiVersion: 'v1', kind: 'Pod', name: 'free' },
+        results: [{ rule: 'WithoutPolicy', result: 'skip' }],
+      },
+      { results: [{ result: 'error', message: 'the policy does not exist' }] },
+      passed,
+      passed,
+    ]);
+
+    // An apply without a change keeps the resource version, so only the API server's count shows it.
+    const applies = async (): Promise<string | undefined> => {
+      const text = Buffer.concat(
+        (await (await client.stream({ path: '/metrics' })).toArray()) as Buffer[],
+      ).toString();
+      return text.match(/^apiserver_request_total.*resource="reports".*verb="APPLY".*$/gm)?.join();
+    };
+    const before = await applies();
+    expect(before).toBeDefined();
+    for (const [name, left] of [
+      ['lost', 3],
+      ['free', 2],
+    ] as const) {
+      const path = `/api/v1/namespaces/shop/pods/${name}`;
+      await client.request({ method: 'DELETE', path, query: { gracePeriodSeconds: 0 } });
+      await expect.poll(ofPods).toHaveLength(left);
+    }
+    expect(await applies()).toBe(before);
   });
 
   it('does not write it again for a repeat or another replica', async () => {

@@ -29,7 +29,7 @@ import {
 } from '../../harness/controller/simulated-agents.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
-import { type DirectAnswer, directRequest } from './direct-request.ts';
+import { type DirectAnswer, directRequest, tableOf } from './direct-request.ts';
 
 const CLUSTER_POLICIES = `/apis/${API_VERSION}/clusterworkloadpolicies`;
 const COPY = `${policiesOf('shop')}/cluster-policy`;
@@ -187,8 +187,11 @@ describe('a cluster policy', () => {
     await expect.poll(() => statusOf('images')).toMatchObject({ selectedNamespaces: 6, readyNamespaces: 0 });
     await loadPolicies();
     await expect.poll(() => statusOf('images')).toMatchObject({ phase: 'Ready', readyNamespaces: 6 });
+    const list = () => tableOf(plane, `/apis/${API_VERSION}/clusterworkloadpolicies`);
+    expect(await list()).toMatchObject([{ Name: 'images', Status: 'Unused', Pods: 0 }]);
     const { nodeName } = agent;
     await createBoundPod(plane.admin.client, { namespace: 'shop', name: 'web', nodeName, policy: 'web' });
+    await expect.poll(list).toMatchObject([{ Name: 'images', Status: 'Ready', Pods: 1 }]);
     const now = new Date().toISOString();
     agent.violations.put('copied', {
       namespace: 'shop',

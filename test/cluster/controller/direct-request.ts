@@ -15,12 +15,13 @@ export async function directRequest(
     readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
     readonly path: string;
     readonly body?: unknown;
+    readonly accept?: string;
     /** A user and groups to impersonate. */
     readonly as?: { readonly user: string; readonly groups?: readonly string[] };
   },
 ): Promise<DirectAnswer> {
   const { authority, admin } = plane.credentials;
-  const { method, path, body, as } = sent;
+  const { method, path, body, as, accept = '*/*' } = sent;
   const text = body === undefined ? '' : JSON.stringify(body);
   return await new Promise((resolve, reject) => {
     const message = request(
@@ -32,6 +33,7 @@ export async function directRequest(
         key: admin.key,
         agent: false,
         headers: {
+          accept,
           'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json',
           'content-length': Buffer.byteLength(text),
           ...(as && { 'impersonate-user': as.user }),
@@ -54,4 +56,16 @@ export async function directRequest(
     message.on('error', reject);
     message.end(text);
   });
+}
+
+/** The rows that `kubectl get` prints for a collection, each by the names of the columns. */
+export async function tableOf(plane: ControlPlane, path: string): Promise<Record<string, unknown>[]> {
+  const accept = 'application/json;as=Table;v=v1;g=meta.k8s.io';
+  const { columnDefinitions, rows } = (await directRequest(plane, { method: 'GET', path, accept })).body as {
+    readonly columnDefinitions: readonly { readonly name: string }[];
+    readonly rows: readonly { readonly cells: readonly unknown[] }[];
+  };
+  return rows.map(({ cells }) =>
+    Object.fromEntries(columnDefinitions.map(({ name }, index) => [name, cells[index]])),
+  );
 }

@@ -4,6 +4,7 @@ import {
   POLICY_LABEL,
   PROMOTE_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
+import { AGENT_COMPONENT, CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { leaseRecordOf } from '@runtime-enforcer/kube/lease-record';
 import { LEASES } from '@runtime-enforcer/kube/resource-path';
@@ -187,6 +188,28 @@ async function isFollowed(): Promise<boolean> {
   }
 }
 
+/** Whether a new controller learns from an agent's Event that a pod cannot be enforced. */
+async function isSandboxCounted(): Promise<boolean> {
+  const namespace = fresh();
+  await plane.serviceAccount(namespace, 'default');
+  await policy('web', namespace);
+  const metadata = { name: 'web', labels: { [POLICY_LABEL]: 'web' } };
+  await send('POST', `/api/v1/namespaces/${namespace}/pods`, { metadata, spec: { ...POD, nodeName: 'n1' } });
+  await send('POST', `/api/v1/namespaces/${namespace}/events`, {
+    metadata: { name: 'web' },
+    source: { component: AGENT_COMPONENT },
+    reason: CONTAINER_EVENT.notEnforceable,
+    involvedObject: { kind: 'Pod', namespace, name: 'web' },
+  });
+  const started = await fixture.start({ args: ['--wp-status-reconciler-update-interval=100ms'] });
+  const sample = `runtime_enforcer_workloads{k8s_namespace_name="${namespace}",state="notEnforceable"} 1`;
+  try {
+    return await succeeds(async () => (await metricsOf(started)).text.includes(sample));
+  } finally {
+    await started.stop();
+  }
+}
+
 async function metricsOf(of: ControllerProcess): ReturnType<typeof readMetrics> {
   const reader = await plane.serviceAccount('monitoring', 'prometheus');
   return await readMetrics(plane, of, await readFile(reader.tokenFile, 'utf8'));
@@ -311,6 +334,7 @@ const FUNCTIONS: readonly VisibleFunction[] = [
   ['a new controller watches policies', 'list,watch workloadpolicies', isFollowed],
   ['a new controller watches proposals', 'list,watch workloadpolicyproposals', isFollowed],
   ['a new controller watches pods', 'list,watch pods', isFollowed],
+  ['a sandboxed workload counts as not enforceable', 'list,watch events', isSandboxCounted],
   [
     'a processed acknowledgement is removed',
     'patch workloadpolicies',

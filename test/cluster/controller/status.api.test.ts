@@ -18,6 +18,7 @@ import {
   createControllerFixture,
   type ControllerProcess,
 } from '../../harness/controller/controller-process.ts';
+import { tableOf } from './direct-request.ts';
 import { KILLING_BUDGET_MS, killControllers, KILLS, randomFrom, SEED } from './killing.ts';
 import { objectOf, propose } from '../../harness/controller/proposals.ts';
 import {
@@ -144,6 +145,40 @@ describe('one controller', () => {
     await controller.ready();
   });
   afterAll(async () => await controller.stop());
+
+  it('shows the number of pods in the list of kubectl, and a policy without pods as unused', async () => {
+    const policy = await createPolicy('spare');
+    const state = { state: 'ready', mode: 'protect', paths: 1, digest: digestOf(policy) } as const;
+    for (const agent of agents) agent.policies.set(`${NAMESPACE}/spare`, state);
+    await expect
+      .poll(() => tableOf(plane, collectionPath(WORKLOAD_POLICIES, NAMESPACE)))
+      .toMatchObject([
+        { Name: 'db', Status: 'Ready', Pods: NODES },
+        { Name: 'spare', Status: 'Unused', Pods: 0 },
+        { Name: 'web', Status: 'Ready', Pods: NODES },
+      ]);
+  });
+
+  it('reads many changes as one version, and never counts a node that has other rules', async () => {
+    const names = Array.from({ length: 20 }, (_, index) => `many-${index}`);
+    const [digest = ''] = (await Promise.all(names.map(createPolicy))).map(digestOf);
+    const successful = () => Promise.all(names.map(async (name) => (await statusNow(name)).successfulNodes));
+    for (const [index, agent] of agents.entries()) {
+      for (const name of names)
+        agent.policies.set(`${NAMESPACE}/${name}`, { state: 'ready', mode: 'protect', paths: 1, digest });
+      // The first node has a version that the controller does not know, and the second one an exception.
+      const state =
+        index === 0 ? ({ state: 'ready', digest: 'ab' } as const) : ({ state: 'failed', digest } as const);
+      if (index < 2)
+        agent.policies.set(`${NAMESPACE}/many-${index}`, { ...state, mode: 'protect', paths: 1 });
+    }
+    await expect.poll(successful).toEqual(names.map((_, index) => (index < 2 ? NODES - 1 : NODES)));
+    for (const name of names) {
+      const path = objectPath({ resource: WORKLOAD_POLICIES, namespace: NAMESPACE, name });
+      await plane.admin.client.request({ method: 'DELETE', path });
+      for (const agent of agents) agent.policies.delete(`${NAMESPACE}/${name}`);
+    }
+  });
 
   it("reports the state of every node with only the chart's permissions", async () => {
     const ready = await eventually('all nodes are ready', async () => {

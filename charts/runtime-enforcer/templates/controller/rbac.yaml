@@ -62,10 +62,10 @@ rules:
   - apiGroups: ['']
     resources: [namespaces]
     verbs: [get]
-  # Events on proposals and policies.
+  # Events on proposals and policies. Those of agents name the containers that run unchecked.
   - apiGroups: ['']
     resources: [events]
-    verbs: [create, patch]
+    verbs: [create, patch, list, watch]
   # Authorize promotions and metrics requests.
   - apiGroups: [authorization.k8s.io]
     resources: [subjectaccessreviews]

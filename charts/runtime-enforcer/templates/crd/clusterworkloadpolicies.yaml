@@ -27,7 +27,7 @@ spec:
           jsonPath: .spec.mode
         - name: Status
           type: string
-          jsonPath: .status.phase
+          jsonPath: .status.state
         - name: Namespaces
           type: integer
           jsonPath: .status.selectedNamespaces
@@ -40,6 +40,9 @@ spec:
         - name: Active Violations
           type: integer
           jsonPath: .status.activeViolationCount
+        - name: Pods
+          type: integer
+          jsonPath: .status.pods
       schema:
         openAPIV3Schema:
           type: object
@@ -180,6 +183,19 @@ spec:
                     - Ready
                     - Failed
                     - Transitioning
+                state:
+                  type: string
+                  description: The phase, or Unused if the phase is Ready and no pod uses the policy.
+                  enum:
+                    - Ready
+                    - Failed
+                    - Transitioning
+                    - Unused
+                pods:
+                  type: integer
+                  format: int32
+                  description: The sum of the pods of its managed policies.
+                  minimum: 0
                 selectedNamespaces:
                   type: integer
                   format: int32

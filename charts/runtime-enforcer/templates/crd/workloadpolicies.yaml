@@ -27,13 +27,16 @@ spec:
           jsonPath: .spec.mode
         - name: Status
           type: string
-          jsonPath: .status.phase
+          jsonPath: .status.state
         - name: Active Violations
           type: string
           jsonPath: .status.activeViolationCount
         - name: Total Violations
           type: string
           jsonPath: .status.violationCount
+        - name: Pods
+          type: integer
+          jsonPath: .status.pods
       schema:
         openAPIV3Schema:
           type: object
@@ -133,6 +136,19 @@ spec:
                     - Ready
                     - Failed
                     - Transitioning
+                state:
+                  type: string
+                  description: The phase, or Unused if the phase is Ready and no pod uses the policy.
+                  enum:
+                    - Ready
+                    - Failed
+                    - Transitioning
+                    - Unused
+                pods:
+                  type: integer
+                  format: int32
+                  description: Unfinished pods on nodes that name the policy, or to which it applies.
+                  minimum: 0
                 totalNodes:
                   type: integer
                   description: The nodes with an agent, or with pods of the policy.

@@ -1,6 +1,6 @@
 import { conditions } from './condition.ts';
 import { MAX_MESSAGE_CHARACTERS } from './limits.ts';
-import { POLICY_PHASES } from './workload-policy-status.ts';
+import { POLICY_PHASES, usage } from './workload-policy-status.ts';
 import { dnsLabel } from '../schema/kubernetes-name.ts';
 import { list, object, oneOf, text, wholeNumber, type ValueOf, withDefaults } from '../schema/validators.ts';
 
@@ -44,6 +44,7 @@ export const clusterPolicyStatus = withDefaults(
     {
       observedGeneration: count,
       phase: oneOf(POLICY_PHASES),
+      ...usage,
       selectedNamespaces: count,
       readyNamespaces: count,
       transitioningNamespaces: count,

@@ -35,6 +35,9 @@ const nodeName = text({ max: 253 });
 /** `since`: when the node entered the code. */
 const issue = { message: text({ max: MAX_MESSAGE_CHARACTERS }), since: timestamp };
 
+/** Absent in the status that an older controller wrote. */
+export const usage = { pods: count, state: oneOf([...POLICY_PHASES, 'Unused']) };
+
 const nodeIssue = object({ code: oneOf(NODE_CODES) }, issue);
 const transitioningNode = object({ nodeName, code: oneOf(NODE_CODES) }, issue);
 const acknowledgedViolation = object(
@@ -49,12 +52,28 @@ const acknowledgedViolation = object(
   },
 );
 
+const DEFAULTS = {
+  totalNodes: 0,
+  successfulNodes: 0,
+  failedNodes: 0,
+  transitioningNodes: 0,
+  nodesWithIssues: new Map<string, NodeIssue>(),
+  nodesTransitioning: [],
+  violationCount: 0,
+  activeViolationCount: 0,
+  violations: [],
+  acknowledgedViolations: [],
+  conditions: [],
+  mergedFrom: [],
+};
+
 export const workloadPolicyStatus = withDefaults(
   object(
     {},
     {
       observedGeneration: count,
       phase: oneOf(POLICY_PHASES),
+      ...usage,
       totalNodes: count,
       successfulNodes: count,
       failedNodes: count,
@@ -75,18 +94,15 @@ export const workloadPolicyStatus = withDefaults(
       mergedFrom: mergePositions,
     },
   ),
-  {
-    totalNodes: 0,
-    successfulNodes: 0,
-    failedNodes: 0,
-    transitioningNodes: 0,
-    nodesWithIssues: new Map(),
-    nodesTransitioning: [],
-    violationCount: 0,
-    activeViolationCount: 0,
-    violations: [],
-    acknowledgedViolations: [],
-    conditions: [],
-    mergedFrom: [],
-  },
+  DEFAULTS,
 );
+
+export const NO_STATUS: WorkloadPolicyStatus = DEFAULTS;
+
+/** `state` is for lists. The phase stays `Ready` without pods, because tools wait for it before they bind the first one. */
+export function toUsage(
+  phase: PolicyPhase,
+  pods: number,
+): Required<Pick<WorkloadPolicyStatus, 'pods' | 'state'>> {
+  return { pods, state: phase === 'Ready' && pods === 0 ? 'Unused' : phase };
+}

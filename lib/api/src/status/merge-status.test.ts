@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseWith } from '../schema/validators.ts';
 import { nodeStatus, type NodeFacts, nodeVerdict, type PolicyFacts } from './node-status.ts';
-import { NO_STATUS, policyStatus, type StatusInput } from './merge-status.ts';
+import { policyStatus, type StatusInput } from './merge-status.ts';
 import { workloadPolicyStatusObject } from '../resources/plain-object.ts';
-import { workloadPolicyStatus } from '../resources/workload-policy-status.ts';
+import { NO_STATUS, workloadPolicyStatus } from '../resources/workload-policy-status.ts';
 
 const NOW = '2026-01-31T12:00:00.000Z';
 const LATER = '2026-01-31T12:05:00.000Z';
@@ -66,6 +66,7 @@ const input = (changed: Partial<StatusInput> = {}): StatusInput => ({
   generation: 3,
   before: NO_STATUS,
   verdicts: [],
+  pods: 1,
   weaknesses: new Map(),
   batches: [],
   requests: [],

@@ -10,22 +10,11 @@ import {
   type ViolationLogBatch,
 } from './violation-status.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import type { AcknowledgedViolation, WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
-
-export const NO_STATUS: WorkloadPolicyStatus = {
-  totalNodes: 0,
-  successfulNodes: 0,
-  failedNodes: 0,
-  transitioningNodes: 0,
-  nodesWithIssues: new Map(),
-  nodesTransitioning: [],
-  violationCount: 0,
-  activeViolationCount: 0,
-  violations: [],
-  acknowledgedViolations: [],
-  conditions: [],
-  mergedFrom: [],
-};
+import {
+  type AcknowledgedViolation,
+  toUsage,
+  type WorkloadPolicyStatus,
+} from '../resources/workload-policy-status.ts';
 
 /** A spec, or why it is invalid. The API server limits characters, so it can store a path with too many bytes. */
 export type SpecReading =
@@ -41,6 +30,8 @@ export interface StatusInput {
   readonly readyNodes?: number;
   /** Nodes on which enforcement is weaker than it should be, and why. */
   readonly weaknesses: ReadonlyMap<string, string>;
+  /** The number of pods that use the policy. */
+  readonly pods: number;
   /** The name of an older policy that is the namespace's default. */
   readonly supersededBy?: string | undefined;
   /** The name of an older policy that applies to all pods in this one's place. */
@@ -64,6 +55,7 @@ export interface StatusOutcome {
 export function policyStatus(input: StatusInput): StatusOutcome {
   const { reading, generation, before, requests, now } = input;
   const nodes = nodeStatus(input.verdicts, before, now, input.readyNodes);
+  const phase = reading.ok ? nodes.phase : 'Failed';
   const merged = mergeViolationLogs(before, input.batches);
   const active = merged.violations.filter((record) => !reading.ok || !isAllowedNow(record, reading.spec));
   const acknowledged = acknowledge({ ...before, violations: active }, requests, now);
@@ -73,7 +65,8 @@ export function policyStatus(input: StatusInput): StatusOutcome {
     status: {
       ...before,
       ...nodes,
-      ...(!reading.ok && { phase: 'Failed' as const }),
+      phase,
+      ...toUsage(phase, input.pods),
       ...(generation !== undefined && { observedGeneration: generation }),
       violations,
       violationCount: merged.violationCount,

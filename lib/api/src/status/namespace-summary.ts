@@ -5,12 +5,14 @@ import {
   type NamespaceViolations,
 } from '../resources/cluster-policy-status.ts';
 import { setCondition, type Condition } from '../resources/condition.ts';
-import type { PolicyPhase } from '../resources/workload-policy-status.ts';
+import { type PolicyPhase, toUsage } from '../resources/workload-policy-status.ts';
 import { statusMessage } from './status-message.ts';
 
 /** The state of a cluster policy in one namespace that it selects. */
-export type NamespaceVerdict = NamespaceViolations &
-  ({ readonly code: 'Ready' | 'Transitioning' } | Pick<NamespaceIssue, 'code' | 'message'>);
+export type NamespaceVerdict = NamespaceViolations & { readonly pods?: number } & (
+    | { readonly code: 'Ready' | 'Transitioning' }
+    | Pick<NamespaceIssue, 'code' | 'message'>
+  );
 
 export interface SummaryInput {
   readonly generation: number | undefined;
@@ -45,6 +47,10 @@ export function summarizeNamespaces(input: SummaryInput): ClusterPolicyStatus {
   return {
     ...observed,
     phase,
+    ...toUsage(
+      phase,
+      verdicts.reduce((sum, { pods = 0 }) => sum + pods, 0),
+    ),
     ...counts,
     namespacesWithIssues: [...Failed, ...Overridden].slice(0, MAX_STATUS_NAMESPACES).flatMap(toIssue),
     violationCount: verdicts.reduce((sum, each) => sum + each.violationCount, 0),

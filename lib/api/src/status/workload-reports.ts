@@ -1,14 +1,20 @@
 import { createHash } from 'node:crypto';
 import { API_VERSION, PRODUCT, WORKLOAD_POLICY_KIND } from '../resources/api-names.ts';
+import { MAX_VIOLATION_RECORDS } from '../resources/limits.ts';
 import type { OwnerReference } from '../resources/object-meta.ts';
 import { describeCaller } from '../resources/exec-origin.ts';
 import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
+import type { WorkloadReference } from '../resources/workload.ts';
 import type { WorkloadType } from '../resources/workload-type.ts';
 import { statusMessage } from './status-message.ts';
 import { withinBytes } from './violation-status.ts';
+import type { Verdict } from './workload-state.ts';
 
 const HASH_CHARACTERS = 16;
 const NAME_CHARACTERS = 46;
+const CATEGORY = 'Runtime';
+
+type Outcome = 'pass' | 'fail' | 'warn' | 'error' | 'skip';
 
 /** The active violations of one policy. */
 export interface ViolatedPolicy {
@@ -25,7 +31,7 @@ export interface WorkloadReport {
   readonly content: {
     readonly source: string;
     readonly scope: Readonly<Record<string, string>>;
-    readonly summary: Readonly<Record<'pass' | 'fail' | 'warn' | 'error' | 'skip', number>>;
+    readonly summary: Readonly<Record<Outcome, number>>;
     readonly results: readonly object[];
   };
 }
@@ -34,23 +40,39 @@ interface Finding extends ViolationRecord {
   readonly policy: ViolatedPolicy;
 }
 
+/** A workload with running pods. */
+export interface JudgedWorkload extends WorkloadReference, Verdict {
+  /** The names of the policies that apply to its pods. */
+  readonly policies: ReadonlySet<string>;
+}
+
 /**
- * One report for each workload of a namespace that has active violations, with one result for each policy, container,
- * executable and action, and for the caller if a condition is against it. Results have no counts and no pods, so a repeat changes nothing and causes no notification.
+ * One report for each workload of a namespace that runs or has active violations. Violations give one result for each
+ * policy, container, executable and action, and for the caller if a condition is against it. Results have no counts
+ * and no pods, so a repeat changes nothing and causes no notification.
  */
 export function toWorkloadReports(
   namespace: string,
-  policies: readonly ViolatedPolicy[],
+  {
+    policies,
+    workloads,
+  }: { readonly policies: readonly ViolatedPolicy[]; readonly workloads: readonly JudgedWorkload[] },
   types: readonly WorkloadType[],
 ): WorkloadReport[] {
+  const keyOf = ({ kind, name }: WorkloadReference): string => JSON.stringify({ kind, name });
+  const byName = new Map(policies.map((policy) => [policy.name, policy]));
   const findings = policies
     .toSorted((one, other) => (one.name < other.name ? -1 : 1))
     .flatMap((policy) =>
       policy.violations.toSorted((one, other) => one.id - other.id).map((record) => ({ ...record, policy })),
     );
-  const byWorkload = Map.groupBy(findings, (finding) => JSON.stringify(workloadOf(finding)));
-  return Array.from(byWorkload, ([key, group]) => {
-    const { kind, name } = JSON.parse(key) as ReturnType<typeof workloadOf>;
+  const byWorkload = Map.groupBy(findings, (finding) => keyOf(workloadOf(finding)));
+  const running = new Map(
+    workloads.filter(({ state }) => state !== 'exempt').map((each) => [keyOf(each), each]),
+  );
+  return Array.from(new Set([...byWorkload.keys(), ...running.keys()]), (key) => {
+    const { kind, name } = JSON.parse(key) as WorkloadReference;
+    const group = byWorkload.get(key) ?? [];
     const byResult = Map.groupBy(
       group,
       ({ policy, containerName, executablePath, action, reason, caller = '' }) =>
@@ -64,11 +86,22 @@ export function toWorkloadReports(
           ...(isConditionReason(reason) ? [caller] : []),
         ]),
     );
-    const results = Array.from(byResult).flatMap(([id, [first, ...others]]) =>
-      first === undefined ? [] : [toResult(id, first, others)],
-    );
-    const fail = results.filter(({ result }) => result === 'fail');
-    const warn = results.filter(({ result }) => result === 'warn');
+    const workload = running.get(key);
+    const violated = new Set(group.map(({ policy }) => policy));
+    const applied = new Set([...(workload?.policies ?? [])].sort().flatMap((each) => byName.get(each) ?? []));
+    const results = [
+      ...Array.from(byResult).flatMap(([id, [first, ...others]]) =>
+        first === undefined ? [] : [toResult(id, first, others)],
+      ),
+      ...(workload ? toStateResults([namespace, key], workload, [...applied.difference(violated)]) : []),
+    ];
+    const {
+      error = [],
+      fail = [],
+      warn = [],
+      skip = [],
+      pass = [],
+    } = Object.groupBy(results, ({ result }) => result);
     const type = types.find((each) => each.kind === kind || `${each.kind}.${each.group}` === kind);
     const apiVersion = kind === 'Pod' ? 'v1' : type && `${type.group}/${type.version}`;
     // Agents report these names, so they may not be valid in the name of an object.
@@ -79,7 +112,7 @@ export function toWorkloadReports(
         .replace(/^-+/, '') || 'workload';
     return {
       name: `${readable.slice(0, NAME_CHARACTERS)}-${hash([key])}`,
-      ownerReferences: Array.from(new Set(group.map(({ policy }) => policy)), (policy) => ({
+      ownerReferences: Array.from(violated.union(applied), (policy) => ({
         apiVersion: API_VERSION,
         kind: WORKLOAD_POLICY_KIND,
         name: policy.name,
@@ -88,11 +121,50 @@ export function toWorkloadReports(
       content: {
         source: PRODUCT,
         scope: { ...(apiVersion !== undefined && { apiVersion }), kind: type?.kind ?? kind, name, namespace },
-        summary: { pass: 0, fail: fail.length, warn: warn.length, error: 0, skip: 0 },
-        results: withinBytes([...fail, ...warn]),
+        summary: {
+          pass: pass.length,
+          fail: fail.length,
+          warn: warn.length,
+          error: error.length,
+          skip: skip.length,
+        },
+        results: withinBytes([...error, ...fail, ...warn, ...skip, ...pass]),
       },
     };
   });
+}
+
+/**
+ * The results that are not violations. They do not show `unknown`: the node's kernel still enforces, and each edit or
+ * restart would rewrite the reports.
+ *
+ * @param unviolated the workload's policies without an active violation of it
+ */
+function toStateResults(
+  identity: readonly string[],
+  { state, note }: JudgedWorkload,
+  unviolated: readonly ViolatedPolicy[],
+) {
+  const result = (outcome: Outcome, policy: string, rule: string, message: string) => ({
+    source: PRODUCT,
+    policy,
+    rule,
+    category: CATEGORY,
+    result: outcome,
+    message: statusMessage(message),
+    properties: { resultID: hash([...identity, policy, rule]) },
+  });
+  if (state === 'notEnforceable') return [result('error', PRODUCT, 'NotEnforceable', note)];
+  return [
+    ...(state === 'withoutPolicy'
+      ? [result('skip', PRODUCT, 'WithoutPolicy', note || 'no policy applies')]
+      : []),
+    ...unviolated.map(({ name, violations }) =>
+      violations.length < MAX_VIOLATION_RECORDS
+        ? result('pass', name, 'Executables', 'no active violations')
+        : result('skip', name, 'Executables', 'the status of the policy is full, and may omit violations'),
+    ),
+  ];
 }
 
 function workloadOf({ workloadKind: kind, workloadName: name, podName }: ViolationRecord) {
@@ -107,8 +179,8 @@ function toResult(resultID: string, first: Finding, others: readonly Finding[]) 
     source: PRODUCT,
     policy: policy.name,
     rule: reason,
-    category: 'Runtime',
-    result: isDenied ? 'fail' : 'warn',
+    category: CATEGORY,
+    result: isDenied ? ('fail' as const) : ('warn' as const),
     severity: isDenied ? 'high' : 'medium',
     message: statusMessage(
       `${executablePath || 'an executable'} ${isDenied ? 'was denied' : 'is not allowed'} in container ${containerName}${caller === undefined ? '' : `, started by ${describeCaller(caller)}`}`,

@@ -2,6 +2,7 @@ import { type AppliedPolicy, type NamespacePolicies, selectPolicies } from '../p
 import { issueOnNode } from '../policy/explain.ts';
 import type { PolicyMode } from '../resources/container-rules.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import type { NodeVerdict } from './node-status.ts';
 
 /**
  * From the least protected to the most. `unknown`: the node has not confirmed the policies, and its kernel enforces what
@@ -24,10 +25,17 @@ export interface PodFacts {
   readonly containers: readonly string[];
   readonly isProductPod: boolean;
   /** Undefined for a pod template, or a pod that is not scheduled. */
-  readonly node: { readonly name: string; readonly hasReadyAgent: boolean | undefined } | undefined;
+  readonly node: PodNode | undefined;
   /** Why the agent refused a container, or cannot check it. */
   readonly problem: string | undefined;
   readonly nowMs: number;
+}
+
+interface PodNode {
+  readonly name: string;
+  readonly hasReadyAgent: boolean | undefined;
+  /** For a caller that reads the agents. Without it, the status of each policy counts. */
+  readonly verdictOf?: (policy: WorkloadPolicy) => NodeVerdict;
 }
 
 export interface PodPolicy extends Pick<AppliedPolicy, 'role' | 'policy'> {
@@ -102,13 +110,11 @@ function mergeUses({ role, policy, mode }: PodPolicy, other: PodPolicy): PodPoli
   return { role, policy, mode: mode === other.mode ? mode : 'mixed' };
 }
 
-function findDoubt(
-  node: NonNullable<PodFacts['node']>,
-  policies: readonly WorkloadPolicy[],
-): Verdict | undefined {
+function findDoubt(node: PodNode, policies: readonly WorkloadPolicy[]): Verdict | undefined {
   if (node.hasReadyAgent === false) return { state: 'unknown', note: 'no agent is ready on the node' };
   const doubts = policies.flatMap((policy): Verdict[] => {
-    const issue = issueOnNode(policy, node.name);
+    const issue = node.verdictOf?.(policy) ?? issueOnNode(policy, node.name);
+    if (issue?.code === 'Ready') return [];
     const which = policies.length > 1 ? `policy ${policy.metadata.name}: ` : '';
     if (issue !== undefined) {
       const note = `${which}the node reports ${issue.code}${issue.message === undefined ? '' : `: ${issue.message}`}`;

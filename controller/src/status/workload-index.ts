@@ -1,0 +1,152 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { monitorWindowOf } from '@runtime-enforcer/api/policy/binding';
+import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { NodeVerdict } from '@runtime-enforcer/api/status/node-status';
+import {
+  type AgentEvent,
+  eventsOfPod,
+  findPodProblem,
+  isContainerEvent,
+  toContainerEvents,
+} from '@runtime-enforcer/api/status/pod-containers';
+import type { JudgedWorkload } from '@runtime-enforcer/api/status/workload-reports';
+import {
+  judgePod,
+  leastProtected,
+  type PodState,
+  type PodVerdict,
+} from '@runtime-enforcer/api/status/workload-state';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { createObjectStore } from '@runtime-enforcer/kube/object-store';
+import { createReflector } from '@runtime-enforcer/kube/reflector';
+import { EVENTS } from '@runtime-enforcer/kube/resource-path';
+import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
+import type { IndexedPod } from './pod-index.ts';
+import type { StatusContext } from './status-writer.ts';
+
+/** Judging this many pods blocks the event loop, and with it the webhooks, for a few milliseconds. */
+const PODS_PER_TURN = 200;
+const DEBOUNCE_MS = 1_000;
+/** Longer delays overflow a timer. */
+const MAX_DELAY_MS = 86_400_000;
+
+/** The state of each workload that has unfinished pods on nodes. */
+export interface WorkloadIndex {
+  /** Call it when the caches of pods and policies are synced. */
+  start(): void;
+  stop(): Promise<void>;
+  /** Something that the states in a namespace depend on has changed. */
+  enqueue(namespace: string): void;
+  /** Judges the workloads of a namespace now. */
+  readonly workloadsIn: (namespace: string) => Promise<JudgedWorkload[]>;
+  /** The number of workloads by namespace and state, at most one interval old. */
+  counts(): ReadonlyMap<string, ReadonlyMap<PodState, number>>;
+}
+
+export function createWorkloadIndex(
+  context: Pick<StatusContext, 'client' | 'log' | 'intervalMs' | 'timings' | 'pods' | 'fleet'> & {
+    /** The valid policies of a namespace. */
+    readonly policiesIn: (namespace: string) => readonly WorkloadPolicy[];
+    readonly verdictOn: (policy: string, nodeName: string) => NodeVerdict;
+    /** Called when an agent's Event about a container of the namespace has changed. */
+    readonly onEvent: (namespace: string) => void;
+  },
+): WorkloadIndex {
+  const { client, log, intervalMs, timings, pods, fleet, policiesIn, verdictOn, onEvent } = context;
+  const counts = new Map<string, ReadonlyMap<PodState, number>>();
+  let hasEvents = false;
+
+  const events = createObjectStore<AgentEvent, 'pod'>({
+    transform: toAgentEvent,
+    indexes: { pod: ({ involvedObject: { namespace, name } }) => [`${namespace}/${name}`] },
+  });
+  const watch = createReflector({
+    client,
+    resource: EVENTS,
+    fieldSelector: `source=${AGENT_COMPONENT}`,
+    store: events,
+    timings,
+    onChange: ({ value }) => onEvent(value.involvedObject.namespace ?? ''),
+    onError: (err, waitMs) => log.warn({ err, waitMs }, 'watching the Events of agents failed; will retry'),
+  });
+  const queue = createWorkQueue({
+    minIntervalMs: intervalMs,
+    process: count,
+    onFailure: (namespace, err) => log.error({ err, namespace }, 'counting workloads failed; will retry'),
+  });
+
+  function createJudge(namespace: string): (pod: IndexedPod) => PodVerdict {
+    const policies = policiesIn(namespace);
+    const byKey = new Map<string, WorkloadPolicy>(policies.map((each) => [toPolicyKey(each.metadata), each]));
+    const implicit = summarizePolicies(policies);
+    const nowMs = Date.now();
+    return (pod) => {
+      const { name, nodeName, traits } = pod;
+      const ownEvents = eventsOfPod(pod, toContainerEvents(events.byIndex('pod', `${namespace}/${name}`)));
+      const node = {
+        name: nodeName,
+        hasReadyAgent: fleet().nodes().byName.get(nodeName)?.isReporting() === true,
+        verdictOf: ({ metadata }: WorkloadPolicy) => verdictOn(toPolicyKey(metadata), nodeName),
+      };
+      const { labels, isProductPod, containers } = traits;
+      const problem = findPodProblem(containers, hasEvents ? ownEvents : undefined);
+      const facts = { labels, isProductPod, containers: containers.active, node, problem, nowMs };
+      return judgePod(facts, byKey.get(pod.policy), implicit);
+    };
+  }
+
+  async function workloadsIn(namespace: string): Promise<JudgedWorkload[]> {
+    const judge = createJudge(namespace);
+    const workloads = new Map<string, JudgedWorkload>();
+    for (const [index, pod] of pods.podsIn(namespace).entries()) {
+      if (index % PODS_PER_TURN === 0) await nextTurn();
+      const { kind, name } = pod.traits.workload;
+      const known = workloads.get(`${kind}/${name}`);
+      const verdict = judge(pod);
+      const { state, note } = (known && leastProtected([known, verdict])) ?? verdict;
+      const names = verdict.policies.map(({ policy }) => policy.metadata.name);
+      const policies = new Set([...(known?.policies ?? []), ...names]);
+      workloads.set(`${kind}/${name}`, { kind, name, state, note, policies });
+    }
+    return [...workloads.values()];
+  }
+
+  /** Returns the time until the next monitor window of the namespace ends. */
+  async function count(namespace: string): Promise<number | undefined> {
+    const startMs = Date.now();
+    const byState = Map.groupBy(await workloadsIn(namespace), ({ state }) => state);
+    if (byState.size === 0) counts.delete(namespace);
+    else counts.set(namespace, new Map(Array.from(byState, ([state, { length }]) => [state, length])));
+    const ends = policiesIn(namespace)
+      .map(({ spec }) => Date.parse(monitorWindowOf(spec) ?? '') - startMs)
+      .filter((ms) => ms > 0);
+    return ends.length === 0 ? undefined : Math.min(...ends, MAX_DELAY_MS);
+  }
+
+  return {
+    start() {
+      watch.start();
+      queue.start();
+      void watch.synced.then(() => {
+        hasEvents = true;
+        for (const namespace of counts.keys()) onEvent(namespace);
+      });
+    },
+    async stop() {
+      await Promise.all([watch.stop(), queue.stop()]);
+    },
+    enqueue: (namespace) => queue.addAfter(namespace, Math.min(DEBOUNCE_MS, intervalMs)),
+    workloadsIn,
+    counts: () => counts,
+  };
+}
+
+/** Undefined for an Event that is not about the binding of a container. */
+function toAgentEvent(object: KubeObject): AgentEvent | undefined {
+  const { reason = '', message = '', lastTimestamp = '', involvedObject } = object as KubeObject & AgentEvent;
+  const event = { reason, message, lastTimestamp, involvedObject };
+  return isContainerEvent(event) ? event : undefined;
+}
