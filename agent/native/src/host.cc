@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Calls that Node lacks: cgroup ids, file system types, a mount, file locks, the memlock limit, a cheap exec. */
+/* Calls that Node lacks: cgroup ids, file system types, a mount, file locks, the memlock limit, malloc_trim, a cheap exec. */
 #include "host.h"
 
 #include <cerrno>
@@ -7,6 +7,7 @@
 #include <cstring>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <malloc.h>
 #include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
@@ -118,6 +119,15 @@ static Napi::Value release_lock(const Napi::CallbackInfo &info)
 	return info.Env().Undefined();
 }
 
+/* By itself, glibc returns only the free memory at the top of its heap. */
+static Napi::Value trim_heap(const Napi::CallbackInfo &info)
+{
+#ifdef __GLIBC__
+	malloc_trim(0);
+#endif
+	return info.Env().Undefined();
+}
+
 /* Before 5.11 maps count against this limit, whose default of 64 KiB is too low. */
 static Napi::Value raise_memlock_limit(const Napi::CallbackInfo &info)
 {
@@ -182,6 +192,7 @@ void export_host(Napi::Env env, Napi::Object exports)
 	exports.Set("tryLock", Napi::Function::New<guarded<try_lock>>(env));
 	exports.Set("lockRelease", Napi::Function::New<guarded<release_lock>>(env));
 	exports.Set("executeItself", Napi::Function::New<guarded<execute_itself>>(env));
+	exports.Set("trimHeap", Napi::Function::New<guarded<trim_heap>>(env));
 	exports.Set("raiseMemlockLimit", Napi::Function::New<guarded<raise_memlock_limit>>(env));
 }
 

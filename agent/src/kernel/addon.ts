@@ -90,6 +90,7 @@ interface Binding {
   executeItself(commandName: string): Promise<void>;
   mountBpfFs(path: string): void;
   raiseMemlockLimit(): void;
+  trimHeap(): void;
   hasKernelBtf(): boolean;
   kernelHasFunction(name: string): boolean;
   possibleCpus(): number;
@@ -155,6 +156,7 @@ function bindNative(binding: Binding): Native {
     hasKernelBtf: () => binding.hasKernelBtf(),
     possibleCpus: () => binding.possibleCpus(),
     executeItself: async (commandName) => binding.executeItself(commandName),
+    trimHeap: () => binding.trimHeap(),
     raiseMemlockLimit: () => binding.raiseMemlockLimit(),
     tryLock: (path) => {
       const handle = binding.tryLock(path);

@@ -173,6 +173,8 @@ export interface Native {
   executeItself(commandName: string): Promise<void>;
   /** Lifts RLIMIT_MEMLOCK, against which kernels before 5.11 count maps; EPERM without CAP_SYS_RESOURCE. */
   raiseMemlockLimit(): void;
+  /** Returns the free pages of the C heap to the kernel. */
+  trimHeap(): void;
   /** Creates and locks a file until `release()` or process exit. Undefined if it is already locked. */
   tryLock(path: string): NativeLock | undefined;
 }

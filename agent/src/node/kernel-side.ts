@@ -3,6 +3,7 @@ import { release } from 'node:os';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { builtFiles } from '../base/built-files.ts';
 import { CommandError } from '../base/command-error.ts';
+import { createPeriodicTask } from '../base/periodic-task.ts';
 import type { RunOptions } from '../options/run-options.ts';
 import { openCgroupTree, type CgroupTree } from '../containers/cgroup-tree.ts';
 import type { ContainerBinder } from '../containers/container-binder.ts';
@@ -24,6 +25,9 @@ import { acquireOwnership, DEFAULT_LOCK_PATH, type Ownership } from '../kernel/o
 import { DEFAULT_PIN_ROOT, pinDirectory } from '../kernel/load/pins.ts';
 import { probeNode, type NodeReport } from '../kernel/load/probe.ts';
 import { createPolicyTable, type LoadedPolicies } from '../policies/policy-table.ts';
+
+/** Loading leaves several MiB of holes in the C heap. The first trim follows V8's collection after the start. */
+const TRIM_MS = { first: 20_000, next: 300_000 };
 
 /** The BPF program and the components that manage its maps. */
 export interface KernelHandles {
@@ -125,6 +129,12 @@ async function open(
       log,
       countFailure,
     });
+    const trimming = createPeriodicTask({
+      intervalMs: TRIM_MS.next,
+      run: () => native.trimHeap(),
+      onFailure: (err) => log.warn({ err }, 'failed to return free memory; will retry'),
+    });
+    trimming.schedule(TRIM_MS.first);
     return {
       enforcer,
       table,
@@ -133,6 +143,7 @@ async function open(
       tree,
       pinDirectory: pinDirectory(DEFAULT_PIN_ROOT, ABI_VERSION).path,
       async close({ release: everything }) {
+        await trimming.stop();
         await slots.settled();
         await table.settled();
         probe.close();
