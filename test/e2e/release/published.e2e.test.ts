@@ -82,13 +82,19 @@ beforeAll(async () => {
   return async () => await registry.stop();
 });
 
-/** Runs a command line in the checkout. An emulated node needs more CPU than the chart's default limits allow. */
-async function attempt(line: string): Promise<{ code: number | null; text: string }> {
-  const { cluster } = started();
-  const resources = ['agent', 'controller', 'telemetry.defaultCollector'].map(
+/** An emulated node needs more CPU than the chart's default limits allow, and more time than the commands wait. */
+function forEmulatedNode(line: string): string {
+  const limits = ['agent', 'controller', 'telemetry.defaultCollector'].map(
     (key) => `${key}.resources.limits.cpu=2`,
   );
-  const command = line.startsWith('helm install ') ? `${line} --set ${resources.join(',')}` : line;
+  if (line.startsWith('helm install ')) return `${line} --set ${limits.join(',')} --timeout 9m`;
+  return line.startsWith('kubectl runtime-enforcer protect ') ? `${line} --timeout 5m` : line;
+}
+
+/** Runs a command line in the checkout. */
+async function attempt(line: string): Promise<{ code: number | null; text: string }> {
+  const { cluster } = started();
+  const command = forEmulatedNode(line);
   const { code, stdout, stderr } = await cluster.user.command(command, { env, limitMs: LIMIT_MS });
   await note(`$ ${command}\n${stdout}${stderr}`);
   return { code, text: stdout + stderr };
@@ -188,7 +194,7 @@ it('installs the pushed chart with no image value, from which the node pulls the
   await node.read('umount', '/sys/fs/bpf');
   expect(await fileSystem()).toBe('sysfs\n');
   expect(installation).not.toContain('image');
-  await run(`${installation} --set agent.mountBpfFs=true --wait --timeout 8m`);
+  await run(`${installation} --set agent.mountBpfFs=true --wait`);
   expect(await fileSystem()).toBe('bpf_fs\n');
   const image = await expectPulledAgent(`${REGISTRY}/release`);
   expect(await readFile(join(output(), 'digests.txt'), 'utf8')).toContain(

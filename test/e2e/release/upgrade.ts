@@ -18,6 +18,10 @@ import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts
 
 const WITHIN = { timeout: 240_000, interval: 2_000 };
 const WAIT = ['--wait', '--timeout=8m'];
+/** The previous and the next pods must fit on a node with one CPU together. */
+const REQUESTS = ['agent', 'controller', 'telemetry.defaultCollector'].map(
+  (key) => `--set=${key}.resources.requests.cpu=150m`,
+);
 
 /** Installs a commit of version 0.1.0, and upgrades it with the documented command while a pod attempts forbidden execs. */
 export async function expectUpgradeFrom(
@@ -32,8 +36,8 @@ export async function expectUpgradeFrom(
     await cluster.node.read('ctr', '-n', 'k8s.io', 'images', 'tag', ref, `${IMAGE_REPOSITORY}/${name}:0.1.0`);
     repositories.push(`--set=${name}.image.repository=${IMAGE_REPOSITORY}/${name}`);
   }
-  const values = `--values=${await writeTestValues(cluster)}`;
-  await helm(cluster, 'install', RELEASE, chart, '--create-namespace', values, ...repositories, ...WAIT);
+  const values = [`--values=${await writeTestValues(cluster)}`, ...REQUESTS, ...repositories];
+  await helm(cluster, 'install', RELEASE, chart, '--create-namespace', ...values, ...WAIT);
   const versions = async (): Promise<readonly string[]> => [
     (await operator.exec(`daemonset/${AGENTS}`, 'agent', '--version')).text.trim(),
     (await operator.exec(`deployment/${CONTROLLERS}`, 'controller', '--version')).text.trim(),
