@@ -1,6 +1,7 @@
 import { promote, restrictProposal } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
+import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { type PolicyMode, withExecutables } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -92,12 +93,9 @@ export function findStepBack(workload: WorkloadDetails, mode: 'monitor' | undefi
   if (row.state === 'exempt' || (own === undefined && (mode !== undefined || !isLabelled))) return undefined;
   const unbind = commandFor(row, 'unbind');
   if (own === undefined) return manual('it names a policy that was not made for it', unbind);
+  if (mode !== undefined) return findRelaxStep(workload, own);
   const policy = own.metadata.name;
   const relaxing: StepAction[] = own.spec.mode === 'protect' ? ['monitor'] : [];
-  if (mode !== undefined) {
-    if (relaxing.length === 0) return undefined;
-    return findSharing(workload, own, 'monitor') ?? automatic(relaxing, policy);
-  }
   const monitor = relaxing.length > 0 ? commandFor(row, 'unprotect', '--mode', 'monitor') : [];
   if (own.spec.binding.autoBind) return manual('its policy binds it automatically', monitor);
   if (object === undefined || row.kind === 'Job')
@@ -204,9 +202,7 @@ function findPromoteStep(
 function findBindStep(workload: WorkloadDetails, policy: WorkloadPolicy): Step {
   const { row, object } = workload;
   const { name } = policy.metadata;
-  const obstacle =
-    findBindObstacle(workload, policy) ??
-    (policy.spec.mode === 'protect' ? 'its policy is in protect mode, and would deny at once' : undefined);
+  const obstacle = findBindObstacle(workload, policy);
   if (obstacle === undefined) return automatic(['bind'], name);
   const isBindable = row.kind !== 'Job' && row.kind !== 'Pod' && (object !== undefined || row.pods > 0);
   return manual(obstacle, isBindable ? commandFor(row, 'bind', name) : []);
@@ -219,6 +215,8 @@ function findBindObstacle({ object, implicit }: WorkloadDetails, policy: Workloa
   if (owner !== undefined) return `${owner} owns it, and may remove the label`;
   if (progress?.isReported === true && !progress.isDone)
     return 'not all of its pods are current and available';
+  if (policy.spec.mode === 'protect' || containersIn(policy, 'protect').length > 0)
+    return 'its policy is in protect mode, and would deny at once';
   const labels = labelsOf(template);
   const [loss] = describePodLosses(
     { labels, policies: implicit },
@@ -265,8 +263,29 @@ function findProtectStep(workload: WorkloadDetails): Step {
       operandOf(row),
       ...where,
     ]);
-  const remarks = row.state === 'withoutPolicy' ? [row.note] : [];
+  const remarks = [...(row.state === 'withoutPolicy' ? [row.note] : []), ...describeOwnModes(own, 'monitor')];
   return findSharing(workload, own, 'protect') ?? automatic(['protect'], metadata.name, remarks);
+}
+
+function findRelaxStep(workload: WorkloadDetails, policy: WorkloadPolicy): Step {
+  const { name, namespace } = policy.metadata;
+  const remarks = describeOwnModes(policy, 'protect');
+  if (policy.spec.mode === 'protect')
+    return findSharing(workload, policy, 'monitor') ?? automatic(['monitor'], name, remarks);
+  const [container] = containersIn(policy, 'protect');
+  if (container === undefined) return undefined;
+  const command = container === OTHER_CONTAINERS ? ['show', name] : ['monitor', name, '--container', container];
+  return manual(remarks.join(), ['policy', ...command, '-n', namespace]);
+}
+
+/** The containers whose own mode overrides that of the policy. */
+function containersIn({ spec }: WorkloadPolicy, mode: PolicyMode): readonly string[] {
+  return [...allRules(spec)].filter(([, rules]) => rules.mode === mode).map(([name]) => name);
+}
+
+function describeOwnModes(policy: WorkloadPolicy, mode: PolicyMode): readonly string[] {
+  const names = containersIn(policy, mode);
+  return names.length === 0 ? [] : [`container ${shortList(names)} stays in ${mode} mode`];
 }
 
 function findSharing(workload: WorkloadDetails, { metadata }: WorkloadPolicy, mode: PolicyMode): Step {

@@ -178,11 +178,14 @@ describe('protect workloads', () => {
   });
 
   it('stops when a Deployment exceeds its progress deadline', async () => {
-    const { cluster, putPolicy, putWorkload } = createShop();
+    const { cluster, putPolicy, putWorkload, labelOf } = createShop();
     const conditions = [{ type: 'Progressing', status: 'False', reason: 'ProgressDeadlineExceeded' }];
     putPolicy('deploy-web');
     putWorkload('web', { policy: 'deploy-web', status: { ...STUCK, conditions } });
-    expect((await cluster.run('protect workloads --yes')).stderr).toContain('exceeded its progress deadline');
+    const { stderr } = await cluster.run('protect workloads --yes');
+    expect(stderr).toContain('exceeded its progress deadline');
+    await cluster.run(`${/to unbind it: kubectl runtime-enforcer (.*)/.exec(stderr)?.[1] ?? ''} --yes`);
+    expect(labelOf('web')).toBeUndefined();
   });
 
   const monitored = ({ putPolicy, putWorkload }: Shop, status: object = {}) => {
@@ -309,6 +312,15 @@ describe('unprotect workloads', () => {
     stuck.add('a');
     expect((await cluster.run('unprotect workloads --parallel 1 --timeout 0s --yes')).code).toBe(1);
     expect([specOf('deploy-b')?.mode, labelOf('b')]).toEqual(['monitor', 'deploy-b']);
+  });
+
+  it('names a container that keeps denying, with the command that ends it', async () => {
+    const { cluster, putPolicy, putWorkload } = createShop();
+    putPolicy('deploy-web', { spec: { rulesByContainer: { app: { mode: 'protect' } } } });
+    putWorkload('web', { policy: 'deploy-web' });
+    const { stdout } = await cluster.run('unprotect workloads --mode monitor');
+    await cluster.run(/container app stays in protect mode +(.*)/.exec(stdout)?.[1] ?? '');
+    expect((await cluster.run('unprotect workloads --mode monitor')).stdout).toContain('1 with nothing to do');
   });
 
   it('keeps a binding that protect could not restore', async () => {

@@ -107,8 +107,7 @@ export async function takeSteps(
     await mapInParallel(selected, limit, async (task) => {
       await work(task).catch((cause: unknown) => {
         terminal.note(`${titleOf(task)}: ${reportError(cause).text}`);
-        const remedy = 'resolve the error, and run the same command again to continue';
-        throw new PluginError(`stopped at ${titleOf(task)}`, remedy, { cause });
+        throw new PluginError(`stopped at ${titleOf(task)}`, describeRemedy(task), { cause });
       });
     });
   const finishing = (work: (task: Task) => Promise<void>) => async (task: Task) => {
@@ -202,6 +201,14 @@ async function awaitPods(task: Task): Promise<void> {
   if (waitMs === undefined || workload.object?.blocker !== undefined) return;
   const { resource, place } = locate(task);
   await waitForRollout(context, connection, resource, place, waitMs);
+}
+
+function describeRemedy(task: Task): string {
+  const { row, object } = task.workload;
+  const remedy = 'resolve the error, and run the same command again to continue';
+  const isBinding = has(task, 'bind') || (has(task, 'wait') && Boolean(object?.template.metadata.labels?.[POLICY_LABEL]));
+  if (!isBinding) return remedy;
+  return `${remedy}; to unbind it: kubectl runtime-enforcer unprotect ${operandOf(row)} -n ${row.namespace}`;
 }
 
 function locate({ workload: { row } }: Task) {

@@ -54,6 +54,24 @@ it('plans for all workloads, and leaves out those with gaps or violations', asyn
   expect(plan).toContain('8 workloads: 6 to change, 2 left out, 0 with nothing to do.');
 });
 
+it('has a next step that the API server accepts for each state of the company', async () => {
+  const rows = JSON.parse(await succeed('workloads -A -o json')) as Record<'state' | 'nextStep', string>[];
+  const kinds = new Map(rows.map(({ state, nextStep }) => [`${state} ${nextStep.split(' ')[0] ?? ''}`, nextStep]));
+  const steps = [...kinds.values()].filter((step) => step !== '');
+  expect(steps.length).toBeGreaterThanOrEqual(6);
+  for (const step of steps) {
+    const { code, stdout, stderr } = await shell.plugin(step.startsWith('protect') ? `${step} --dry-run` : step);
+    expect(code, `${step}: ${stdout}${stderr}`).toBe(step.startsWith('proposal review') ? 3 : 0);
+  }
+});
+
+it('prints the binding of a workload that the company keeps in git', async () => {
+  await shell.kubectl(['annotate', 'deploy/api', '-n', 'reviews', 'argocd.argoproj.io/tracking-id=api']);
+  const { stdout, stderr } = await shell.plugin('protect deploy/api -n reviews --dry-run');
+  expect(stdout).toContain('managed by Argo CD');
+  expect(stderr).toMatch(/It belongs in git:\n.*\+ +runtimeenforcer.kubewarden.io\/policy: deploy-api/s);
+});
+
 it('acknowledges the sessions of all namespaces together', async () => {
   await succeed('policy ack -A --origin exec --reason audit');
   const annotated =
