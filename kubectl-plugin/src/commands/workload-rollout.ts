@@ -136,6 +136,8 @@ async function roll(task: Task): Promise<void> {
   const { connection, workload, step } = task;
   const isBinding = has(task, 'bind');
   if (has(task, 'promote')) await promoteProposal(task);
+  // A dry run creates no policy, so admission would warn that it is missing. A change that belongs in git is still printed.
+  if (has(task, 'promote') && task.dryRun !== 'none' && workload.object?.tool === undefined) return;
   // A node refuses the containers of a policy that it has not loaded.
   if (isBinding) await awaitPolicy(task);
   const { resource, place } = locate(task);
