@@ -62,6 +62,7 @@ const BARS: Readonly<Record<string, Bar>> = {
   'plugin.list_ms': { bound: 'at most', must: 500, goal: 150 },
   'plugin.complete_ms': { bound: 'at most', must: 400, goal: 200 },
   'plugin.list_10000_s': { bound: 'at most', must: 3, goal: 1.5 },
+  'workloads.ratio': { bound: 'at most', must: 2, goal: 1 },
   'ui.first_view_ms': { bound: 'at most', must: 1_000 },
   'ui.change_max_ms': { bound: 'at most', must: 1_000 },
   'rss.idle_mib': { bound: 'at most', must: 110, goal: 80 },

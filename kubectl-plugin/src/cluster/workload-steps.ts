@@ -274,7 +274,8 @@ function findRelaxStep(workload: WorkloadDetails, policy: WorkloadPolicy): Step 
     return findSharing(workload, policy, 'monitor') ?? automatic(['monitor'], name, remarks);
   const [container] = containersIn(policy, 'protect');
   if (container === undefined) return undefined;
-  const command = container === OTHER_CONTAINERS ? ['show', name] : ['monitor', name, '--container', container];
+  const command =
+    container === OTHER_CONTAINERS ? ['show', name] : ['monitor', name, '--container', container];
   return manual(remarks.join(), ['policy', ...command, '-n', namespace]);
 }
 

@@ -320,7 +320,9 @@ describe('unprotect workloads', () => {
     putWorkload('web', { policy: 'deploy-web' });
     const { stdout } = await cluster.run('unprotect workloads --mode monitor');
     await cluster.run(/container app stays in protect mode +(.*)/.exec(stdout)?.[1] ?? '');
-    expect((await cluster.run('unprotect workloads --mode monitor')).stdout).toContain('1 with nothing to do');
+    expect((await cluster.run('unprotect workloads --mode monitor')).stdout).toContain(
+      '1 with nothing to do',
+    );
   });
 
   it('keeps a binding that protect could not restore', async () => {

@@ -208,7 +208,8 @@ async function awaitPods(task: Task): Promise<void> {
 function describeRemedy(task: Task): string {
   const { row, object } = task.workload;
   const remedy = 'resolve the error, and run the same command again to continue';
-  const isBinding = has(task, 'bind') || (has(task, 'wait') && Boolean(object?.template.metadata.labels?.[POLICY_LABEL]));
+  const isBinding =
+    has(task, 'bind') || (has(task, 'wait') && Boolean(object?.template.metadata.labels?.[POLICY_LABEL]));
   if (!isBinding) return remedy;
   return `${remedy}; to unbind it: kubectl runtime-enforcer unprotect ${operandOf(row)} -n ${row.namespace}`;
 }

@@ -56,11 +56,15 @@ it('plans for all workloads, and leaves out those with gaps or violations', asyn
 
 it('has a next step that the API server accepts for each state of the company', async () => {
   const rows = JSON.parse(await succeed('workloads -A -o json')) as Record<'state' | 'nextStep', string>[];
-  const kinds = new Map(rows.map(({ state, nextStep }) => [`${state} ${nextStep.split(' ')[0] ?? ''}`, nextStep]));
+  const kinds = new Map(
+    rows.map(({ state, nextStep }) => [`${state} ${nextStep.split(' ')[0] ?? ''}`, nextStep]),
+  );
   const steps = [...kinds.values()].filter((step) => step !== '');
   expect(steps.length).toBeGreaterThanOrEqual(6);
   for (const step of steps) {
-    const { code, stdout, stderr } = await shell.plugin(step.startsWith('protect') ? `${step} --dry-run` : step);
+    const { code, stdout, stderr } = await shell.plugin(
+      step.startsWith('protect') ? `${step} --dry-run` : step,
+    );
     expect(code, `${step}: ${stdout}${stderr}`).toBe(step.startsWith('proposal review') ? 3 : 0);
   }
 });
