@@ -1,4 +1,4 @@
-import { statusOf } from '@runtime-enforcer/controller/status/known-policy';
+import { statusOf, toPolicy } from '@runtime-enforcer/controller/status/known-policy';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
@@ -46,18 +46,17 @@ it.each(await pageSections('guides/restrict-shells.md'))('$title', async ({ titl
 });
 
 it('restricts every program except the application, as the guide shows', async () => {
-  const { spec } = await readPolicy();
-  expect(spec).toHaveProperty('rulesByContainer.app.executables', {
+  const { executables } = toPolicy(await readPolicy())?.spec.rulesByContainer.get('app') ?? {};
+  expect(executables?.allowedInScripts?.toSorted()).toEqual(
+    ['dash', 'ls', 'mkdir', 'sleep', 'touch'].map((name) => `/usr/bin/${name}`),
+  );
+  expect(executables).toMatchObject({
     allowed: [PYTHON],
-    allowedInScripts: expect.toSatisfy(
-      (paths: string[]) =>
-        paths.toSorted().join(' ').replaceAll('/usr/bin/', '') === 'dash ls mkdir sleep touch',
-    ) as unknown,
     allowedCommands: [
       { command: ['sh', '-c', 'test -e /tmp/ready'] },
       { command: ['sh', '-c', 'sleep 2 && echo drained > /proc/1/fd/1'] },
       { command: ['/bin/sh', '-c', 'ls /tmp/reports/'], startedBy: 'Anyone' },
-    ].map((entry) => expect.objectContaining(entry) as unknown),
+    ],
     unlistedCommands: 'Deny',
     drift: 'Deny',
     libraries: 'Allow',
@@ -75,9 +74,11 @@ it('names the user in the page', async () => {
   onTestFinished(ui.stop);
   const { origin, hash } = new URL(ui.url);
   const headers = { authorization: `Bearer ${hash.replace('#token=', '')}` };
-  await expect
-    .poll(async () => (await fetch(`${origin}/api/view?view=violations`, { headers })).json(), SEEN)
-    .toHaveProperty('view.groups.rows', expect.arrayContaining([expect.objectContaining({ users: [USER] })]));
+  const read = async () => (await fetch(`${origin}/api/view?view=violations`, { headers })).json();
+  const rows = expect.arrayContaining([
+    expect.objectContaining({ executable: SHELL, users: [USER] }),
+  ]) as unknown;
+  await expect.poll(read, SEEN).toMatchObject({ view: { groups: { rows } } });
 });
 
 it('names the user in the report', async () => {
@@ -97,9 +98,9 @@ it('names the user in the report', async () => {
 it("runs the kubelet's probe and preStop hook in protect mode, and reports nothing else", async () => {
   const { tenant } = started();
   const [{ podName } = { podName: '' }] = await violations();
-  await tenant.kubectl(`delete pod ${podName} --wait=false --grace-period=300`);
+  await tenant.kubectl(`delete pod ${podName} --wait=false --grace-period=45`);
   await expect.poll(() => tenant.kubectl(`logs ${podName}`), SEEN).toContain('drained');
-  await tenant.kubectl(`delete pod ${podName} --grace-period=1 ${STARTS}`);
+  await tenant.kubectl(`wait pod ${podName} --for=delete ${STARTS}`);
   await tenant.kubectl(`wait pod -l app=reports --for=condition=Ready ${STARTS}`);
   await expect
     .poll(() => tenant.kubectl('get --raw /api/v1/namespaces/shop/services/reports:8080/proxy/'), SEEN)
