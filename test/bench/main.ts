@@ -39,6 +39,11 @@ const BENCHES: readonly {
     partOf: 'agent',
     load: async () => (await import('./violation-log.ts')).benchViolationLog,
   },
+  {
+    name: 'mode-change',
+    partOf: 'controller',
+    load: async () => (await import('./controller.ts')).benchModeChange,
+  },
   { name: 'controller', load: async () => (await import('./controller.ts')).benchController },
   { name: 'cluster-policy', load: async () => (await import('./cluster-policy.ts')).benchClusterPolicy },
   {

@@ -48,6 +48,7 @@ function context(
     createdAt: () => createdAt,
     uidOf: () => undefined,
     imageOf: () => undefined,
+    namespaces: () => new Set(),
     podsIn: () => [],
     podsOf: () => nodes.map((nodeName) => ({ nodeName }) as IndexedPod),
   };

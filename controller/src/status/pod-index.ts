@@ -65,6 +65,8 @@ export interface PodIndex {
   podsOf(policy: string): readonly IndexedPod[];
   /** The unfinished pods of the namespace. */
   podsIn(namespace: string): readonly IndexedPod[];
+  /** The namespaces with pods, finished ones included. */
+  namespaces(): ReadonlySet<string>;
 }
 
 export interface PodIndexOptions {
@@ -123,6 +125,7 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
       (store.get(key) ?? deleted.get(key))?.images.find(([name]) => name === containerName)?.[1],
     podsOf: (policy) => store.byIndex('policy', policy),
     podsIn: (namespace) => store.byIndex('namespace', namespace),
+    namespaces: () => new Set(Array.from(store.values(), ({ namespace }) => namespace)),
   };
 }
 

@@ -166,7 +166,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   ];
 
   function onNamespaceChange(changed: string): void {
-    workloads.enqueue(changed);
+    workloads.invalidate(changed);
     reportWriter?.enqueue(changed);
   }
 
@@ -232,7 +232,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
           key,
           statusOf(object).violations.length,
         ]),
-        workloads: workloads.counts(),
+        workloads: workloads.counts,
         pending: countPending(),
         oldestPendingMs: Math.max(0, performance.now() - oldestMs),
         waitingPolicies: policies.queue.depth().waiting,

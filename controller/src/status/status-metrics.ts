@@ -12,7 +12,7 @@ export interface StatusGauges {
   /** Number of records in the status of each policy. */
   readonly activeViolations: Iterable<readonly [policy: string, count: number]>;
   /** Number of workloads by namespace and state. */
-  readonly workloads: ReadonlyMap<string, ReadonlyMap<PodState, number>>;
+  readonly workloads: () => Promise<ReadonlyMap<string, ReadonlyMap<PodState, number>>>;
   readonly pending: number;
   readonly oldestPendingMs: number;
   readonly waitingPolicies: number;
@@ -60,9 +60,10 @@ export function createStatusMetrics(
     help: `Workloads with running pods, by the state of their least protected pod: ${POD_STATES.join(', ')}.`,
     labelNames: ['k8s_namespace_name', 'state'],
     registers,
-    collect() {
+    async collect() {
+      const byNamespace = await gauges()?.workloads();
       this.reset();
-      for (const [namespace, counts] of gauges()?.workloads ?? []) {
+      for (const [namespace, counts] of byNamespace ?? []) {
         for (const state of POD_STATES)
           this.set({ k8s_namespace_name: namespace, state }, counts.get(state) ?? 0);
       }

@@ -26,7 +26,10 @@ describe('the number of workloads by state', () => {
     putPolicy(cluster.api);
     for (const nodeName of nodeNames) cluster.agent(nodeName).setPolicy('shop/web', {});
     const loop = cluster.start();
-    return expect.poll(() => Object.fromEntries(loop.gauges().workloads.get('shop') ?? []), POLL);
+    return expect.poll(
+      async () => Object.fromEntries((await loop.gauges().workloads()).get('shop') ?? []),
+      POLL,
+    );
   }
 
   it('follows pods, policies, nodes and the Events of agents', async () => {

@@ -23,15 +23,13 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
-import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { IndexedPod } from './pod-index.ts';
 import type { StatusContext } from './status-writer.ts';
 
 /** Judging this many pods blocks the event loop, and with it the webhooks, for a few milliseconds. */
 const PODS_PER_TURN = 200;
-const DEBOUNCE_MS = 1_000;
-/** Longer delays overflow a timer. */
-const MAX_DELAY_MS = 86_400_000;
+
+type StateCounts = ReadonlyMap<PodState, number>;
 
 /** The state of each workload that has unfinished pods on nodes. */
 export interface WorkloadIndex {
@@ -39,15 +37,15 @@ export interface WorkloadIndex {
   start(): void;
   stop(): Promise<void>;
   /** Something that the states in a namespace depend on has changed. */
-  enqueue(namespace: string): void;
+  invalidate(namespace: string): void;
   /** Judges the workloads of a namespace now. */
   readonly workloadsIn: (namespace: string) => Promise<JudgedWorkload[]>;
-  /** The number of workloads by namespace and state, at most one interval old. */
-  counts(): ReadonlyMap<string, ReadonlyMap<PodState, number>>;
+  /** The number of workloads by namespace and state, empty before `start`. Judges only the namespaces that changed. */
+  readonly counts: () => Promise<ReadonlyMap<string, StateCounts>>;
 }
 
 export function createWorkloadIndex(
-  context: Pick<StatusContext, 'client' | 'log' | 'intervalMs' | 'timings' | 'pods' | 'fleet'> & {
+  context: Pick<StatusContext, 'client' | 'log' | 'timings' | 'pods' | 'fleet'> & {
     /** The valid policies of a namespace. */
     readonly policiesIn: (namespace: string) => readonly WorkloadPolicy[];
     readonly verdictOn: (policy: string, nodeName: string) => NodeVerdict;
@@ -55,8 +53,10 @@ export function createWorkloadIndex(
     readonly onEvent: (namespace: string) => void;
   },
 ): WorkloadIndex {
-  const { client, log, intervalMs, timings, pods, fleet, policiesIn, verdictOn, onEvent } = context;
-  const counts = new Map<string, ReadonlyMap<PodState, number>>();
+  const { client, log, timings, pods, fleet, policiesIn, verdictOn, onEvent } = context;
+  /** By namespace. Counts also expire when a monitor window ends. */
+  const cache = new Map<string, { readonly counts: Promise<StateCounts>; readonly untilMs: number }>();
+  let isStarted = false;
   let hasEvents = false;
 
   const events = createObjectStore<AgentEvent, 'pod'>({
@@ -71,11 +71,6 @@ export function createWorkloadIndex(
     timings,
     onChange: ({ value }) => onEvent(value.involvedObject.namespace ?? ''),
     onError: (err, waitMs) => log.warn({ err, waitMs }, 'watching the Events of agents failed; will retry'),
-  });
-  const queue = createWorkQueue({
-    minIntervalMs: intervalMs,
-    process: count,
-    onFailure: (namespace, err) => log.error({ err, namespace }, 'counting workloads failed; will retry'),
   });
 
   function createJudge(namespace: string): (pod: IndexedPod) => PodVerdict {
@@ -114,33 +109,37 @@ export function createWorkloadIndex(
     return [...workloads.values()];
   }
 
-  /** Returns the time until the next monitor window of the namespace ends. */
-  async function count(namespace: string): Promise<number | undefined> {
-    const startMs = Date.now();
-    const byState = Map.groupBy(await workloadsIn(namespace), ({ state }) => state);
-    if (byState.size === 0) counts.delete(namespace);
-    else counts.set(namespace, new Map(Array.from(byState, ([state, { length }]) => [state, length])));
-    const ends = policiesIn(namespace)
-      .map(({ spec }) => Date.parse(monitorWindowOf(spec) ?? '') - startMs)
-      .filter((ms) => ms > 0);
-    return ends.length === 0 ? undefined : Math.min(...ends, MAX_DELAY_MS);
+  function countsIn(namespace: string): Promise<StateCounts> {
+    const nowMs = Date.now();
+    const cached = cache.get(namespace);
+    if (cached !== undefined && cached.untilMs > nowMs) return cached.counts;
+    const windowEnds = policiesIn(namespace).map(({ spec }) => Date.parse(monitorWindowOf(spec) ?? ''));
+    const counts = workloadsIn(namespace).then((workloads) => {
+      const byState = Map.groupBy(workloads, ({ state }) => state);
+      return new Map(Array.from(byState, ([state, { length }]) => [state, length]));
+    });
+    cache.set(namespace, { counts, untilMs: Math.min(...windowEnds.filter((endMs) => endMs > nowMs)) });
+    return counts;
   }
 
   return {
     start() {
+      isStarted = true;
       watch.start();
-      queue.start();
       void watch.synced.then(() => {
         hasEvents = true;
-        for (const namespace of counts.keys()) onEvent(namespace);
+        for (const namespace of pods.namespaces()) onEvent(namespace);
       });
     },
-    async stop() {
-      await Promise.all([watch.stop(), queue.stop()]);
-    },
-    enqueue: (namespace) => queue.addAfter(namespace, Math.min(DEBOUNCE_MS, intervalMs)),
+    stop: () => watch.stop(),
+    invalidate: (namespace) => void cache.delete(namespace),
     workloadsIn,
-    counts: () => counts,
+    async counts() {
+      const byNamespace = new Map<string, StateCounts>();
+      for (const namespace of isStarted ? pods.namespaces() : [])
+        byNamespace.set(namespace, await countsIn(namespace));
+      return byNamespace;
+    },
   };
 }
 

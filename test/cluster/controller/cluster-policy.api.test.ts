@@ -188,10 +188,11 @@ describe('a cluster policy', () => {
     await loadPolicies();
     await expect.poll(() => statusOf('images')).toMatchObject({ phase: 'Ready', readyNamespaces: 6 });
     const list = () => tableOf(plane, `/apis/${API_VERSION}/clusterworkloadpolicies`);
-    expect(await list()).toMatchObject([{ Name: 'images', Status: 'Unused', Pods: 0 }]);
+    // The pod of the simulated agent lacks the product's label.
+    await expect.poll(list).toMatchObject([{ Name: 'images', Status: 'Ready', Pods: 1 }]);
     const { nodeName } = agent;
     await createBoundPod(plane.admin.client, { namespace: 'shop', name: 'web', nodeName, policy: 'web' });
-    await expect.poll(list).toMatchObject([{ Name: 'images', Status: 'Ready', Pods: 1 }]);
+    await expect.poll(list).toMatchObject([{ Name: 'images', Status: 'Ready', Pods: 2 }]);
     const now = new Date().toISOString();
     agent.violations.put('copied', {
       namespace: 'shop',

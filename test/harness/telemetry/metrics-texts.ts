@@ -58,7 +58,7 @@ export async function controllerMetricsText(): Promise<string> {
   const status = createStatusMetrics(metrics.registry, () => ({
     agents: { reporting: 3, silent: 1 },
     activeViolations: [['shop/web', 4]],
-    workloads: new Map([['shop', new Map([['protected', 2] as const])]]),
+    workloads: () => Promise.resolve(new Map([['shop', new Map([['protected', 2] as const])]])),
     pending: 1,
     oldestPendingMs: 1_500,
     waitingPolicies: 2,

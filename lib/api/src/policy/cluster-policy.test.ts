@@ -215,6 +215,13 @@ describe('the status', () => {
     expect(summarizeNamespaces({ ...later, verdicts: verdicts.toReversed() })).toEqual(status);
   });
 
+  it('adds up the pods, and is unused without any', () => {
+    const withPods = (pods: number) =>
+      summarizeNamespaces({ ...input, verdicts: verdicts.slice(0, 3).map((each) => ({ ...each, pods })) });
+    expect(withPods(2)).toMatchObject({ pods: 6, state: 'Ready' });
+    expect(withPods(0)).toMatchObject({ pods: 0, state: 'Unused', phase: 'Ready' });
+  });
+
   it.each([
     [0, 'Ready', 'NoNamespaces'],
     [31, 'Ready', 'AllNamespacesReady'],
