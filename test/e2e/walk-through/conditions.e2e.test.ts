@@ -53,9 +53,9 @@ it('restricts every program except the application, as the guide shows', async (
   expect(executables).toMatchObject({
     allowed: [PYTHON],
     allowedCommands: [
-      { command: ['sh', '-c', 'test -e /tmp/ready'] },
-      { command: ['sh', '-c', 'sleep 2 && echo drained > /proc/1/fd/1'] },
       { command: ['/bin/sh', '-c', 'ls /tmp/reports/'], startedBy: 'Anyone' },
+      { command: ['sh', '-c', 'sleep 2 && echo drained > /proc/1/fd/1'] },
+      { command: ['sh', '-c', 'test -e /tmp/ready'] },
     ],
     unlistedCommands: 'Deny',
     drift: 'Deny',
