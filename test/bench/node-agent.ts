@@ -128,7 +128,7 @@ export async function startMeasuredAgent(order: NodeOrder, policies: number): Pr
     async connect() {
       for (const { path, periodMs } of PROBES) {
         const ask = async (): Promise<void> => {
-          if (!(await probe(path))) problems.push(`${path} has failed`);
+          if (!(await probe(path).catch(() => false))) problems.push(`${path} has failed`);
         };
         timers.push(setInterval(() => void ask(), periodMs));
       }

@@ -63,6 +63,7 @@ async function measure(report: (measured: Measured) => void, stops: (() => unkno
   const cluster = await startBenchCluster();
   stops.push(() => cluster.stop());
   const files = join(directory, 'files');
+  await mkdir(files);
   const { nodeName, issuer } = await cluster.access(files, 'direct');
   await writeCertificate(join(directory, 'collector'), issuer, 'collector', 'server');
   const collector = await startCollector(directory, join(directory, 'collector'));
