@@ -54,7 +54,7 @@ agent:
       memory: 256Mi
     requests:
       cpu: 100m
-      memory: 160Mi
+      memory: 144Mi
   podLabels: {}
   podAnnotations: {}
   nodeSelector:
