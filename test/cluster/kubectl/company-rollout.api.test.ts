@@ -54,7 +54,9 @@ beforeAll(async () => {
     resource: WORKLOAD_POLICIES,
     store: createObjectStore<KubeObject>({ transform: (object) => object }),
     onChange: (change) => {
-      if (change.type !== 'deleted') load(change.value);
+      const { generation } = change.value.metadata;
+      const isNewSpec = change.type === 'updated' && change.previous.metadata['generation'] !== generation;
+      if (change.type === 'added' || isNewSpec) load(change.value);
     },
     onError: () => undefined,
   });
