@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import type { ReportedPolicy } from './reported.ts';
 
-export const VERSION_BYTES = 16;
+const VERSION_BYTES = 16;
 
 /**
  * What one ready policy contributes to a version. The version of a set of policies is the XOR of their terms, so it
