@@ -26,8 +26,9 @@ it.each<[Partial<ViolationRecord>, string[]]>([
 
 it('ranks by action, alarm signs, count and time', () => {
   const worstFirst: Partial<ViolationRecord>[] = [
+    { action: 'protect', reason: 'Changed' },
     { action: 'protect', executablePath: '/bin/sh', occurrences: 2 },
-    { action: 'protect', origin: 'exec' },
+    { action: 'protect', origin: 'exec', occurrences: 3 },
     { action: 'protect', occurrences: 2_400 },
     { action: 'protect' },
     { reason: 'Changed' },

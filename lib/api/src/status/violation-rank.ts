@@ -2,9 +2,12 @@ import { dangerOf } from '../learning/dangerous-executables.ts';
 import { isChanged } from '../resources/file-state.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 
-/** What suggests an intruder or a person, and not a gap in the allow-list. */
-export type AlarmSign = 'changedFile' | 'shell' | 'session';
+/** What suggests an intruder or a person, and not a gap in the allow-list. The gravest comes first. */
+const ALARM_SIGNS = ['changedFile', 'shell', 'session'] as const;
 
+export type AlarmSign = (typeof ALARM_SIGNS)[number];
+
+/** The gravest sign comes first. */
 export function findAlarmSigns(record: ViolationRecord): readonly AlarmSign[] {
   const { reason, fileState, executablePath, origin, matchedUsers = [] } = record;
   const signs: AlarmSign[] = [];
@@ -15,14 +18,19 @@ export function findAlarmSigns(record: ViolationRecord): readonly AlarmSign[] {
 }
 
 /**
- * Sorts the worst violation first: denied before reported, then those with an alarm sign, then the most frequent, and
- * then the most recent.
+ * Sorts the worst violation first: denied before reported, then by the gravest alarm sign, then the most frequent,
+ * and then the most recent.
  */
 export function compareViolations(one: ViolationRecord, other: ViolationRecord): number {
   return (
     Number(other.action === 'protect') - Number(one.action === 'protect') ||
-    Number(findAlarmSigns(other).length > 0) - Number(findAlarmSigns(one).length > 0) ||
+    rankOfSigns(one) - rankOfSigns(other) ||
     other.occurrences - one.occurrences ||
     Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp)
   );
+}
+
+function rankOfSigns(record: ViolationRecord): number {
+  const [gravest] = findAlarmSigns(record);
+  return gravest === undefined ? ALARM_SIGNS.length : ALARM_SIGNS.indexOf(gravest);
 }
