@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { policyOf } from './objects.ts';
 import { parseWorkload } from './workloads.ts';
 import { toWorkloadObject } from './workload-pods.ts';
-import { toWorkloadRows, type WorkloadFacts } from './workload-rows.ts';
+import { describeWorkloads, type WorkloadFacts } from './workload-rows.ts';
 
 const namespace = 'shop';
 const BOUND = { [POLICY_LABEL]: 'deploy-web' };
@@ -46,7 +46,7 @@ function workload(operand: string, labels = {}, metadata = {}) {
 }
 
 function rowsOf(facts: Partial<WorkloadFacts>) {
-  return toWorkloadRows({
+  return describeWorkloads({
     name: namespace,
     policies: [PROTECTING],
     proposals: [],
@@ -54,7 +54,7 @@ function rowsOf(facts: Partial<WorkloadFacts>) {
     pods: [],
     agentNodes: new Set(['node-1']),
     ...facts,
-  });
+  }).map(({ row }) => row);
 }
 
 describe('the state of a workload', () => {

@@ -71,12 +71,7 @@ export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
   readonly implicit: readonly WorkloadPolicy[];
 }
 
-/** One row per workload, sorted by name. It has the state of its least protected pod, or else of its pod template. */
-export function toWorkloadRows(facts: WorkloadFacts): readonly WorkloadRow[] {
-  return describeWorkloads(facts).map(({ row }) => row);
-}
-
-/** Sorted by name. */
+/** Sorted by name. A workload has the state of its least protected pod, or else of its pod template. */
 export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetails[] {
   const proposals = new Map(facts.proposals.map((each) => [workloadKeyOf(each), each]));
   const byName = new Map(facts.policies.map((each) => [each.metadata.name, each]));

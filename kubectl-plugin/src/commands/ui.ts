@@ -6,18 +6,16 @@ import { ignoreForbidden, POLICIES } from '../cluster/objects.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
 import { parseDuration } from '../base/duration.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
-import { listOf, unchecked } from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { CommandSpec } from '../cli/command-spec.ts';
-import { parseAction } from '../ui/server/actions.ts';
+import { createActionHandlers } from '../ui/server/action-handlers.ts';
 import { openBrowser } from '../ui/server/browser.ts';
 import { createClusterCache } from '../ui/server/cluster-cache.ts';
-import { type LocalServerOptions, startLocalServer } from '../ui/server/local-server.ts';
+import { startLocalServer } from '../ui/server/local-server.ts';
 import { loadPageFiles } from '../ui/server/page-files.ts';
-import { reviewPermission } from '../ui/server/permissions.ts';
-import { type Action, parseRoute } from '../ui/server/protocol.ts';
-import { type ActionTarget, runAction } from '../ui/server/run-action.ts';
-import { toFrame } from '../ui/server/views.ts';
+import { parseRoute } from '../ui/server/route.ts';
+import { selectNamespaces, toFrame } from '../ui/server/views.ts';
+import { toWorkloadList } from '../ui/server/workload-view.ts';
 
 /** How long a request waits for a change. All tabs of a browser share six connections, so none may keep one. */
 const POLL_MS = 2_000;
@@ -53,11 +51,16 @@ export async function serveUi(
         );
         return toFrame(cache.snapshot(), parseRoute(query), session);
       },
+      'GET /api/workloads'({ query }) {
+        const route = parseRoute(query);
+        return Promise.resolve(toWorkloadList(selectNamespaces(cache.snapshot(), route), route));
+      },
       // A copied command names the context, because the user may select another one while the page is open.
       ...createActionHandlers({
         root,
         client,
         signal,
+        namespaces: () => cache.snapshot().namespaces ?? [],
         flags: { ...flags, ...(contextName && { context: contextName }) },
       }),
     },
@@ -79,17 +82,6 @@ export async function serveUi(
     await Promise.all([server.stop(), cache.stop()]);
   }
   return EXIT_OK;
-}
-
-function createActionHandlers(target: ActionTarget): LocalServerOptions['handlers'] {
-  const fieldsOf = unchecked<{ action: Action; changes: string[] }>;
-  const actionIn = (body: unknown) => parseAction(fieldsOf(body).action);
-  return {
-    'POST /api/permission': async ({ body }) => await reviewPermission(target.client, actionIn(body)),
-    'POST /api/preview': async ({ body }) => await runAction(target, actionIn(body), { kind: 'preview' }),
-    'POST /api/apply': async ({ body }) =>
-      await runAction(target, actionIn(body), { kind: 'apply', changes: listOf(fieldsOf(body).changes) }),
-  };
 }
 
 function readOptions(options: CommandOptions): { readonly port: number; readonly idleMs: number } {

@@ -31,6 +31,15 @@ export interface Example {
 
 /** Provides the tests of a file with workloads in every state. No controller runs, so the statuses stay as written. */
 export function useExample(): () => Example {
+  return useCluster(async (client, shop) => {
+    await fillShop(shop);
+    await fillPayments(await createClusterContents(client, 'payments'));
+    await createAgents(client, 'security');
+  });
+}
+
+/** Provides the tests of a file with an API server that `fill` has filled, the page and a browser. */
+export function useCluster(fill: (client: ApiClient, shop: ClusterContents) => Promise<void>): () => Example {
   let example: Example;
   const stops: (() => Promise<void>)[] = [];
   beforeAll(async () => {
@@ -39,10 +48,9 @@ export function useExample(): () => Example {
     const { client } = plane.admin;
     await installCustomResources(client);
     const shop = await createClusterContents(client, 'shop');
-    await fillShop(shop);
-    await fillPayments(await createClusterContents(client, 'payments'));
-    await createAgents(client, 'security');
-    const writer = await createUser(plane, 'writer', { clusterRules: WRITER });
+    await fill(client, shop);
+    const patchAll = { apiGroups: ['apps', 'batch'], resources: ['*'], verbs: ['patch'] };
+    const writer = await createUser(plane, 'writer', { clusterRules: [...WRITER, patchAll] });
     const ui = await startUi(writer);
     stops.push(ui.stop);
     const browser = await launchChromium();
@@ -205,6 +213,6 @@ function podsOf(workload: string): string[] {
   return POD_SUFFIXES.map((suffix) => `${workload}-${HASH}-${suffix}`);
 }
 
-function minutesAgo(minutes: number): string {
+export function minutesAgo(minutes: number): string {
   return new Date(Date.now() - minutes * 60_000).toISOString();
 }

@@ -23,7 +23,7 @@ const startForTest: typeof startUi = async (...given) => {
 describe('missing permissions', () => {
   it('disable each action and name the reason', async () => {
     const ui = await startForTest(await createUser(example().plane, 'viewer', { rules: VIEWER }));
-    const { page, see, press, dialog, inspect } = await open(ui.url);
+    const { page, see, expand, press, dialog, inspect } = await open(ui.url);
     const enabled = async () => await page.locator('[aria-haspopup][aria-disabled=false]').count();
     await see('3 of 4 workloads are not protected');
     for (const [link, denial] of [
@@ -32,6 +32,7 @@ describe('missing permissions', () => {
       ['Violations', 'update workloadpolicies'],
     ] as const) {
       await press(link);
+      if (link === 'Violations') await expand('/usr/bin/curl');
       await see(`You may not ${denial} in namespace shop.`);
       await expect.poll(enabled).toBe(0);
     }
@@ -60,9 +61,9 @@ describe('a lost connection', () => {
     const proxy = await startFaultProxy(plane);
     onTestFinished(async () => await proxy.stop());
     const ui = await startForTest(await createUser(plane, 'remote', { rules: WRITER, server: proxy.url }));
-    const { see, press, inspect } = await open(ui.url);
+    const { see, expand, press, inspect } = await open(ui.url);
     await press('Violations');
-    await see('Parent server');
+    await expand('/usr/bin/curl');
     proxy.setFault(() => 'cut');
     proxy.cutAll();
     await see('The connection to the cluster is lost');
@@ -93,18 +94,26 @@ describe('hostile names', () => {
       image: 'javascript:alert(1)',
       workloadKind: '<i>',
       workloadName: '__proto__',
+      caller: '/<b>caller</b>',
+      arguments: ['<i>', 'a b'],
+      matchedUsers: ['<img src=x onerror=alert(2)>'],
     };
     await shop.policy(
       'hostile',
       { app: [] },
       { status: violationStatus([violation(0, path, names), violation(1, `/${'w'.repeat(1_000)}`)]) },
     );
-    const { page, see, row, press, inspect } = await open();
+    const { page, see, expand, press, inspect } = await open();
     await press(path);
+    const details = await expand(path);
+    await see(`'<i>' 'a b'`, details);
     await see(String.raw`<b>sh</b>\u{202e}\u{1b}`);
     await see('<i>/__proto__');
+    await page.getByRole('link', { name: 'Show all violations' }).click();
+    await see('/usr/bin/curl');
+    await expand(path);
     await inspect('hostile');
-    await press('Allow', row(path));
+    await press('Allow', details);
     await press('Copy');
     await see('Copied');
     expect(await page.locator('img[onerror], b, i, a:not([href^="#"])').count()).toBe(0);
@@ -122,13 +131,13 @@ describe('two pages', () => {
   it('keep both changes of one policy', async () => {
     const [one, other] = [await open(), await open()];
     for (const { press } of [one, other]) await press('/usr/bin/curl');
-    await one.press('Acknowledge', one.row('/usr/bin/curl'));
+    await one.press('Acknowledge', await one.expand('/usr/bin/curl'));
     await one.type('Reason', '--known');
     await one.see('Checked with a dry run.');
-    await other.press('Allow', other.row('/usr/bin/curl'));
+    await other.press('Allow', await other.expand('/usr/bin/curl'));
     await other.confirm('Allow');
     await one.confirm('Acknowledge');
-    await one.see('The policy allows it now.', one.row('/usr/bin/curl'));
+    await one.see('The policy allows it now.');
     expect((await example().shop.get(WORKLOAD_POLICIES, 'deploy-checkout'))?.metadata.annotations).toEqual({
       [`${ACKNOWLEDGE_ANNOTATION_PREFIX}0`]: '--known',
       [`${ACKNOWLEDGE_ANNOTATION_PREFIX}1`]: '--known',

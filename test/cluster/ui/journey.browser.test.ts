@@ -33,7 +33,7 @@ describe('a user of one namespace, with the keyboard alone', () => {
       '/opt/tool/1.3.0/run',
       '/srv/jobs/daily',
     ]);
-    const { see, row, press, type, confirm, dialog } = await visit(browser, ui.url);
+    const { see, row, expand, press, type, confirm, dialog } = await visit(browser, ui.url);
     await see('not protected');
     await see('Learning', row('web'));
     await press('Review proposal', row('web'));
@@ -77,7 +77,7 @@ describe('a user of one namespace, with the keyboard alone', () => {
     await see('No active violations.');
     await node.violated('deploy-web', 'web', '/usr/bin/ps', 'protect');
     await see('Denied', row('/usr/bin/ps'));
-    await press('Allow', row('/usr/bin/ps'));
+    await press('Allow', await expand('/usr/bin/ps'));
     await confirm('Allow');
     expect(await specOf('deploy-web')).toHaveProperty('rulesByContainer.app.executables.allowed', [
       ...executables.allowed,
@@ -93,6 +93,7 @@ describe('a user of one namespace, with the keyboard alone', () => {
     await press('Acknowledge');
     await type('Reason', 'debug session');
     await confirm('Acknowledge');
+    await press('Clear the filters');
     await see('No active violations.');
     expect((await node.violationsOf('deploy-web')).acknowledgedViolations).toMatchObject([
       { reason: 'debug session' },
@@ -100,11 +101,47 @@ describe('a user of one namespace, with the keyboard alone', () => {
     await press('Policies');
     await press('deploy-web');
     await see('debug session', row('/usr/bin/cat'));
+    await see('By system:serviceaccount:shop:developer', row('/usr/bin/cat'));
+    await see('Changed by system:serviceaccount:shop:developer');
     for (const mode of ['monitor', 'protect']) {
       await press(`Switch to ${mode}`);
       await confirm(`Switch to ${mode}`);
       expect(await specOf('deploy-web')).toMatchObject({ mode });
     }
+  });
+
+  it('takes two selected workloads from learning to protect mode, with one preview for each step', async () => {
+    const names = ['api', 'worker'];
+    for (const name of names) {
+      await node.learned(name, ['/app/server']);
+      await expect
+        .poll(async () => await node.cluster.get(DEPLOYMENTS, name))
+        .toHaveProperty('status.availableReplicas', 3);
+    }
+    const { page, see, row, press, dialog } = await visit(browser, ui.url);
+    for (const [verb, state] of [
+      ['Monitor', 'Learning'],
+      ['Protect', 'Monitored'],
+    ] as const) {
+      for (const name of names) {
+        await see(state, row(name));
+        await row(name).getByRole('checkbox').press('Space');
+      }
+      await press(verb, page.getByRole('group', { name: 'Selection' }));
+      await see('2 to change, 0 left out', dialog);
+      await press(verb, dialog);
+      for (const name of names) {
+        await expect
+          .poll(async () => await specOf(`deploy-${name}`))
+          .toMatchObject({
+            mode: verb.toLowerCase(),
+            rulesByContainer: { app: { executables: { drift: 'Deny' } } },
+          });
+        await node.loaded(`deploy-${name}`);
+      }
+      await dialog.waitFor({ state: 'detached' });
+    }
+    for (const name of names) await see('Protected', row(name));
   });
 
   it.each(['Monitor', 'Protect'])('chooses "%s namespace", and takes it back', async (verb) => {

@@ -1,16 +1,13 @@
-import { copyFile, readFile, stat } from 'node:fs/promises';
-import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { addClusterPolicy, useExample } from './example-cluster.ts';
-import { screenshotPath, visit } from './visitor.ts';
+import { visit } from './visitor.ts';
 
 const example = useExample();
 const open = async () => await visit(example().browser, example().ui.url);
 
 describe('the views', () => {
   it('show what is unprotected first', async () => {
-    const { page, see, row, press, type, inspect } = await open();
+    const { page, see, row, press, type } = await open();
     await see('4 of 8 workloads are not protected');
     const states = {
       ledger: 'Not enforceable',
@@ -31,7 +28,6 @@ describe('the views', () => {
     await row('/app/migrate')
       .getByRole('img', { name: /^First 2h3\dm ago, last 3\dm ago/ })
       .waitFor();
-    await inspect('overview');
 
     const rows = async () => await page.locator('tbody tr').count();
     await press('Protected');
@@ -52,24 +48,24 @@ describe('the views', () => {
     ])
       await see(text, row('/usr/bin/bash'));
     await see('2 similar paths /opt/render/*/thumbnail');
-    await inspect('proposal');
+    await inspect('similar-paths');
     await press('Promote to protect');
     await see('mode: protect', dialog);
     await see('kubectl runtime-enforcer promote deploy-web --mode protect -n shop --context staging');
-    await inspect('promote');
   });
 
   it('group violations by workload and program', async () => {
-    const { page, see, row, press, dialog, inspect } = await open();
+    const { page, see, row, expand, press, dialog } = await open();
     await press('Violations');
-    for (const text of ['Parent server', 'Denied 42×', 'and 1 more', 'registry.example/checkout:1.7'])
-      await see(text, row('/usr/bin/curl'));
-    await see('It takes policy allow --from-violations --allow-drift.', row('/tmp/update'));
-    await see('It was created in the container', row('/tmp/update'));
-    await inspect('violations');
-    await press('Allow', row('/usr/bin/curl'));
+    await see('42', row('/usr/bin/curl'));
+    const changed = await expand('/tmp/update');
+    await see('It takes policy allow --from-violations --allow-drift.', changed);
+    await see('It was created in the container', changed);
+    const curl = await expand('/usr/bin/curl');
+    for (const text of ['Parent server', 'and 1 more', 'registry.example/checkout:1.7'])
+      await see(text, curl);
+    await press('Allow', curl);
     await see('- /usr/bin/curl', dialog.getByRole('insertion'));
-    await inspect('allow');
     await page.keyboard.press('Escape');
     await expect
       .poll(async () => await page.locator(':focus').getAttribute('aria-label'))
@@ -87,7 +83,6 @@ describe('the views', () => {
     await page.goBack();
     await press('deploy-cart');
     await see('Found running', row('/app/exporter'));
-    await inspect('policy');
     await press('Switch to protect');
     await see('/app/exporter', dialog);
     await see('mode: monitor', dialog.getByRole('deletion'));
@@ -95,13 +90,11 @@ describe('the views', () => {
   });
 
   it('offer to protect a namespace', async () => {
-    const { see, press, inspect } = await open();
+    const { see, press } = await open();
     await press('Namespaces');
     await see('Monitor cluster');
-    await inspect('namespaces');
     await press('shop');
     await see('3 of 4 workloads are not protected');
-    await inspect('namespace');
   });
 
   it('page through long lists', async () => {
@@ -115,34 +108,22 @@ describe('the views', () => {
 
   it('show each policy of a workload, and once an exec that violates two', async () => {
     await addClusterPolicy(example());
-    const { page, see, row, press, dialog, inspect } = await open();
+    const { page, see, row, expand, press, dialog, inspect } = await open();
     for (const text of ['deploy-cart Own · monitor', 'cluster-policy Cluster · protect', 'Protected'])
       await see(text, row('cart'));
-    await inspect('several-policies');
     await press('Violations');
-    await see('Violates cluster-policy, deploy-cart', row('/app/migrate'));
-    expect(await row('/app/migrate').count()).toBe(1);
-    await see('You may not update clusterworkloadpolicies.', row('/app/migrate'));
-    await inspect('several-violations');
-    await press('Acknowledge', row('/app/migrate'));
+    await expect.poll(async () => await row('/app/migrate').and(page.getByRole('row')).count()).toBe(1);
+    const details = await expand('/app/migrate');
+    await see('Violates cluster-policy, deploy-cart', details);
+    await see('You may not update clusterworkloadpolicies.', details);
+    await press('Acknowledge', details);
     await dialog.getByLabel('Reason').fill('migration');
     await see(/policy ack cluster-policy 0 .*policy ack deploy-cart 1 /s, dialog);
     await page.keyboard.press('Escape');
+    await press('Namespaces');
+    await see('Common policies');
     await press('shop');
     await see('Only an administrator can change it');
     await inspect('managed');
-  });
-
-  it('provide every screenshot of the manual', async () => {
-    const images =
-      (await readFile(join(REPOSITORY, 'docs/guides/browser-page.md'), 'utf8')).match(/ui\/[\w-]+\.png/g) ??
-      [];
-    expect(images.length).toBeGreaterThan(3);
-    for (const image of images) {
-      const taken = screenshotPath(basename(image));
-      expect((await stat(taken)).mtimeMs).toBeGreaterThan(performance.timeOrigin);
-      if (process.env['RUNTIME_ENFORCER_WRITE_SCREENSHOTS'] === 'true')
-        await copyFile(taken, join(REPOSITORY, 'docs/guides', image));
-    }
   });
 });

@@ -6,8 +6,8 @@ import { REPOSITORY } from '../../../tools/host/repository.ts';
 
 const WAIT_MS = 60_000;
 const MAX_TABS = 150;
-const DESKTOP = { width: 1280, height: 860 };
-const PHONE = { width: 360, height: 740 };
+const DESKTOP = { width: 1440, height: 900 };
+export const PHONE = { width: 360, height: 740 };
 const SCREENSHOTS = join(REPOSITORY, 'test/cluster/ui/build');
 
 /** A user who reads the texts of the page, and has only a keyboard. */
@@ -16,6 +16,8 @@ export interface Visitor {
   readonly dialog: Locator;
   /** The table row or list item with this text. */
   readonly row: (text: string) => Locator;
+  /** Opens the row of a violation, and returns its details. */
+  readonly expand: (executable: string) => Promise<Locator>;
   readonly see: (text: string | RegExp, within?: Locator) => Promise<void>;
   /** Tabs to the first enabled button or link whose text starts like this, and presses Enter. */
   readonly press: (text: string, within?: Locator) => Promise<void>;
@@ -67,6 +69,14 @@ export async function visit(browser: Browser, url: string): Promise<Visitor> {
         .getByRole('row')
         .or(page.getByRole('listitem'))
         .filter({ has: page.getByText(text, { exact: true }) }),
+    async expand(executable) {
+      const button = page
+        .locator('[aria-expanded]')
+        .filter({ has: page.getByText(executable, { exact: true }) });
+      if ((await button.getAttribute('aria-expanded')) === 'false')
+        await press(executable, page.locator('tbody'));
+      return page.getByRole('group', { name: `Details of ${executable}` });
+    },
     see: async (text, within = body) => await within.getByText(text).first().waitFor(),
     async type(label, text) {
       await tabTo(page.getByLabel(label, { exact: true }));
@@ -79,11 +89,10 @@ export async function visit(browser: Browser, url: string): Promise<Visitor> {
     },
     async inspect(name) {
       await page.evaluate(axe.source);
-      const fullPage = !(await dialog.isVisible());
       for (const look of ['phone', 'dark', 'light'] as const) {
         await page.setViewportSize(look === 'phone' ? PHONE : DESKTOP);
         await page.emulateMedia({ colorScheme: look === 'dark' ? 'dark' : 'light' });
-        await page.screenshot({ path: screenshotPath(`${name}-${look}.png`), fullPage, caret: 'initial' });
+        await page.screenshot({ path: screenshotPath(`${name}-${look}.png`), caret: 'initial' });
         const violations = await page.evaluate<axe.Result[]>('axe.run().then((result) => result.violations)');
         expect
           .soft(

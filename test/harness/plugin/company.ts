@@ -246,6 +246,7 @@ async function createPolicy(contents: ClusterContents, workload: CompanyWorkload
       nodeName: pod?.nodeName,
       action: mode,
       origin: 'entrypoint',
+      caller: fields['origin'] === undefined ? `/app/${workload.name}` : 'Runtime',
       parentName: workload.name,
       image: imageOf(workload),
       firstObservedTimestamp: minutesAgo(240 + 7 * id),

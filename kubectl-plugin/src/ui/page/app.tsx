@@ -1,20 +1,26 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Frame, Outcome, Route, View } from '../server/protocol.ts';
+import type { Outcome } from '../server/action-protocol.ts';
+import type { Frame, View } from '../server/protocol.ts';
+import type { Route } from '../server/route.ts';
 import { Actions } from './components/action-button.tsx';
 import { ActionDialog, type Intent } from './components/action-dialog.tsx';
 import { Badge, Heading } from './components/elements.tsx';
+import { useSearchKey } from './keyboard.ts';
 import { useFrame } from './plugin-client.ts';
 import { amendRoute, toHref, useRoute } from './routing.ts';
 import { Namespace, Namespaces } from './views/namespace.tsx';
 import { Overview } from './views/overview.tsx';
 import { Policies, Policy } from './views/policies.tsx';
 import { Proposal } from './views/proposal.tsx';
+import { Proposals } from './views/proposals.tsx';
 import { Violations } from './views/violations.tsx';
+import { Workload } from './views/workload.tsx';
 
 const RESULT_MS = 20_000;
 const SECTIONS = [
   ['overview', 'Overview'],
   ['violations', 'Violations'],
+  ['proposals', 'Proposals'],
   ['policies', 'Policies'],
   ['namespaces', 'Namespaces'],
 ] as const;
@@ -24,6 +30,7 @@ export function App() {
   const { frame, shown, error } = useFrame(route);
   const [intent, setIntent] = useState<Intent>();
   const [result, setResult] = useState<Outcome>();
+  const [applied, setApplied] = useState(0);
   const main = useRef<HTMLElement>(null);
   const failure =
     error ?? (frame?.failure && `The connection to the cluster is lost; retrying (${frame.failure}).`);
@@ -35,6 +42,7 @@ export function App() {
     scrollTo(0, 0);
     heading()?.focus({ preventScroll: true });
   }, [place]);
+  useSearchKey(place);
 
   useEffect(() => {
     const timer = setTimeout(() => setResult(undefined), RESULT_MS);
@@ -44,13 +52,23 @@ export function App() {
   function close(outcome?: Outcome): void {
     setIntent(undefined);
     setResult(outcome);
+    if (outcome) setApplied(applied + 1);
     if (document.activeElement?.closest('main') === null) heading()?.focus();
   }
 
+  /** The fragment of the address holds the route, so the link must not change it. */
+  function skip(event: Event): void {
+    event.preventDefault();
+    heading()?.focus();
+  }
+
   return (
-    <Actions.Provider value={{ open: setIntent, isOffline: failure !== undefined }}>
+    <Actions.Provider value={{ open: setIntent, isOffline: failure !== undefined, applied }}>
+      <a class="skip" href="#content" onClick={skip}>
+        Skip to content
+      </a>
       <TopBar frame={frame} route={route} isLive={failure === undefined} />
-      <main ref={main}>
+      <main id="content" ref={main}>
         {failure && (
           <p class="callout red" role="alert">
             <strong>What you see may be out of date.</strong> {failure}
@@ -91,6 +109,9 @@ function TopBar({ frame, route, isLive }: { frame: Frame | undefined; route: Rou
             {view === 'violations' && frame && frame.violations > 0 && (
               <Badge tone="red">{frame.violations}</Badge>
             )}
+            {view === 'proposals' && frame && frame.proposals > 0 && (
+              <Badge tone="violet">{frame.proposals}</Badge>
+            )}
           </a>
         ))}
       </nav>
@@ -114,7 +135,16 @@ function CurrentView({ view, route }: { view: View; route: Route }) {
     case 'loading':
       return <Heading title="Waiting for data…" />;
     case 'missing':
-      return <Heading title={view.promotedTo ? 'Promoted' : 'Not found'} lead={view.message} />;
+      return (
+        <Heading
+          title={view.promotedTo ? 'Promoted' : 'Not found'}
+          lead={
+            <>
+              {view.message} <a href={toHref({ view: 'overview' })}>Go to the overview</a>
+            </>
+          }
+        />
+      );
     case 'overview':
       return <Overview view={view} route={route} />;
     case 'violations':
@@ -122,9 +152,13 @@ function CurrentView({ view, route }: { view: View; route: Route }) {
     case 'policies':
       return <Policies view={view} />;
     case 'policy':
-      return <Policy view={view} />;
+      return <Policy view={view} route={route} />;
+    case 'workload':
+      return <Workload view={view} />;
+    case 'proposals':
+      return <Proposals view={view} />;
     case 'proposal':
-      return <Proposal view={view} />;
+      return <Proposal view={view} route={route} />;
     case 'namespaces':
       return <Namespaces view={view} />;
     case 'namespace':

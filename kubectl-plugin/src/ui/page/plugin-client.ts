@@ -1,15 +1,12 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { useEffect, useState } from 'preact/hooks';
-import {
-  type Action,
-  type Frame,
-  type Outcome,
-  type Permission,
-  type Route,
-  toQuery,
-} from '../server/protocol.ts';
+import type { Action, Outcome, Permission, Progress } from '../server/action-protocol.ts';
+import type { Frame, WorkloadList } from '../server/protocol.ts';
+import { type Route, toQuery } from '../server/route.ts';
 
 const TOKEN = 'token';
 const RETRY_MS = 1_000;
+const PROGRESS_MS = 1_000;
 const VIEW_TIMEOUT_MS = 20_000;
 const PERMISSION_LIFETIME_MS = 30_000;
 
@@ -24,7 +21,7 @@ export function takeToken(): void {
 async function request<Result>(path: string, init: RequestInit): Promise<Result> {
   const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN) ?? ''}` };
   const response = await fetch(`/api/${path}`, { ...init, headers }).catch((cause: unknown) => {
-    throw new Error('The plugin does not respond. Start it again with: kubectl runtime-enforcer ui', {
+    throw new Error('The plugin does not respond. Start it again with "kubectl runtime-enforcer ui"', {
       cause,
     });
   });
@@ -34,21 +31,44 @@ async function request<Result>(path: string, init: RequestInit): Promise<Result>
   return (await response.json()) as Result;
 }
 
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+async function post<Result>(path: string, body: object): Promise<Result> {
+  return await request(path, { method: 'POST', body: JSON.stringify(body) });
+}
+
+/** All workloads that the filters of a route let through. */
+export async function fetchWorkloads(route: Route): Promise<WorkloadList> {
+  return await request(`workloads?${toQuery(route)}`, {});
 }
 
 /** Previews an action, or applies the changes of its preview. Never rejects. */
 export async function sendAction(
   step: 'preview' | 'apply',
   action: Action,
-  changes?: Outcome['changes'],
+  run?: { readonly id: string; readonly changes: Outcome['changes'] },
 ): Promise<Outcome> {
   try {
-    return await request(step, { method: 'POST', body: JSON.stringify({ action, changes }) });
+    return await post(step, { action, ...run });
   } catch (error) {
-    return { commands: [], output: [], notes: [], diff: [], changes: [], error: [messageOf(error)] };
+    return { commands: [], output: [], notes: [], diff: [], changes: [], error: [describeError(error)] };
   }
+}
+
+/** The latest output of the run with this id. If the plugin fails, the run itself reports it. */
+export function useProgress(id: string | undefined): string {
+  const [line, setLine] = useState('');
+  useEffect(() => {
+    setLine('');
+    if (id === undefined) return undefined;
+    const poll = async () => setLine((await post<Progress>('progress', { id })).line);
+    const timer = setInterval(() => void poll().catch(() => undefined), PROGRESS_MS);
+    return () => clearInterval(timer);
+  }, [id]);
+  return line;
+}
+
+/** The run then ends with an error. */
+export function stopRun(id: string): void {
+  void post('stop', { id }).catch(() => undefined);
 }
 
 export interface LiveFrame {
@@ -75,7 +95,7 @@ export function useFrame(route: Route): LiveFrame {
         } catch (error) {
           if (left.signal.aborted) return;
           after = 0;
-          setLive((previous) => ({ ...previous, error: messageOf(error) }));
+          setLive((previous) => ({ ...previous, error: describeError(error) }));
           await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
         }
       }
@@ -91,10 +111,18 @@ const permissions = new Map<string, Promise<Permission>>();
 /** Why the user may not take an action. If the review fails, the action is offered and its preview decides. */
 export function useDenial(action: Action): string | undefined {
   const [permission, setPermission] = useState<Permission>({});
-  const key = JSON.stringify(action, ['kind', 'namespace', 'name', 'workload', 'policies']);
+  const key = JSON.stringify(action, [
+    'kind',
+    'namespace',
+    'name',
+    'workload',
+    'workloads',
+    'mode',
+    'policies',
+  ]);
   useEffect(() => {
     if (!permissions.has(key)) {
-      const review = request<Permission>('permission', { method: 'POST', body: JSON.stringify({ action }) });
+      const review = post<Permission>('permission', { action });
       permissions.set(
         key,
         review.catch(() => ({})),

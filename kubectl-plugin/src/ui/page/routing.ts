@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { parseRoute, type Route, toQuery } from '../server/protocol.ts';
+import { parseRoute, type Route, toQuery } from '../server/route.ts';
 
 export function toHref(route: Partial<Route>): string {
   return `#${toQuery(route)}`;

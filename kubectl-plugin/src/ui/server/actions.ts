@@ -1,3 +1,5 @@
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { LIST_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
 import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
@@ -14,21 +16,26 @@ import {
   wholeNumber,
 } from '@runtime-enforcer/api/schema/validators';
 import type { KubeFlags } from '../../cluster/kube-flags.ts';
+import { operandOf } from '../../cluster/workload-steps.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
 import { parseExecutableArgument } from '../../base/executable-argument.ts';
 import { unchecked } from '../../base/kube-types.ts';
 import { shellWord } from '../../output/shell-word.ts';
 import { UsageError } from '../../base/plugin-error.ts';
-import type { Action } from './protocol.ts';
+import type { Action } from './action-protocol.ts';
 
 /** The pods of a workload can have different policies of their own. */
 const MAX_POLICIES = 100;
+const MAX_SELECTED_ROWS = 1_000;
 
 /** The commands validate these texts. */
 const argument = text({ max: MAX_PATH_TEXT_CHARACTERS });
 const mode = oneOf(POLICY_MODES);
 const place = { namespace: dnsLabel, name: objectName() };
 const entry = { ...place, container: dnsLabel, executable: argument };
+const rulesName: Check<string> = (input, at, findings) =>
+  input === OTHER_CONTAINERS ? OTHER_CONTAINERS : dnsLabel(input, at, findings);
+const workloadKind = text({ max: 63, pattern: /^[A-Za-z]\w*$/, expected: 'the kind of a workload' });
 const ids = list(wholeNumber({ min: 0 }), { max: MAX_VIOLATION_RECORDS });
 
 const CHECKS: Readonly<Record<Action['kind'], Check<Action>>> = {
@@ -42,20 +49,31 @@ const CHECKS: Readonly<Record<Action['kind'], Check<Action>>> = {
       namespace: dnsLabel,
       container: dnsLabel,
       executable: argument,
-      policies: list(object({ name: objectName(), addContainer: flag, isManaged: flag }, {}), {
+      policies: list(object({ name: objectName(), ids, addContainer: flag, isManaged: flag }, {}), {
         max: MAX_POLICIES,
       }),
     },
     {},
   ),
-  promote: object({ kind: oneOf(['promote']), ...place, mode }, {}),
+  removeEntry: object(
+    { kind: oneOf(['removeEntry']), ...entry, container: rulesName, list: oneOf(LIST_NAMES) },
+    {},
+  ),
+  promote: object({ kind: oneOf(['promote']), ...place, mode }, { restrict: flag }),
+  protectWorkloads: object(
+    {
+      kind: oneOf(['protectWorkloads']),
+      workloads: list(object({ ...place, kind: workloadKind }, {}), { max: MAX_SELECTED_ROWS }),
+      mode,
+    },
+    {},
+  ),
   setMode: object({ kind: oneOf(['setMode']), ...place, mode }, {}),
   bind: object({ kind: oneOf(['bind']), ...place, workload: argument }, {}),
   acknowledge: object(
     {
       kind: oneOf(['acknowledge']),
-      namespace: dnsLabel,
-      policies: list(object({ name: objectName(), ids }, {}), { max: MAX_POLICIES }),
+      policies: list(object({ ...place, ids }, {}), { max: MAX_SELECTED_ROWS }),
       reason: argument,
     },
     {},
@@ -91,6 +109,31 @@ export function toCommands(action: Action): readonly (readonly string[])[] {
         '--no-wait',
       ],
     ];
+  if (action.kind === 'protectWorkloads') {
+    return Array.from(
+      Map.groupBy(action.workloads, ({ namespace }) => namespace),
+      ([namespace, workloads]) => [
+        'protect',
+        ...workloads.map(operandOf),
+        '--mode',
+        action.mode,
+        '--yes',
+        '-n',
+        namespace,
+      ],
+    );
+  }
+  if (action.kind === 'acknowledge') {
+    return action.policies.map(({ namespace, name, ids }) => [
+      'policy',
+      'ack',
+      name,
+      ...ids.map(String),
+      `--reason=${action.reason}`,
+      '-n',
+      namespace,
+    ]);
+  }
   const where = ['-n', action.namespace];
   switch (action.kind) {
     case 'editProposal': {
@@ -99,28 +142,38 @@ export function toCommands(action: Action): readonly (readonly string[])[] {
     }
     case 'allow':
       if (!action.executable.startsWith('/')) throw new UsageError('the executable is not an absolute path');
-      return action.policies.map(({ name, addContainer }) => [
+      return action.policies.map(({ name, ids, addContainer }) => [
         'policy',
         'allow',
         name,
         action.container,
         action.executable,
         '--from-violations',
+        ...ids.flatMap((id) => ['--id', String(id)]),
         ...(addContainer ? ['--add-container'] : []),
         ...where,
       ]);
+    case 'removeEntry':
+      return [
+        ['policy', 'set', action.name, action.container, `${action.list}-=${action.executable}`, ...where],
+      ];
     case 'promote':
-      return [['promote', action.name, '--mode', action.mode, ...where]];
+      return [
+        [
+          'promote',
+          action.name,
+          '--mode',
+          action.mode,
+          ...(action.restrict === true ? ['--restrict'] : []),
+          ...where,
+        ],
+      ];
     case 'setMode':
       return [['policy', action.mode, action.name, ...where]];
     case 'bind': {
       const { resource, name } = parseWorkload(action.workload);
       return [['bind', `${resource.singular}/${name}`, action.name, '--yes', ...where]];
     }
-    case 'acknowledge':
-      return action.policies.flatMap(({ name, ids }) =>
-        ids.map((id) => ['policy', 'ack', name, String(id), `--reason=${action.reason}`, ...where]),
-      );
     case 'protectNamespace':
       return [['protect', 'namespace', action.namespace, '--mode', action.mode, '--no-wait']];
     case 'convertDefault':

@@ -10,7 +10,7 @@ import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import type { Event } from '../../base/kube-types.ts';
 import { componentSelector, isReady, nodeOf } from '../../cluster/components.ts';
-import { PODS, POLICIES, policyOf, proposalOf, PROPOSALS } from '../../cluster/objects.ts';
+import { PODS, POLICIES, policyOf, proposalOf, PROPOSALS, statusErrorOf } from '../../cluster/objects.ts';
 import { toWorkloadObject, workloadSelector } from '../../cluster/workload-pods.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
 import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';
@@ -107,8 +107,8 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
       name,
       policies: policies.values(name).filter(isParsed),
       proposals: proposals.values(name).filter(isParsed),
-      unreadable: [...policies.values(name), ...proposals.values(name)].filter(
-        (each) => each instanceof Error,
+      unreadable: [...policies.values(name), ...proposals.values(name)].flatMap(
+        (each) => (isParsed(each) ? statusErrorOf(each) : each) ?? [],
       ),
       pods: pods.isForbidden() ? undefined : pods.values(name),
       workloads: workloads.flatMap((watch) => watch.values(name)),

@@ -8,7 +8,7 @@ import { reportError } from '../../base/error-text.ts';
 import { PluginError, UsageError } from '../../base/plugin-error.ts';
 
 const HOST = '127.0.0.1';
-const MAX_BODY_BYTES = 128 * 1024;
+const MAX_BODY_BYTES = 512 * 1024;
 const HEADERS = {
   'content-security-policy': [
     "default-src 'none'",

@@ -5,19 +5,20 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { nodeOf } from '../../cluster/components.ts';
 import { countPodsByPolicy } from '../../cluster/pod-protection.ts';
-import { judgeInNamespace, toWorkloadRows, type WorkloadFacts } from '../../cluster/workload-rows.ts';
-import type { WorkloadRow } from '../../output/workload-row.ts';
+import { judgeInNamespace, type WorkloadFacts } from '../../cluster/workload-rows.ts';
+import { listWorkloadSteps } from '../../cluster/workload-steps.ts';
+import type { ListedWorkload, WorkloadRow } from '../../output/workload-row.ts';
 import type { ImplicitPolicy, NodeRow, StateCounts, ViolationGroup } from './protocol.ts';
 import { groupViolations } from './violation-groups.ts';
 
 export interface NamespaceContents extends WorkloadFacts {
-  /** One error for each policy or proposal that cannot be parsed. */
+  /** One error for each policy, proposal or status that cannot be parsed. */
   readonly unreadable: readonly Error[];
 }
 
 /** The objects of a namespace, and what the views derive from them. */
 export interface NamespaceModel extends NamespaceContents {
-  readonly rows: readonly WorkloadRow[];
+  readonly rows: readonly ListedWorkload[];
   readonly counts: StateCounts;
   readonly implicit: readonly { readonly role: ImplicitPolicy['role']; readonly policy: WorkloadPolicy }[];
   /** Undefined if the user may not see pods. */
@@ -28,7 +29,7 @@ export interface NamespaceModel extends NamespaceContents {
 
 export function toNamespaceModel(contents: NamespaceContents): NamespaceModel {
   const { policies, pods = [], agentNodes } = contents;
-  const rows = toWorkloadRows(contents);
+  const rows = listWorkloadSteps(contents);
   const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);
   const implicit = [
     ['cluster', clusterWide],

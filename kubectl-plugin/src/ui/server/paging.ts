@@ -1,6 +1,6 @@
 import type { Paged } from './protocol.ts';
 
-const PAGE_ROWS = 25;
+const PAGE_ROWS = 30;
 
 /** One page of the rows; the last one if `wanted` is beyond it. */
 export function toPaged<Row>(all: readonly Row[], wanted: number, size = PAGE_ROWS): Paged<Row> {

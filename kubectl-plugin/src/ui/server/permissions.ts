@@ -2,21 +2,23 @@ import type { V1SelfSubjectAccessReview } from '@kubernetes/client-node';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { CLUSTER_POLICIES, POLICIES, PROPOSALS } from '../../cluster/objects.ts';
-import { parseWorkload } from '../../cluster/workloads.ts';
+import { parseWorkload, WORKLOADS } from '../../cluster/workloads.ts';
 import { unchecked } from '../../base/kube-types.ts';
-import type { Action, Permission } from './protocol.ts';
+import type { Action, Permission } from './action-protocol.ts';
 
 interface Write {
   readonly verb: 'create' | 'update' | 'patch' | 'delete';
   readonly resource: Resource;
   readonly name?: string;
+  /** By default that of the action. */
+  readonly namespace?: string;
 }
 
 /** Asks the API server whether the user may make the writes of an action. */
 export async function reviewPermission(client: ApiClient, action: Action): Promise<Permission> {
-  for (const { verb, resource, name } of writesOf(action)) {
+  for (const { verb, resource, name, ...write } of writesOf(action)) {
     const namespace =
-      resource === CLUSTER_POLICIES || !('namespace' in action) ? undefined : action.namespace;
+      resource === CLUSTER_POLICIES || !('namespace' in action) ? write.namespace : action.namespace;
     const resourceAttributes = { verb, group: resource.group, resource: resource.plural, namespace, name };
     const review = await client.request({
       method: 'POST',
@@ -48,7 +50,25 @@ function writesOf(action: Action): readonly Write[] {
           : { verb: 'update', resource: POLICIES, name },
       );
     case 'acknowledge':
-      return action.policies.map(({ name }) => ({ verb: 'update', resource: POLICIES, name }));
+      return action.policies.map(({ namespace, name }) => ({
+        verb: 'update',
+        resource: POLICIES,
+        namespace,
+        name,
+      }));
+    case 'protectWorkloads':
+      // A selection can be large. The preview finds what is missing for the other workloads.
+      return action.workloads.slice(0, 1).flatMap(({ namespace, kind, name }): Write[] =>
+        action.mode === 'protect'
+          ? [{ verb: 'update', resource: POLICIES, namespace }]
+          : WORKLOADS.filter((each) => each.kind === kind).map((resource) => ({
+              verb: 'patch',
+              resource,
+              namespace,
+              name,
+            })),
+      );
+    case 'removeEntry':
     case 'setMode':
       return [{ verb: 'update', resource: POLICIES, name: action.name }];
     case 'bind':

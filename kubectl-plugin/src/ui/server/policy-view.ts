@@ -1,19 +1,28 @@
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
+import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
+import { entriesOf, LIST_NAMES, SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { type DeniedExec, deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
 import { isReported } from '@runtime-enforcer/api/status/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { statusErrorOf } from '../../cluster/objects.ts';
 import { compareText, counted } from '../../output/named.ts';
 import { type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
-import type { NodeRow, PolicyRow, PolicyView } from './protocol.ts';
+import type { ContainerRulesView, NodeRow, PolicyRow, PolicyView } from './protocol.ts';
 import { policyLines } from './write-diff.ts';
 
 /** More ready nodes than this are only counted. */
 const MAX_NAMED_NODES = 20;
 
-export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page: number): PolicyView {
+export function toPolicyView(
+  policy: WorkloadPolicy,
+  model: NamespaceModel,
+  page: number,
+): Omit<PolicyView, 'nextProposal'> {
   const { rows, agentNodes } = model;
   const { metadata, spec, status } = policy;
   const notReady = (status?.conditions ?? []).filter(
@@ -24,18 +33,40 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
     policy: toPolicyRow(policy, model),
     warnings: [...notReady.map(({ message }) => message), ...pathWarnings(spec)],
     nodes: nodeRows(policy, agentNodes),
+    lastChange: lastChangeOf(metadata),
+    containers: Array.from(writtenRules(spec), ([container, rules]) => toRulesView(container, rules)),
     workloads: toPaged(
       rows.filter(({ policies }) => policies.some(({ name }) => name === metadata.name)),
       page,
     ),
     unbound: rows.filter(({ unboundPolicy }) => unboundPolicy === metadata.name),
     denied: deniedInProtectMode(policy),
-    acknowledged: (status?.acknowledgedViolations ?? []).map(({ violation, reason, acknowledgedAt }) => ({
-      executable: violation.executablePath,
-      reason,
-      at: acknowledgedAt,
+    acknowledged: (status?.acknowledgedViolations ?? []).map((each) => ({
+      executable: each.violation.executablePath,
+      reason: each.reason,
+      at: each.acknowledgedAt,
+      by: each.acknowledgedBy,
     })),
     yaml: policyLines(policy),
+  };
+}
+
+function toRulesView(container: string, { executables, ...own }: ContainerRules): ContainerRulesView {
+  const settings = [
+    ...Object.entries(own),
+    ...SWITCH_NAMES.map((name) => [name, executables[name]] as const),
+  ];
+  return {
+    container,
+    title: container === OTHER_CONTAINERS ? 'Default rules' : `Rules of container ${container}`,
+    settings: settings.flatMap(([name, value]) =>
+      // The parser fills in this default.
+      value === undefined || (name === 'otherMountNamespaces' && value === 'deny') ? [] : `${name}: ${value}`,
+    ),
+    lists: LIST_NAMES.map((list) => ({ list, entries: entriesOf(executables, list).toSorted() })).filter(
+      ({ entries }) => entries.length > 0,
+    ),
+    commands: executables.allowedCommands ?? [],
   };
 }
 
@@ -51,7 +82,7 @@ export function toPolicyRow(policy: WorkloadPolicy, { podCounts }: NamespaceMode
     totalNodes: status?.totalNodes ?? 0,
     pods: podCounts === undefined ? undefined : (podCounts.get(toPolicyKey(metadata)) ?? 0),
     managedBy: managerOf(policy),
-    violations: status?.violations.length ?? 0,
+    violations: statusErrorOf(policy) === undefined ? (status?.violations.length ?? 0) : null,
   };
 }
 

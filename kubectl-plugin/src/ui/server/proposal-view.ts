@@ -1,8 +1,19 @@
+import {
+  conditionWarnings,
+  describeClosed,
+  TREE_TITLES,
+} from '@runtime-enforcer/api/learning/condition-texts';
+import {
+  type ContainerConditions,
+  proposeConditions,
+} from '@runtime-enforcer/api/learning/proposed-conditions';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { type ReviewedPattern, reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { createCommandOptions } from '../../cluster/command-context.ts';
+import { volumeGaps } from '../../commands/proposal-draft.ts';
 import { compareText } from '../../output/named.ts';
 import {
   CONCERN_TEXTS,
@@ -19,12 +30,13 @@ import { workloadKeyOf } from '../../cluster/workload-rows.ts';
 export function toProposalView(
   proposal: WorkloadPolicyProposal,
   { workloads }: NamespaceModel,
-): ProposalView {
+): Omit<ProposalView, 'next'> {
   const { metadata, spec } = proposal;
   const workload = workloadKeyOf(proposal);
   const podSpec = workloads.find(({ key }) => key === workload)?.template.spec;
   const { paths } = reviewProposal(proposal);
   const patterns = reviewPatterns(spec.rulesByContainer, podSpec);
+  const conditions = proposeConditions(proposal, podSpec);
   const failure = proposal.status?.conditions.find(
     (each) => each.type === PROMOTION_FAILED_CONDITION && each.status === 'True',
   );
@@ -37,15 +49,35 @@ export function toProposalView(
     ],
     containers: learningCoverage(proposal, podSpec).map((coverage) => {
       const name = coverage.containerName;
-      const isOwn = ({ containerName }: ReviewedPath | ReviewedPattern) => containerName === name;
+      const isOwn = ({ containerName }: { readonly containerName: string }) => containerName === name;
       return {
         name,
         isEditable: spec.rulesByContainer.has(name),
         coverage: describeCoverage(coverage),
         gaps: describeGaps(coverage),
+        volumeGaps: volumeGaps([coverage], createCommandOptions({})).map(
+          (gap) =>
+            `${gap}: kubectl runtime-enforcer proposal review ${metadata.name} -n ${metadata.namespace} --add-draft`,
+        ),
+        ...toConditionsView(conditions.find(isOwn)),
         ...groupEntries(paths.filter(isOwn), patterns.filter(isOwn)),
       };
     }),
+  };
+}
+
+function toConditionsView(
+  conditions: ContainerConditions | undefined,
+): Pick<LearnedContainer, 'tree' | 'closed' | 'conditionWarnings'> {
+  if (conditions === undefined) return { tree: [], closed: undefined, conditionWarnings: [] };
+  const tree = (['startUp', 'probes', 'application'] as const).map((part) => ({
+    title: TREE_TITLES[part],
+    programs: conditions.tree[part],
+  }));
+  return {
+    tree: tree.some(({ programs }) => programs.length > 0) ? tree : [],
+    closed: describeClosed(conditions),
+    conditionWarnings: conditionWarnings(conditions),
   };
 }
 

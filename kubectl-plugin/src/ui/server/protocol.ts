@@ -1,56 +1,19 @@
 import type { DeniedExec } from '@runtime-enforcer/api/status/denied-execs';
+import type { ProgramNode } from '@runtime-enforcer/api/learning/program-tree';
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { Observation } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { STATES, type WorkloadRow, type WorkloadState } from '../../output/workload-row.ts';
+import type { AllowedCommand } from '@runtime-enforcer/api/resources/allowed-command';
+import type { SpecChange } from '@runtime-enforcer/api/resources/authors';
+import type { ListName } from '@runtime-enforcer/api/resources/rule-settings';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { AlarmSign } from '@runtime-enforcer/api/status/violation-rank';
+import type { ListedWorkload, WorkloadRow, WorkloadState } from '../../output/workload-row.ts';
+import type { Action, Place, PolicyViolations, WorkloadPlace } from './action-protocol.ts';
 
-// The messages between the plugin and its page. The plugin decides; the page only displays.
-
-export const VIEWS = [
-  'overview',
-  'violations',
-  'policies',
-  'policy',
-  'proposal',
-  'namespaces',
-  'namespace',
-] as const;
+// The views that the plugin sends to its page. The plugin decides; the page only displays.
 
 export type StateCounts = Readonly<Record<WorkloadState, number>>;
-
-export interface Place {
-  readonly namespace: string;
-  readonly name: string;
-}
-
-/** A view and its filters. Empty text means no filter. */
-export interface Route extends Place {
-  readonly view: (typeof VIEWS)[number];
-  readonly search: string;
-  readonly state: WorkloadState | '';
-  /** Counted from 0. */
-  readonly page: number;
-}
-
-/** Reads a route from a query string. Invalid values get their defaults. */
-export function parseRoute(query: string): Route {
-  const fields = new URLSearchParams(query);
-  return {
-    view: VIEWS.find((each) => each === fields.get('view')) ?? 'overview',
-    namespace: fields.get('namespace') ?? '',
-    name: fields.get('name') ?? '',
-    search: fields.get('search') ?? '',
-    state: STATES.find((each) => each === fields.get('state')) ?? '',
-    page: Math.max(0, Math.trunc(Number(fields.get('page'))) || 0),
-  };
-}
-
-export function toQuery(route: Partial<Route>): string {
-  const fields = Object.entries(route).filter(([, value]) => value !== '' && value !== 0);
-  return new URLSearchParams(
-    fields.map(([name, value]): [string, string] => [name, String(value)]),
-  ).toString();
-}
 
 /** The body of `GET /api/view`. */
 export interface Frame {
@@ -63,7 +26,9 @@ export interface Frame {
   readonly failure: string | undefined;
   /** What the view lacks, such as resources that the user may not read. */
   readonly notices: readonly string[];
+  /** The number of lines that `violations` prints. */
   readonly violations: number;
+  readonly proposals: number;
   readonly view: View;
 }
 
@@ -72,8 +37,10 @@ export type View =
   | { readonly kind: 'missing'; readonly message: string; readonly promotedTo?: Place | undefined }
   | OverviewView
   | ViolationsView
+  | WorkloadView
   | PoliciesView
   | PolicyView
+  | ProposalsView
   | ProposalView
   | NamespacesView
   | NamespaceView;
@@ -92,19 +59,34 @@ export interface NodeRow {
   readonly message: string;
 }
 
+/** What an empty list of violations means. */
+export type Reporting = 'complete' | 'noPolicy' | 'unreadable';
+
 export interface OverviewView {
   readonly kind: 'overview';
   readonly counts: StateCounts;
-  readonly workloads: Paged<WorkloadRow>;
+  readonly workloads: Paged<ListedWorkload>;
   readonly namespaces: Paged<NamespaceRow>;
   readonly areAgentsVisible: boolean;
   readonly nodes: Paged<NodeRow>;
-  readonly recent: Paged<ViolationGroup>;
+  readonly worst: Paged<ViolationGroup>;
+  readonly reporting: Reporting;
 }
 
-export interface PolicyViolations {
-  readonly name: string;
-  readonly ids: readonly number[];
+/** The body of `GET /api/workloads`. */
+export interface WorkloadList {
+  readonly workloads: readonly WorkloadPlace[];
+  /** The lines of `workloads -o csv`. */
+  readonly csv: readonly string[];
+}
+
+export interface WorkloadView {
+  readonly kind: 'workload';
+  readonly workload: ListedWorkload;
+  readonly violations: Paged<ViolationGroup>;
+  readonly pods: Paged<Pick<WorkloadRow, 'name' | 'state' | 'note'> & { readonly node: string }>;
+  /** The next step as a command line. */
+  readonly nextCommand: string | undefined;
 }
 
 /** The violations of one executable in all pods of a workload. */
@@ -115,16 +97,20 @@ export interface ViolationGroup {
   readonly policies: readonly PolicyViolations[];
   /** `Kind/name` */
   readonly workload: string;
-  readonly container: string;
+  /** The sum of its records. */
+  readonly record: ViolationRecord;
+  /** How many lines of `violations` it joins. */
+  readonly size: number;
   readonly executable: string;
-  readonly action: PolicyMode;
-  readonly reason: string;
+  /** The arguments of the latest exec, quoted for a shell, if the policy records them. */
+  readonly command: string | undefined;
+  readonly signs: readonly AlarmSign[];
   /** The causes and remedies, if listing the path is not enough. */
   readonly advice: readonly string[];
   readonly danger: string | undefined;
-  readonly occurrences: number;
-  readonly firstSeen: string;
-  readonly lastSeen: string;
+  /** The Kubernetes users whose sessions match. */
+  readonly users: readonly string[];
+  readonly nodes: readonly string[];
   readonly parents: readonly string[];
   readonly pods: readonly string[];
   readonly images: readonly string[];
@@ -136,6 +122,10 @@ export interface ViolationGroup {
 export interface ViolationsView {
   readonly kind: 'violations';
   readonly groups: Paged<ViolationGroup>;
+  /** The numbers of violations that match the search. */
+  readonly denied: number;
+  readonly reported: number;
+  readonly reporting: Reporting;
 }
 
 export interface PolicyRow extends Place {
@@ -148,7 +138,8 @@ export interface PolicyRow extends Place {
   readonly pods: number | undefined;
   /** The name of its ClusterWorkloadPolicy. */
   readonly managedBy: string | undefined;
-  readonly violations: number;
+  /** Null if its status cannot be read. */
+  readonly violations: number | null;
 }
 
 export interface PoliciesView {
@@ -156,18 +147,34 @@ export interface PoliciesView {
   readonly policies: Paged<PolicyRow>;
 }
 
+/** The rules of a container as they are written. */
+export interface ContainerRulesView {
+  /** `*` for the default rules. */
+  readonly container: string;
+  readonly title: string;
+  /** Such as `drift: Deny`. */
+  readonly settings: readonly string[];
+  readonly lists: readonly { readonly list: ListName; readonly entries: readonly string[] }[];
+  readonly commands: readonly AllowedCommand[];
+}
+
 export interface PolicyView {
   readonly kind: 'policy';
   readonly policy: PolicyRow;
   readonly warnings: readonly string[];
   readonly nodes: readonly NodeRow[];
-  readonly workloads: Paged<WorkloadRow>;
+  readonly lastChange: SpecChange | undefined;
+  readonly containers: readonly ContainerRulesView[];
+  /** For a policy that was promoted and is not bound yet. */
+  readonly nextProposal: Place | undefined;
+  readonly workloads: Paged<ListedWorkload>;
   readonly unbound: readonly WorkloadRow[];
   readonly denied: readonly DeniedExec[];
   readonly acknowledged: readonly {
     readonly executable: string;
     readonly reason: string;
     readonly at: string;
+    readonly by: string | undefined;
   }[];
   readonly yaml: readonly string[];
 }
@@ -185,6 +192,13 @@ export interface LearnedContainer {
   readonly isEditable: boolean;
   readonly coverage: string;
   readonly gaps: readonly string[];
+  /** Apart from the gaps, because the preview of a promotion has them already. */
+  readonly volumeGaps: readonly string[];
+  /** What start-up, probes and hooks, and the application run. Empty if no callers were learned. */
+  readonly tree: readonly { readonly title: string; readonly programs: readonly ProgramNode[] }[];
+  /** What promotion with conditions closes. Undefined if the container gets none. */
+  readonly closed: string | undefined;
+  readonly conditionWarnings: readonly string[];
   /** The entries that belong to no group. Those with warnings come first. */
   readonly entries: readonly LearnedEntry[];
   /** Similar paths, and the pattern that can replace them. */
@@ -195,11 +209,27 @@ export interface LearnedContainer {
   }[];
 }
 
+export interface ProposalRow extends Place {
+  readonly workload: WorkloadPlace;
+  readonly programs: number;
+  /** Why it needs a look. */
+  readonly concerns: readonly string[];
+}
+
+export interface ProposalsView {
+  readonly kind: 'proposals';
+  readonly proposals: Paged<ProposalRow>;
+  /** The numbers of proposals that match the search, and of those with concerns. */
+  readonly total: number;
+  readonly toReview: number;
+}
+
 export interface ProposalView {
   readonly kind: 'proposal';
   readonly proposal: Place;
   readonly warnings: readonly string[];
   readonly containers: readonly LearnedContainer[];
+  readonly next: Place | undefined;
 }
 
 /** A policy that applies without being named. */
@@ -222,54 +252,7 @@ export interface NamespacesView {
 
 export interface NamespaceView extends NamespaceRow {
   readonly kind: 'namespace';
-  readonly workloads: Paged<WorkloadRow>;
+  readonly violations: number;
+  readonly workloads: Paged<ListedWorkload>;
   readonly policies: readonly (ImplicitPolicy & { readonly denied: readonly DeniedExec[] })[];
-}
-
-interface Entry extends Place {
-  readonly container: string;
-  readonly executable: string;
-}
-
-interface AllowingPolicy {
-  readonly name: string;
-  readonly addContainer: boolean;
-  /** The change is an exception in its cluster policy. */
-  readonly isManaged: boolean;
-}
-
-/** A change of the cluster. `name` is that of the proposal or policy. */
-export type Action = Readonly<
-  | (Entry & { kind: 'editProposal'; verb: 'allow' | 'deny'; isPattern: boolean })
-  | (Omit<Entry, 'name'> & { kind: 'allow'; policies: readonly AllowingPolicy[] })
-  | (Place & { kind: 'promote' | 'setMode'; mode: PolicyMode })
-  | (Place & { kind: 'bind'; workload: string })
-  | { kind: 'acknowledge'; namespace: string; policies: readonly PolicyViolations[]; reason: string }
-  | { kind: 'protectNamespace'; namespace: string; mode: PolicyMode }
-  | { kind: 'convertDefault' | 'unprotectNamespace' | 'removeDefault'; namespace: string }
-  | { kind: 'protectCluster'; name?: string; mode: PolicyMode }
->;
-
-export interface DiffLine {
-  readonly change: 'added' | 'removed' | 'same' | 'skipped';
-  readonly text: string;
-}
-
-/** The result of `POST /api/preview` and `POST /api/apply`. */
-export interface Outcome {
-  readonly commands: readonly string[];
-  /** The lines of the commands' standard output and standard error. */
-  readonly output: readonly string[];
-  readonly notes: readonly string[];
-  readonly diff: readonly DiffLine[];
-  /** Digests of the changes. `apply` makes only those that it is given. */
-  readonly changes: readonly string[];
-  /** Empty on success. */
-  readonly error: readonly string[];
-}
-
-/** The result of `POST /api/permission`. */
-export interface Permission {
-  /** Why the user may not take the action. */
-  readonly denial?: string | undefined;
 }

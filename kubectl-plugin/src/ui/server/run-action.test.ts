@@ -6,8 +6,9 @@ import { createNamespacePolicy } from '../../cluster/namespace-policy.ts';
 import { POLICIES, PROPOSALS } from '../../cluster/objects.ts';
 import { ROOT } from '../../cli/root-command.ts';
 import { parseAction, toCommands } from './actions.ts';
-import type { Action } from './protocol.ts';
-import { runAction, type Step } from './run-action.ts';
+import type { Action } from './action-protocol.ts';
+import type { Step } from './confirmed-writes.ts';
+import { runAction } from './run-action.ts';
 import { isChanged } from './write-diff.ts';
 
 const WEB = { namespace: 'shop', name: 'web' };
@@ -18,7 +19,7 @@ const ALLOW: Action = {
   namespace: 'shop',
   container: 'app',
   executable: '/bin/a b',
-  policies: [{ name: 'web', addContainer: false, isManaged: false }],
+  policies: [{ name: 'web', ids: [0], addContainer: false, isManaged: false }],
 };
 
 function createScene() {
@@ -28,6 +29,7 @@ function createScene() {
     client: api.client,
     flags: { context: 'prod', token: 'secret' },
     signal: new AbortController().signal,
+    namespaces: () => [],
   };
   return {
     api,
@@ -60,7 +62,7 @@ describe('an action', () => {
     const before = api.put(POLICY, { ...withPaths('WorkloadPolicy', ['/app'], { mode: 'protect' }), status });
     const { commands, diff, changes } = await run(ALLOW);
     expect(commands).toEqual([
-      "kubectl runtime-enforcer policy allow web app '/bin/a b' --from-violations -n shop --context prod",
+      "kubectl runtime-enforcer policy allow web app '/bin/a b' --from-violations --id 0 -n shop --context prod",
     ]);
     expect(diff.filter(isChanged).map(({ text }) => text.trim())).toEqual(['- /bin/a b']);
     expect(api.get(POLICY)).toEqual(before);
@@ -84,6 +86,30 @@ describe('an action', () => {
     expect(await run(action, { kind: 'apply', changes })).toMatchObject({ error: [] });
   });
 
+  it('removes a pattern from the default rules', async () => {
+    const { api, run } = createScene();
+    const defaultRules = { executables: { allowedPatterns: ['/opt/*/run', '/srv/*'] } };
+    api.put(POLICY, withPaths('WorkloadPolicy', ['/app'], { mode: 'protect', defaultRules }));
+    const entry = { container: '*', list: 'allowedPatterns', executable: '/srv/*' };
+    const action = parseAction({ kind: 'removeEntry', ...WEB, ...entry });
+    const { changes } = await run(action);
+    expect(await run(action, { kind: 'apply', changes })).toMatchObject({ error: [] });
+    expect(api.get(POLICY)).toHaveProperty('spec.defaultRules.executables.allowedPatterns', ['/opt/*/run']);
+  });
+
+  it('runs no command for a selected workload that no longer exists', async () => {
+    const workloads = [{ ...WEB, kind: 'Deployment' }];
+    expect(await createScene().run({ kind: 'protectWorkloads', workloads, mode: 'monitor' })).toMatchObject({
+      commands: [],
+      plan: { steps: [], leftOut: [{ name: 'web', reason: 'it no longer exists' }] },
+    });
+  });
+
+  it.each(['namespace', 'kind', 'name'])('rejects an option as the %s of a workload', (field) => {
+    const workloads = [{ ...WEB, kind: 'Deployment', [field]: '--ignore-gaps' }];
+    expect(() => parseAction({ kind: 'protectWorkloads', workloads, mode: 'monitor' })).toThrow(field);
+  });
+
   it('does not promote a path that was learned after the preview', async () => {
     const { api, run } = createScene();
     const promote: Action = { kind: 'promote', ...WEB, mode: 'protect' };
@@ -100,7 +126,7 @@ describe('an action', () => {
       expect(toCommands(parseAction(ALLOW))).toHaveLength(1);
       const value =
         field === 'policies'
-          ? [{ name: '--foreign-root', addContainer: false, isManaged: false }]
+          ? [{ name: '--foreign-root', ids: [0], addContainer: false, isManaged: false }]
           : '--foreign-root';
       expect(() => toCommands(parseAction({ ...ALLOW, [field]: value }))).toThrow();
     },

@@ -1,4 +1,3 @@
-import { hash } from 'node:crypto';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import colors from 'picocolors';
 import type { KubeFlags } from '../../cluster/kube-flags.ts';
@@ -9,93 +8,80 @@ import { PluginError } from '../../base/plugin-error.ts';
 import { runProgram } from '../../cli/program.ts';
 import type { Terminal } from '../../base/terminal.ts';
 import type { CommandSpec } from '../../cli/command-spec.ts';
+import type { WorkloadFacts } from '../../cluster/workload-rows.ts';
+import { counted } from '../../output/named.ts';
 import { toCommandLine, toCommands } from './actions.ts';
-import type { Action, DiffLine, Outcome } from './protocol.ts';
-import { diffOfWrite, isChanged } from './write-diff.ts';
+import type { Action, Outcome, Plan } from './action-protocol.ts';
+import { guardWrites, type Step } from './confirmed-writes.ts';
+import { planWorkloads, previewBindings } from './workload-plan.ts';
 
 export interface ActionTarget {
   /** The plugin's commands. */
   readonly root: CommandSpec;
   readonly client: ApiClient;
   readonly flags: KubeFlags;
+  /** Stops the action before its next request. */
   readonly signal: AbortSignal;
+  /** The watched objects. */
+  readonly namespaces: () => readonly WorkloadFacts[];
+  /** Receives each line of standard output when it is written. */
+  readonly onOutput?: (line: string) => void;
 }
 
-/** `changes` are the digests from the preview that the user confirmed. */
-export type Step =
-  | { readonly kind: 'preview' }
-  | { readonly kind: 'apply'; readonly changes: readonly unknown[] };
-
 /** Runs the commands of an action in this process; a preview as a dry run on the server. Never throws. */
-export async function runAction(
-  { root, client, flags, signal }: ActionTarget,
+export async function runAction(target: ActionTarget, action: Action, step: Step): Promise<Outcome> {
+  if (action.kind !== 'protectWorkloads') return await runCommands(target, action, step);
+  const plan = planWorkloads(target.namespaces(), action.workloads, action.mode);
+  const outcome = await runCommands(target, { ...action, workloads: plan.steps }, step, plan);
+  // Each command prints its part of the plan, which the page shows as one table.
+  if (outcome.error.length > 0) return { ...outcome, plan, output: [] };
+  const result = `${plan.steps.length === 1 ? 'is' : 'are'} ${action.mode === 'protect' ? 'in protect mode' : 'monitored'}`;
+  const output = step.kind === 'apply' ? [`${counted(plan.steps.length, 'workload')} ${result}.`] : [];
+  return { ...outcome, plan, output };
+}
+
+async function runCommands(
+  { root, client, flags, signal, onOutput }: ActionTarget,
   action: Action,
   step: Step,
+  plan?: Plan,
 ): Promise<Outcome> {
   const commands: string[] = [];
   const output: string[] = [];
   const notes: string[] = [];
-  // By digest, because a write is repeated after a conflict.
-  const diffs = new Map<string, readonly DiffLine[]>();
-
-  const lastRead = new Map<string, unknown>();
-  const confirmedPaths = new Set<string>();
-
-  const request: ApiClient['request'] = async (given) => {
-    const { method = 'GET', path } = given;
-    if (method === 'GET') {
-      const response = await client.request(given);
-      lastRead.set(path, response);
-      return response;
-    }
-    // `unprotect` deletes a policy after its update. Admission refuses a dry run of that deletion.
-    if (method === 'DELETE' && confirmedPaths.has(path)) return await client.request(given);
-    const diff = diffOfWrite(given, lastRead.get(path));
-    const digest = hash('sha256', JSON.stringify([method, path, diff.filter(isChanged)]));
-    diffs.set(digest, diff);
-    if (step.kind === 'preview')
-      return await client.request({ ...given, query: { ...given.query, dryRun: 'All' } });
-    // For example, a proposal can learn a path while the user reads the preview of its promotion.
-    if (!step.changes.includes(digest))
-      throw new PluginError(
-        'the object has changed since the preview',
-        'check the new preview and confirm again',
-      );
-    confirmedPaths.add(path);
-    return await client.request(given);
-  };
+  const guarded = guardWrites(client, step, signal);
   const terminal: Terminal = {
     colors: colors.createColors(false),
     interactive: false,
-    write: (text) => void output.push(...text.trimEnd().split('\n')),
+    write(text) {
+      output.push(...text.trimEnd().split('\n'));
+      onOutput?.(output.at(-1) ?? '');
+    },
     note: (text) => void notes.push(...text.split('\n')),
     ask: () => Promise.resolve(undefined),
   };
-  const namespace = 'namespace' in action ? action.namespace : 'default';
-  const connection = {
-    client: { ...client, request },
-    namespace,
-    close: () => Promise.resolve(),
-  };
-  const context: CommandContext = {
+  const openContext = ({ namespace = 'default' }: KubeFlags): CommandContext => ({
     terminal,
     flags: { namespace },
-    connect: () => Promise.resolve(connection),
+    connect: () => Promise.resolve({ client: guarded.client, namespace, close: () => Promise.resolve() }),
     now: () => new Date(),
     interruption: () => signal,
-  };
+  });
 
   let error: readonly string[] = [];
   try {
     const all = toCommands(action);
     commands.push(...all.map((args) => toCommandLine(args, flags)));
     for (const args of all) {
+      // A failure is shown with the notes of its own command.
+      if (step.kind === 'apply') notes.length = 0;
       const line = step.kind === 'preview' ? [...args, '--dry-run=server'] : args;
-      if ((await runProgram(root, line, terminal, () => context)) === EXIT_ERROR)
+      if ((await runProgram(root, line, terminal, openContext)) === EXIT_ERROR)
         throw new PluginError(notes.at(-1) ?? 'the command failed');
     }
+    if (plan && step.kind === 'preview') await previewBindings(guarded.client, plan);
   } catch (cause) {
     error = reportError(cause).text.split('\n');
   }
-  return { commands, output, notes, diff: [...diffs.values()].flat(), changes: [...diffs.keys()], error };
+  return { commands, output, notes, ...guarded.writes(), error };
 }

@@ -1,21 +1,17 @@
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { compareText, counted, named } from '../../output/named.ts';
-import { STATES, type WorkloadRow } from '../../output/workload-row.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
 import { countStates, distinctNodes, type NamespaceModel } from './namespace-model.ts';
 import { matching, toPaged } from './paging.ts';
 import { deniedInProtectMode, toPolicyRow, toPolicyView } from './policy-view.ts';
+import { findNextProposal, toProposalsView } from './proposal-list.ts';
 import { toProposalView } from './proposal-view.ts';
-import {
-  type Frame,
-  type OverviewView,
-  type Paged,
-  type Route,
-  type View,
-  type ViolationGroup,
-  type NamespaceRow,
-} from './protocol.ts';
+import type { Frame, NamespaceRow, OverviewView, View } from './protocol.ts';
+import type { Route } from './route.ts';
+import { compareGroups } from './violation-groups.ts';
+import { countViolations, reportingOf, toViolationsView } from './violation-view.ts';
+import { findWorkloads, toWorkloadView } from './workload-view.ts';
 
 /** Rows of each short list on the overview. */
 const SUMMARY_ROWS = 8;
@@ -36,11 +32,20 @@ export function toFrame(
     revision,
     failure,
     notices: [...noticesOf(snapshot)],
-    violations: (namespaces ?? []).reduce((sum, { violations }) => sum + violations.length, 0),
+    violations: (namespaces ?? []).reduce((sum, { violations }) => sum + countViolations(violations), 0),
+    proposals: (namespaces ?? []).reduce((sum, { proposals }) => sum + proposals.length, 0),
     view: isOutside
       ? { kind: 'missing', message: `This page shows only namespace ${session.scope}.` }
       : toView(snapshot, route, session.scope),
   };
+}
+
+/** The namespace that a route names, or else all. */
+export function selectNamespaces(
+  { namespaces = [] }: ClusterSnapshot,
+  route: Route,
+): readonly NamespaceModel[] {
+  return namespaces.filter(({ name }) => route.namespace === '' || name === route.namespace);
 }
 
 function* noticesOf({ namespaces, forbidden }: ClusterSnapshot): Generator<string> {
@@ -52,15 +57,25 @@ function* noticesOf({ namespaces, forbidden }: ClusterSnapshot): Generator<strin
     yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read.`;
 }
 
-function toView({ namespaces, agentNodes }: ClusterSnapshot, route: Route, scope: string): View {
+function toView(snapshot: ClusterSnapshot, route: Route, scope: string): View {
+  const { namespaces, agentNodes } = snapshot;
   if (namespaces === undefined) return { kind: 'loading' };
-  const models = namespaces.filter(({ name }) => route.namespace === '' || name === route.namespace);
+  const models = selectNamespaces(snapshot, route);
   const model = models.find(({ name }) => name === route.namespace);
   switch (route.view) {
     case 'overview':
       return { ...toOverview(models, route), areAgentsVisible: agentNodes !== undefined };
     case 'violations':
-      return { kind: 'violations', groups: violationPage(models, route) };
+      return toViolationsView(models, route);
+    case 'workload':
+      return (
+        (model && toWorkloadView(model, route)) ?? {
+          kind: 'missing',
+          message: `${named('Workload', route)} was not found.`,
+        }
+      );
+    case 'proposals':
+      return toProposalsView(models, route);
     case 'policies': {
       const all = models.flatMap((each) =>
         each.policies.map((policy) => toPolicyRow(policy, each)).sort(byName),
@@ -70,12 +85,18 @@ function toView({ namespaces, agentNodes }: ClusterSnapshot, route: Route, scope
     }
     case 'policy': {
       const policy = model?.policies.find(({ metadata }) => metadata.name === route.name);
-      if (model && policy) return toPolicyView(policy, model, route.page);
-      return { kind: 'missing', message: `${named('WorkloadPolicy', route)} was not found.` };
+      if (!model || !policy)
+        return { kind: 'missing', message: `${named('WorkloadPolicy', route)} was not found.` };
+      const view = toPolicyView(policy, model, route.page);
+      return {
+        ...view,
+        nextProposal: view.unbound.length > 0 ? findNextProposal(namespaces, route) : undefined,
+      };
     }
     case 'proposal': {
       const proposal = model?.proposals.find(({ metadata }) => metadata.name === route.name);
-      if (model && proposal) return toProposalView(proposal, model);
+      if (model && proposal)
+        return { ...toProposalView(proposal, model), next: findNextProposal(namespaces, route) };
       const source = shortName(route.name);
       const policy = model?.policies.find(
         ({ metadata }) => metadata.labels.get(PROMOTED_FROM_LABEL) === source,
@@ -101,7 +122,8 @@ function toView({ namespaces, agentNodes }: ClusterSnapshot, route: Route, scope
         kind: 'namespace',
         name: route.namespace,
         counts: countStates(rows),
-        workloads: workloadPage(rows, route),
+        violations: countViolations(model?.violations ?? []),
+        workloads: toPaged(findWorkloads(models, route), route.page),
         policies:
           model?.implicit.map(({ role, policy }) => ({
             ...toPolicyRow(policy, model),
@@ -119,10 +141,11 @@ function toOverview(models: readonly NamespaceModel[], route: Route): Omit<Overv
   return {
     kind: 'overview',
     counts: countStates(rows),
-    workloads: workloadPage(rows, route),
+    workloads: toPaged(findWorkloads(models, route), route.page),
     namespaces: toPaged(namespaceRows(models), 0, SUMMARY_ROWS),
     nodes: toPaged(distinctNodes(models.flatMap((model) => model.nodeProblems)).sort(byName), 0, SHOWN_NODES),
-    recent: toPaged(newestFirst(violations, 'lastSeen'), 0, SUMMARY_ROWS),
+    worst: toPaged(violations.sort(compareGroups), 0, SUMMARY_ROWS),
+    reporting: reportingOf(models),
   };
 }
 
@@ -137,53 +160,6 @@ function namespaceRows(models: readonly NamespaceModel[]): readonly NamespaceRow
       counts: model.counts,
       policies: model.implicit.map(({ role, policy }) => ({ ...toPolicyRow(policy, model), role })),
     }));
-}
-
-/** The least protected workloads come first. */
-function workloadPage(rows: readonly WorkloadRow[], { search, state, page }: Route): Paged<WorkloadRow> {
-  const found = matching(rows, search, (row) => [
-    row.namespace,
-    row.kind,
-    row.name,
-    ...row.policies.map(({ name }) => name),
-  ]);
-  const states = state === '' ? STATES : [state];
-  return toPaged(
-    states.flatMap((each) => found.filter((row) => row.state === each)),
-    page,
-  );
-}
-
-/** Ordered by first occurrence, so that a repeat does not move a row under the user's pointer. */
-function violationPage(
-  models: readonly NamespaceModel[],
-  { name, search, page }: Route,
-): Paged<ViolationGroup> {
-  const all = models
-    .flatMap(({ violations }) => violations)
-    .filter(({ policies }) => name === '' || policies.some((policy) => policy.name === name));
-  const found = matching(all, search, (group) => [
-    group.namespace,
-    group.workload,
-    group.executable,
-    ...group.pods,
-    ...group.images,
-  ]);
-  const byWorkload = Map.groupBy(
-    newestFirst(found, 'firstSeen'),
-    ({ namespace, workload }) => `${namespace}/${workload}`,
-  );
-  return toPaged([...byWorkload.values()].flat(), page);
-}
-
-function newestFirst(
-  groups: readonly ViolationGroup[],
-  field: 'firstSeen' | 'lastSeen',
-): readonly ViolationGroup[] {
-  return groups
-    .map((group) => ({ group, timeMs: Date.parse(group[field]) }))
-    .sort((one, other) => other.timeMs - one.timeMs || compareText(one.group.key, other.group.key))
-    .map(({ group }) => group);
 }
 
 function byName(one: { readonly name: string }, other: { readonly name: string }): number {

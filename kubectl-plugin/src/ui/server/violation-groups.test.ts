@@ -35,13 +35,23 @@ describe('allowing a violation', () => {
   });
 });
 
+it('joins pods, but keeps a session apart from the execs of the application', () => {
+  const session = { id: 2, podName: 'web-2', origin: 'exec', matchedUsers: ['alice'] };
+  const records = [{ id: 0 }, { id: 1, podName: 'web-1', nodeName: 'node-2' }, session];
+  const workload = { workloadKind: 'StatefulSet', workloadName: 'web' };
+  const policy = violated('web', {}, ...records.map((record) => ({ ...record, ...workload })));
+  expect(groupViolations([policy])).toMatchObject([
+    { size: 1, signs: ['session'], users: ['alice'] },
+    { size: 2, signs: [], nodes: ['node-1', 'node-2'] },
+  ]);
+});
+
 it('shows an exec that violates two policies once, and allows it in both', () => {
   const own = violated('web', {}, { id: 4, action: 'monitor', occurrences: 2 });
   const common = violated('only-images', { imageFiles: 'All' }, { ...CHANGED, id: 7, occurrences: 2 });
   expect(groupViolations([own, common])).toMatchObject([
     {
-      action: 'protect',
-      occurrences: 2,
+      record: { action: 'protect', occurrences: 2 },
       policies: [
         { name: 'only-images', ids: [7] },
         { name: 'web', ids: [4] },

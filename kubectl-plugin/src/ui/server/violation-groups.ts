@@ -2,13 +2,20 @@ import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { describeRemedy, findRemedy } from '@runtime-enforcer/api/policy/remedy';
-import { mergeViolation, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import {
+  mergeViolation,
+  type ViolationRecord,
+  violationVariant,
+} from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violation-rank';
 import { consentFor } from '../../cluster/violation-remedies.ts';
 import { distinctViolations, workloadOfViolation } from '../../cluster/workload-rows.ts';
+import { compareText } from '../../output/named.ts';
+import { formatArguments } from '../../output/shell-word.ts';
 import type { ViolationGroup } from './protocol.ts';
 
-/** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. */
+/** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. Ranks them. */
 export function groupViolations(policies: readonly WorkloadPolicy[]): readonly ViolationGroup[] {
   const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) =>
     JSON.stringify([
@@ -19,6 +26,10 @@ export function groupViolations(policies: readonly WorkloadPolicy[]): readonly V
       record.executablePath,
       record.action,
       record.reason,
+      record.fileState,
+      record.origin,
+      record.caller,
+      ...violationVariant(record),
     ]),
   );
   return Array.from(groups, ([key, rows]): ViolationGroup => {
@@ -39,22 +50,22 @@ export function groupViolations(policies: readonly WorkloadPolicy[]): readonly V
       ({ policy, record }) => findRemedy(policy.spec, record).kind !== 'allowed',
     );
     const namespace = rows[0]?.namespace ?? '';
-    const distinct = (field: 'parentName' | 'podName' | 'image') =>
+    const distinct = (field: 'parentName' | 'podName' | 'nodeName' | 'image' | 'matchedUsers') =>
       [...new Set(records.flatMap((each) => each[field] ?? []))].sort();
     return {
       key,
       namespace,
-      policies: objections.map(({ policy, ids }) => ({ name: policy.metadata.name, ids })),
+      policies: objections.map(({ policy, ids }) => ({ namespace, name: policy.metadata.name, ids })),
       workload: workloadOfViolation(merged),
-      container,
+      record: merged,
+      size: rows.length,
       executable: executable || 'further executables',
-      action: merged.action,
-      reason: merged.reason ?? 'Unlisted',
+      command: merged.arguments && formatArguments(merged),
+      signs: findAlarmSigns(merged),
       advice: [...new Set(open.flatMap(({ policy, record }) => describeRemedy(record, policy.spec) ?? []))],
       danger: dangerOf(executable)?.why,
-      occurrences: merged.occurrences,
-      firstSeen: merged.firstObservedTimestamp,
-      lastSeen: merged.lastObservedTimestamp,
+      users: distinct('matchedUsers'),
+      nodes: distinct('nodeName'),
       parents: distinct('parentName'),
       pods: distinct('podName'),
       images: distinct('image'),
@@ -63,8 +74,9 @@ export function groupViolations(policies: readonly WorkloadPolicy[]): readonly V
         namespace,
         container,
         executable,
-        policies: open.map(({ policy }) => ({
+        policies: open.map(({ policy, ids }) => ({
           name: policy.metadata.name,
+          ids,
           addContainer: rulesOf(policy.spec, container) === undefined,
           isManaged: managerOf(policy) !== undefined,
         })),
@@ -74,7 +86,12 @@ export function groupViolations(policies: readonly WorkloadPolicy[]): readonly V
           ? 'The policy allows it now.'
           : open.map(({ policy, record }) => findObstacle(policy, record)).find(Boolean),
     };
-  });
+  }).sort(compareGroups);
+}
+
+/** The worst comes first. */
+export function compareGroups(one: ViolationGroup, other: ViolationGroup): number {
+  return compareViolations(one.record, other.record) || compareText(one.key, other.key);
 }
 
 /** The page offers no remedy that gives up more than some files. */

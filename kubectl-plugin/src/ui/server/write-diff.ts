@@ -16,7 +16,7 @@ import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { diffArrays } from 'diff';
 import { clusterPolicyOf, policyOf, proposalOf } from '../../cluster/objects.ts';
 import { recordOf, textOf, textsOf, uncheckedPolicy } from '../../base/kube-types.ts';
-import type { DiffLine } from './protocol.ts';
+import type { DiffLine } from './action-protocol.ts';
 
 /** Unchanged lines that are shown next to a change. */
 const CONTEXT_LINES = 8;

@@ -6,7 +6,9 @@ import type { Intent } from './action-dialog.tsx';
 export const Actions = createContext<{
   readonly open?: (intent: Intent) => void;
   readonly isOffline: boolean;
-}>({ isOffline: true });
+  /** Counts the actions that were applied. */
+  readonly applied: number;
+}>({ isOffline: true, applied: 0 });
 
 interface ActionButtonProps extends Intent {
   readonly look?: 'primary' | 'quiet';

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Action, Outcome } from '../../server/protocol.ts';
-import { sendAction } from '../plugin-client.ts';
+import type { Action, Outcome } from '../../server/action-protocol.ts';
+import { sendAction, stopRun, useProgress } from '../plugin-client.ts';
 import { Preview } from './preview.tsx';
 
 const DEBOUNCE_MS = 250;
@@ -21,21 +21,32 @@ export interface Intent {
     readonly label: string;
     readonly initial?: string;
   };
+  /** A field of the action that the user can switch on. */
+  readonly option?: { readonly field: 'restrict'; readonly label: string };
 }
 
 /** Shows the preview of an action, and applies it on confirmation. `onClose` gets the outcome if it was applied. */
 export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (outcome?: Outcome) => void }) {
-  const { label, subject, explanation, details, input } = intent;
+  const { label, subject, explanation, details, input, option } = intent;
   const dialog = useRef<HTMLDialogElement>(null);
   const applied = useRef<Outcome | undefined>(undefined);
   const [text, setText] = useState(input?.initial ?? '');
   const [failed, setFailed] = useState<Outcome>();
-  const [isApplying, setApplying] = useState(false);
-  const [preview, setPreview] = useState<{ text: string; failed: Outcome | undefined; outcome: Outcome }>();
-  const action = input ? { ...intent.action, [input.field]: text } : intent.action;
+  const [isChecked, setChecked] = useState(false);
+  const [run, setRun] = useState<string>();
+  const progress = useProgress(run);
+  const [preview, setPreview] = useState<{ key: string; failed: Outcome | undefined; outcome: Outcome }>();
+  const action = {
+    ...intent.action,
+    ...(input && { [input.field]: text }),
+    ...(option && { [option.field]: isChecked }),
+  };
+  const key = JSON.stringify(action);
+  const isApplying = run !== undefined;
   const isComplete = input === undefined || text !== '';
-  const isCurrent = preview?.text === text && preview.failed === failed;
-  const canConfirm = isCurrent && preview.outcome.error.length === 0 && !isApplying;
+  const isCurrent = preview?.key === key && preview.failed === failed;
+  const canConfirm =
+    isCurrent && preview.outcome.error.length === 0 && preview.outcome.commands.length > 0 && !isApplying;
 
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
@@ -45,21 +56,22 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
     let isWanted = true;
     const load = async () => {
       const outcome = await sendAction('preview', action);
-      if (isWanted) setPreview({ text, failed, outcome });
+      if (isWanted) setPreview({ key, failed, outcome });
     };
     const timer = setTimeout(() => void load(), input ? DEBOUNCE_MS : 0);
     return () => {
       isWanted = false;
       clearTimeout(timer);
     };
-  }, [text, failed]);
+  }, [key, failed]);
 
   async function confirm(event: Event): Promise<void> {
     event.preventDefault();
     if (!canConfirm) return;
-    setApplying(true);
-    const outcome = await sendAction('apply', action, preview.outcome.changes);
-    setApplying(false);
+    const id = crypto.randomUUID();
+    setRun(id);
+    const outcome = await sendAction('apply', action, { id, changes: preview.outcome.changes });
+    setRun(undefined);
     if (outcome.error.length > 0) setFailed(outcome);
     else {
       applied.current = outcome;
@@ -67,7 +79,7 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
     }
   }
 
-  /** A running command cannot be cancelled, so the dialog stays until its outcome is known. */
+  /** The dialog stays until the outcome of a running command is known. */
   function closed(): void {
     if (isApplying && applied.current === undefined) dialog.current?.showModal();
     else onClose(applied.current);
@@ -92,20 +104,26 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
             />
           </label>
         )}
+        {option && (
+          <label class="option">
+            <input type="checkbox" checked={isChecked} onChange={() => setChecked(!isChecked)} />
+            {option.label}
+          </label>
+        )}
         {failed && (
           <p class="callout red lines" role="alert">
-            {[...failed.output, ...failed.error].join('\n')}
+            {[...(failed.plan ? failed.notes : failed.output), ...failed.error].join('\n')}
           </p>
         )}
         {isComplete && preview && <Preview outcome={preview.outcome} />}
         <div class="actions decision">
           <span class="muted" role="status">
-            {isApplying && 'Applying…'}
+            {isApplying && `Applying… ${progress}`}
             {isComplete && !isCurrent && 'Checking with the API server…'}
             {canConfirm && 'Checked with a dry run.'}
           </span>
-          <button type="button" aria-disabled={isApplying} onClick={() => dialog.current?.close()}>
-            Cancel
+          <button type="button" onClick={() => (isApplying ? stopRun(run) : dialog.current?.close())}>
+            {isApplying ? 'Stop' : 'Cancel'}
           </button>
           <button class="primary" aria-disabled={!canConfirm}>
             {label}

@@ -108,6 +108,15 @@ export function NamespaceLink({ namespace }: { namespace: string }) {
   return <a href={toHref({ view: 'namespace', namespace })}>{namespace}</a>;
 }
 
+/** @param workload `Kind/name` */
+export function WorkloadLink({ namespace, workload }: { namespace: string; workload: string }) {
+  return (
+    <a href={toHref({ view: 'workload', namespace, name: workload })} title={`${workload} in ${namespace}`}>
+      {namespace}/{workload.slice(workload.indexOf('/') + 1)}
+    </a>
+  );
+}
+
 export function PolicyLink({ namespace, name }: { namespace: string; name: string }) {
   return <a href={toHref({ view: 'policy', namespace, name })}>{name}</a>;
 }

@@ -1,35 +1,80 @@
-import type { ComponentChildren } from 'preact';
+import { type ComponentChildren, Fragment } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
 import type { Paged } from '../../server/protocol.ts';
+import type { Route } from '../../server/route.ts';
 import { amendRoute, currentRoute } from '../routing.ts';
+import { PageCheckbox, RowCheckbox, type Selector } from './selection.tsx';
+
+/** The state of a row that can show details. */
+export interface Disclosure {
+  readonly isOpen: boolean;
+  readonly toggle: () => void;
+}
 
 interface TableProps<Row> {
   readonly paged: Paged<Row>;
   /** The cell of each column, by its title. */
-  readonly columns: Readonly<Record<string, (row: Row) => ComponentChildren>>;
+  readonly columns: Readonly<Record<string, (row: Row, disclosure: Disclosure) => ComponentChildren>>;
   readonly keyOf: (row: Row) => string;
-  readonly empty: string;
+  /** Shown in place of a table without rows. It names the next step. */
+  readonly empty: ComponentChildren;
+  readonly class?: string;
+  /** The order that a click on a title selects. */
+  readonly orders?: Readonly<Record<string, Route['sort']>> | undefined;
+  readonly selection?: Selector<Row> | undefined;
+  readonly details?: (row: Row) => ComponentChildren;
 }
 
-export function Table<Row>({ paged, columns, keyOf, empty }: TableProps<Row>) {
-  if (paged.total === 0) return <p class="empty">{empty}</p>;
+export function Table<Row>(props: TableProps<Row>) {
+  const { paged, columns, keyOf, empty, orders, selection, details } = props;
+  const [opened, setOpened] = useState<ReadonlyMap<string, boolean>>(new Map());
+  // The only row of a list opens by itself, and stays open when others arrive.
+  const [onlyKey] = details && paged.total === 1 ? paged.rows.map(keyOf) : [];
+  useEffect(() => {
+    if (onlyKey !== undefined) setOpened((known) => new Map([[onlyKey, true], ...known]));
+  }, [onlyKey]);
+  if (paged.total === 0) return <Empty>{empty}</Empty>;
+  const titles = Object.keys(columns);
   return (
     <>
-      <table>
+      <table class={props.class}>
         <thead>
           <tr>
-            {Object.keys(columns).map((title) => (
-              <th scope="col">{title}</th>
+            {selection && (
+              <th scope="col" class="select">
+                <PageCheckbox selection={selection} rows={paged.rows} />
+              </th>
+            )}
+            {titles.map((title) => (
+              <ColumnTitle title={title} order={orders?.[title]} />
             ))}
           </tr>
         </thead>
         <tbody>
-          {paged.rows.map((row) => (
-            <tr key={keyOf(row)}>
-              {Object.entries(columns).map(([title, cell]) => (
-                <td data-title={title}>{cell(row)}</td>
-              ))}
-            </tr>
-          ))}
+          {paged.rows.map((row) => {
+            const key = keyOf(row);
+            const isOpen = opened.get(key) ?? key === onlyKey;
+            const toggle = () => setOpened(new Map(opened).set(key, !isOpen));
+            return (
+              <Fragment key={key}>
+                <tr>
+                  {selection && (
+                    <td class="select">
+                      <RowCheckbox selection={selection} row={row} />
+                    </td>
+                  )}
+                  {Object.entries(columns).map(([title, cell]) => (
+                    <td data-title={title}>{cell(row, { isOpen, toggle })}</td>
+                  ))}
+                </tr>
+                {details && isOpen && (
+                  <tr class="details">
+                    <td colSpan={titles.length + (selection ? 1 : 0)}>{details(row)}</td>
+                  </tr>
+                )}
+              </Fragment>
+            );
+          })}
         </tbody>
       </table>
       <Pager paged={paged} />
@@ -37,7 +82,44 @@ export function Table<Row>({ paged, columns, keyOf, empty }: TableProps<Row>) {
   );
 }
 
-export function Pager({ paged: { page, pages, total } }: { paged: Paged<unknown> }) {
+function ColumnTitle({ title, order }: { title: string; order: Route['sort'] | undefined }) {
+  const { sort, direction } = currentRoute();
+  const isCurrent = order === sort;
+  // The worst, the most frequent and the most recent come first; texts start with A.
+  const isDescending = ['', 'count', 'lastSeen'].includes(sort) === (direction === '');
+  const state = isDescending ? 'descending' : 'ascending';
+  return (
+    <th scope="col" data-title={title} aria-sort={isCurrent ? state : undefined}>
+      {order === undefined ? (
+        title
+      ) : (
+        <button class="plain" onClick={() => sortBy(order)}>
+          {title}
+        </button>
+      )}
+    </th>
+  );
+}
+
+/** The current order is reversed. */
+function sortBy(order: Route['sort']): void {
+  const { sort, direction } = currentRoute();
+  amendRoute({ sort: order, direction: order === sort && direction === '' ? 'reverse' : '' });
+}
+
+/** If filters hide the rows, the next step is to clear them. */
+function Empty({ children }: { children: ComponentChildren }) {
+  const { search, state, only } = currentRoute();
+  if (search + state + only === '') return <p class="empty">{children}</p>;
+  return (
+    <p class="empty">
+      Nothing matches.{' '}
+      <button onClick={() => amendRoute({ search: '', state: '', only: '' })}>Clear the filters</button>
+    </p>
+  );
+}
+
+function Pager({ paged: { page, pages, total } }: { paged: Paged<unknown> }) {
   if (pages === 1) return null;
   return (
     <nav class="pager" aria-label="Pages">
@@ -54,22 +136,39 @@ export function Pager({ paged: { page, pages, total } }: { paged: Paged<unknown>
   );
 }
 
-/** Counts the rows that a shortened list leaves out. */
-export function More({ paged: { rows, total } }: { paged: Paged<unknown> }) {
-  return total > rows.length ? (
-    <p class="more muted">and {(total - rows.length).toLocaleString('en')} more</p>
-  ) : null;
+/** Counts the rows that a shortened list leaves out, and links to all of them. */
+export function More({ paged: { rows, total }, href }: { paged: Paged<unknown>; href?: string }) {
+  if (total <= rows.length) return null;
+  const text = `and ${(total - rows.length).toLocaleString('en')} more`;
+  return <p class="more muted">{href === undefined ? text : <a href={href}>{text}</a>}</p>;
 }
 
 /** Its value comes from the address, which changes with each key. The route of a render can be older. */
 export function Search({ label }: { label: string }) {
   return (
-    <input
-      type="search"
-      aria-label={label}
-      placeholder={label}
-      value={currentRoute().search}
-      onInput={(event) => amendRoute({ search: event.currentTarget.value })}
-    />
+    <span class="search">
+      <input
+        type="search"
+        aria-label={label}
+        aria-keyshortcuts="/"
+        placeholder={label}
+        value={currentRoute().search}
+        onInput={(event) => amendRoute({ search: event.currentTarget.value })}
+      />
+      <kbd aria-hidden="true">/</kbd>
+    </span>
+  );
+}
+
+/** Buttons that show only a part of a list. Each has a label and a number of rows. */
+export function Filters({ parts }: { parts: readonly (readonly [Route['only'], string, number])[] }) {
+  return (
+    <div class="filters" role="group" aria-label="Filter">
+      {parts.map(([only, label, count]) => (
+        <button aria-pressed={currentRoute().only === only} onClick={() => amendRoute({ only })}>
+          {label} <span class="muted">{count.toLocaleString('en')}</span>
+        </button>
+      ))}
+    </div>
   );
 }

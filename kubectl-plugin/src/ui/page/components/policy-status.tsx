@@ -82,14 +82,14 @@ export function DeniedCard({ policy: { namespace, name, mode, violations }, deni
       title={mode === 'protect' ? 'Denied at the next start' : 'Protect mode would deny'}
       lead="Programs that were started or found running"
       tools={
-        violations > 0 && (
+        violations !== 0 && (
           <a class="button" href={toHref({ view: 'violations', namespace, name })}>
             Review violations
           </a>
         )
       }
     >
-      <DeniedList denied={denied} />
+      {violations === null ? <p class="empty">Its status cannot be read.</p> : <DeniedList denied={denied} />}
     </Card>
   );
 }

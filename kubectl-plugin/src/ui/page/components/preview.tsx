@@ -1,12 +1,14 @@
 import { useState } from 'preact/hooks';
-import type { DiffLine, Outcome } from '../../server/protocol.ts';
-import { Warnings, toSentence } from './elements.tsx';
+import { counted } from '../../../output/named.ts';
+import type { DiffLine, Outcome, Plan } from '../../server/action-protocol.ts';
+import { Badge, Warnings, toSentence } from './elements.tsx';
 
 const WARNING = 'warning: ';
 const UNFOLDED_NOTES = 2;
 
 /** The warnings, the changes and the command of an action. */
-export function Preview({ outcome: { error, notes: lines, output, diff, commands } }: { outcome: Outcome }) {
+export function Preview({ outcome }: { outcome: Outcome }) {
+  const { error, notes: lines, output, diff, commands, changes, plan } = outcome;
   // An indented line continues the previous one.
   const notes = lines.length === 0 ? [] : lines.join('\n').split(/\n(?! )/);
   const remarks = [
@@ -14,6 +16,13 @@ export function Preview({ outcome: { error, notes: lines, output, diff, commands
     ...(diff.length === 0 ? output : []),
   ];
   const command = commands.join('\n');
+  const changed = (
+    <pre class="code diff" tabIndex={0} role="group" aria-label="Preview">
+      {diff.map((line) => (
+        <Line {...line} />
+      ))}
+    </pre>
+  );
   return (
     <>
       {error.length > 0 && (
@@ -24,18 +33,75 @@ export function Preview({ outcome: { error, notes: lines, output, diff, commands
       <Warnings
         texts={notes.filter((note) => note.startsWith(WARNING)).map((note) => note.replace(WARNING, ''))}
       />
+      {plan && <PlanTables plan={plan} />}
       <Notes lines={remarks.flatMap((remark) => remark.split('\n'))} />
-      {diff.length > 0 && (
+      {diff.length > 0 && plan && (
+        <details>
+          <summary>{counted(changes.length, 'change')} in full</summary>
+          {changed}
+        </details>
+      )}
+      {diff.length > 0 && !plan && (
         <div>
           <h3>Preview</h3>
-          <pre class="code diff" tabIndex={0} role="group" aria-label="Preview">
-            {diff.map((line) => (
-              <Line {...line} />
-            ))}
-          </pre>
+          {changed}
         </div>
       )}
-      {command !== '' && <Command key={command} text={command} />}
+      {command !== '' && (
+        <div>
+          <h3>The same in a terminal</h3>
+          <Command key={command} text={command} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function PlanTables({ plan: { steps, leftOut, unchanged } }: { plan: Plan }) {
+  const replaced = steps
+    .filter(({ actions }) => actions.includes('bind'))
+    .reduce((sum, { pods }) => sum + pods, 0);
+  return (
+    <>
+      <p>
+        <strong>
+          {steps.length} to change, {leftOut.length} left out, {unchanged} with nothing to do.
+        </strong>
+        {replaced > 0 && ` This replaces ${counted(replaced, 'pod')}, in one namespace at a time.`}
+      </p>
+      {leftOut.length > 0 && (
+        <div role="group" aria-label="Left out">
+          <h3>Left out</h3>
+          <ul class="rows dense plan">
+            {leftOut.map(({ namespace, kind, name, reason }) => (
+              <li>
+                <div>
+                  {namespace}/{name} <small class="inline">{kind}</small>
+                </div>
+                <span class="muted">{reason}</span>
+              </li>
+            ))}
+          </ul>
+        </div>
+      )}
+      {steps.length > 0 && (
+        <div role="group" aria-label="Steps">
+          <h3>Steps</h3>
+          <ul class="rows dense plan">
+            {steps.map(({ namespace, kind, name, actions, remarks }) => (
+              <li>
+                <div>
+                  {namespace}/{name} <small class="inline">{kind}</small>
+                </div>
+                {remarks.map((remark) => (
+                  <Badge tone="amber">{remark}</Badge>
+                ))}
+                <span>{actions.join(', ')}</span>
+              </li>
+            ))}
+          </ul>
+        </div>
+      )}
     </>
   );
 }
@@ -58,7 +124,7 @@ function Line({ change, text }: DiffLine) {
   return <span class={change === 'skipped' ? 'muted' : undefined}>{`  ${text}`}</span>;
 }
 
-function Command({ text }: { text: string }) {
+export function Command({ text }: { text: string }) {
   const [label, setLabel] = useState('Copy');
   const copy = () =>
     void navigator.clipboard.writeText(text).then(
@@ -66,14 +132,11 @@ function Command({ text }: { text: string }) {
       () => setLabel('Copy failed'),
     );
   return (
-    <div>
-      <h3>The same in a terminal</h3>
-      <div class="command">
-        <pre>{text}</pre>
-        <button type="button" aria-live="polite" onClick={copy}>
-          {label}
-        </button>
-      </div>
+    <div class="command">
+      <pre>{text}</pre>
+      <button type="button" aria-live="polite" onClick={copy}>
+        {label}
+      </button>
     </div>
   );
 }

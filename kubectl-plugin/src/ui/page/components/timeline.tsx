@@ -1,7 +1,7 @@
 import { formatAge } from '../../../base/duration.ts';
-import type { ViolationGroup } from '../../server/protocol.ts';
+import type { Reporting, ViolationGroup } from '../../server/protocol.ts';
 import { toHref } from '../routing.ts';
-import { Badge } from './elements.tsx';
+import { Signs, Verdict } from './violation-table.tsx';
 
 const MINUTE_MS = 60_000;
 /** Lengths of the axis whose quarters are round times. */
@@ -10,37 +10,40 @@ const FOUR_DAYS_MS = 4 * 24 * 60 * MINUTE_MS;
 
 /** One bar per violation, from its first occurrence to its last. */
 export function Timeline({ groups }: { groups: readonly ViolationGroup[] }) {
-  if (groups.length === 0) return <p class="empty">No active violations.</p>;
   const ageOf = (time: string) => Math.max(0, Date.now() - Date.parse(time));
-  const oldestMs = Math.max(...groups.map(({ firstSeen }) => ageOf(firstSeen)));
+  const oldestMs = Math.max(...groups.map(({ record }) => ageOf(record.firstObservedTimestamp)));
   const spanMs =
     SPANS_MS.find((each) => each >= oldestMs) ?? Math.ceil(oldestMs / FOUR_DAYS_MS) * FOUR_DAYS_MS;
   const share = (ms: number) => `${(100 * ms) / spanMs}%`;
   return (
     <ul class="timeline">
       {groups.map((group) => {
-        const [firstMs, lastMs] = [ageOf(group.firstSeen), ageOf(group.lastSeen)];
+        const { record, namespace, workload, executable } = group;
+        const [firstMs, lastMs] = [ageOf(record.firstObservedTimestamp), ageOf(record.lastObservedTimestamp)];
         const label = `First ${formatAge(firstMs)} ago, last ${formatAge(lastMs)} ago`;
         return (
           <li key={group.key}>
             <div>
-              <a
-                href={toHref({
-                  view: 'violations',
-                  namespace: group.namespace,
-                  name: group.policies[0]?.name ?? '',
-                })}
-              >
-                <code>{group.executable}</code>
-              </a>
+              <p class="subject">
+                <a
+                  href={toHref({
+                    view: 'violations',
+                    namespace,
+                    search: `${workload} ${record.executablePath}`,
+                  })}
+                >
+                  <code>{executable}</code>
+                </a>
+                <Signs group={group} />
+              </p>
               <small>
-                {group.workload} in {group.namespace}
+                {workload} in {namespace}
               </small>
             </div>
-            <Verdict {...group} />
+            <Verdict action={record.action} count={record.occurrences} />
             <div class="track" role="img" aria-label={label} title={label}>
               <span
-                class={group.action === 'protect' ? 'red' : 'blue'}
+                class={record.action === 'protect' ? 'red' : 'blue'}
                 style={{ right: share(lastMs), width: share(firstMs - lastMs) }}
               />
             </div>
@@ -59,11 +62,18 @@ export function Timeline({ groups }: { groups: readonly ViolationGroup[] }) {
   );
 }
 
-export function Verdict({ action, occurrences }: Pick<ViolationGroup, 'action' | 'occurrences'>) {
-  const count = `${occurrences.toLocaleString('en')}×`;
-  return action === 'protect' ? (
-    <Badge tone="red">Denied {count}</Badge>
+export function NoViolations({ reporting }: { reporting: Reporting }) {
+  if (reporting === 'unreadable') return <>Not all violations could be read. See the notice above.</>;
+  return reporting === 'complete' ? (
+    <>
+      No active violations.{' '}
+      <a href={toHref({ view: 'overview', state: 'monitored' })}>
+        Switch monitored workloads to protect mode
+      </a>
+    </>
   ) : (
-    <Badge tone="blue">Reported {count}</Badge>
+    <>
+      Without a policy, nothing is reported. <a href={toHref({ view: 'namespaces' })}>Protect a namespace</a>
+    </>
   );
 }

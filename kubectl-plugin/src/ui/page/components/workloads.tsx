@@ -1,25 +1,16 @@
+import { describeError } from '@runtime-enforcer/api/base/errors';
+import { useState } from 'preact/hooks';
 import { counted } from '../../../output/named.ts';
-import {
-  STATE_NAMES,
-  STATES,
-  type WorkloadPolicyUse,
-  type WorkloadRow,
-  type WorkloadState,
-} from '../../../output/workload-row.ts';
-import type { Paged, Route, StateCounts } from '../../server/protocol.ts';
-import { amendRoute, toHref } from '../routing.ts';
-import { Badge, Card, NamespaceLink, PolicyLink, type Tone, toSentence } from './elements.tsx';
+import type { ListedWorkload, WorkloadPolicyUse } from '../../../output/workload-row.ts';
+import type { WorkloadPlace } from '../../server/action-protocol.ts';
+import type { Paged, WorkloadList } from '../../server/protocol.ts';
+import { fetchWorkloads } from '../plugin-client.ts';
+import { currentRoute, toHref } from '../routing.ts';
+import { ActionButton } from './action-button.tsx';
+import { Card, NamespaceLink, PolicyLink, toSentence } from './elements.tsx';
 import { Search, Table } from './lists.tsx';
-
-const LOOKS: Readonly<Record<WorkloadState, { meaning: string; tone: Tone; isRare?: true }>> = {
-  notEnforceable: { meaning: 'The policy is not in force', tone: 'red' },
-  unknown: { meaning: 'The node has not confirmed', tone: 'gray', isRare: true },
-  withoutPolicy: { meaning: 'Anything may run', tone: 'amber' },
-  learning: { meaning: 'A proposal awaits review', tone: 'violet' },
-  monitored: { meaning: 'Violations are reported', tone: 'blue' },
-  protected: { meaning: 'Violations are denied', tone: 'green' },
-  exempt: { meaning: 'Runtime Enforcer itself', tone: 'gray', isRare: true },
-};
+import { SelectionBar, type Selector, useSelection } from './selection.tsx';
+import { State } from './states.tsx';
 
 const ROLES: Readonly<Record<WorkloadPolicyUse['role'], string>> = {
   named: 'Own',
@@ -28,118 +19,140 @@ const ROLES: Readonly<Record<WorkloadPolicyUse['role'], string>> = {
   cluster: 'Cluster',
 };
 
-function titleOf(state: WorkloadState): string {
-  return STATE_NAMES[state].replace(/^./, (letter) => letter.toUpperCase());
+export function describeWorkload({ namespace, kind, name }: WorkloadPlace): string {
+  return `${kind}/${name} in ${namespace}`;
 }
 
-/** The workloads that can have a policy. */
-export function totalOf(counts: StateCounts): number {
-  return STATES.reduce((sum, state) => sum + counts[state], 0) - counts.exempt;
-}
-
-/** Answers "what is unprotected?" in one sentence. */
-export function describeCounts(counts: StateCounts): string {
-  const total = totalOf(counts);
-  const open = total - counts.protected;
-  if (total === 0) return counts.exempt > 0 ? 'No workload needs a policy' : 'No workloads found';
-  if (open === 0) return 'Every workload is protected';
-  return `${open} of ${counted(total, 'workload')} ${open === 1 ? 'is' : 'are'} not protected`;
-}
-
-export function StateBar({ counts }: { counts: StateCounts }) {
-  const present = STATES.filter((state) => state !== 'exempt' && counts[state] > 0);
-  if (present.length === 0) return null;
-  const label = present.map((state) => `${titleOf(state)}: ${counts[state]}`).join(', ');
+export function WorkloadCard({ paged }: { paged: Paged<ListedWorkload> }) {
+  const selection = useSelection(describeWorkload);
+  const [error, setError] = useState<string>();
+  const withList = (use: (list: WorkloadList) => void) => () => {
+    setError(undefined);
+    fetchWorkloads(currentRoute())
+      .then(use)
+      .catch((cause: unknown) => setError(describeError(cause)));
+  };
   return (
-    <div class="bar" role="img" aria-label={label} title={label}>
-      {present.map((state) => (
-        <span key={state} class={LOOKS[state].tone} style={{ flexGrow: counts[state] }} />
-      ))}
-    </div>
-  );
-}
-
-/** The number of workloads in each state. A tile filters the table. */
-export function StateTiles({ counts, route }: { counts: StateCounts; route: Route }) {
-  return (
-    <div class="tiles" role="group" aria-label="Filter by state">
-      {STATES.filter((state) => !LOOKS[state].isRare || counts[state] > 0 || route.state === state).map(
-        (state) => (
-          <button
-            key={state}
-            class={`tile ${counts[state] === 0 ? 'gray' : LOOKS[state].tone}`}
-            aria-pressed={route.state === state}
-            onClick={() => amendRoute({ state: route.state === state ? '' : state })}
-          >
-            <span>{titleOf(state)}</span> <strong>{counts[state]}</strong>{' '}
-            <small>{LOOKS[state].meaning}</small>
-          </button>
-        ),
+    <Card
+      title="Workloads"
+      lead="Least protected first"
+      tools={
+        <div class="actions">
+          <Search label="Find a workload" />
+          <button onClick={withList(download)}>Download CSV</button>
+        </div>
+      }
+    >
+      {error && (
+        <p class="callout red" role="alert">
+          {error}
+        </p>
       )}
-    </div>
-  );
-}
-
-export function WorkloadCard({ paged }: { paged: Paged<WorkloadRow> }) {
-  return (
-    <Card title="Workloads" lead="Least protected first" tools={<Search label="Find a workload" />}>
-      <WorkloadTable paged={paged} empty="No workload matches." />
+      <WorkloadTable paged={paged} selection={selection} />
+      <SelectionBar selection={selection}>
+        {paged.pages > 1 && (
+          <button onClick={withList(({ workloads }) => selection.add(workloads))}>
+            Select all {paged.total.toLocaleString('en')}
+          </button>
+        )}
+        <ProtectWorkloads workloads={selection.rows} />
+      </SelectionBar>
     </Card>
   );
 }
 
-export function WorkloadTable({ paged, empty }: { paged: Paged<WorkloadRow>; empty: string }) {
+interface WorkloadTableProps {
+  readonly paged: Paged<ListedWorkload>;
+  readonly selection?: Selector<ListedWorkload>;
+}
+
+export function WorkloadTable({ paged, selection }: WorkloadTableProps) {
   return (
     <Table
       paged={paged}
-      empty={empty}
-      keyOf={({ namespace, kind, name }) => `${namespace}/${kind}/${name}`}
+      empty="No workload runs here. Deploy one, and the agents start to learn what it executes."
+      selection={selection}
+      keyOf={describeWorkload}
       columns={{
-        Workload: ({ name, kind, pods }) => (
+        Workload: ({ namespace, name, kind }) => (
           <>
-            <strong>{name}</strong>{' '}
-            <small>
-              {kind}
-              {pods > 0 && kind !== 'Pod' && ` · ${counted(pods, 'pod')}`}
-            </small>
+            <a href={toHref({ view: 'workload', namespace, name: `${kind}/${name}` })}>
+              <strong>{name}</strong>
+            </a>{' '}
+            <small class="inline">{kind}</small>
           </>
         ),
         Namespace: ({ namespace }) => <NamespaceLink namespace={namespace} />,
         State: ({ state, note }) => (
           <>
-            <Badge tone={LOOKS[state].tone}>{titleOf(state)}</Badge> <small>{toSentence(note)}</small>
+            <State state={state} /> <small>{toSentence(note)}</small>
           </>
         ),
-        Policies: (row) => <NextStep {...row} />,
+        Violations: ({ namespace, name, kind, violations }) =>
+          violations !== 0 && (
+            <a href={toHref({ view: 'workload', namespace, name: `${kind}/${name}` })}>
+              {violations === null ? 'Unknown' : `${violations} active`}
+            </a>
+          ),
+        Policies: (row) => <PolicyLinks {...row} />,
       }}
     />
   );
 }
 
-function NextStep({ namespace, state, policies, proposal, unboundPolicy }: WorkloadRow) {
+export function PolicyLinks({ namespace, state, policies, proposal, unboundPolicy }: ListedWorkload) {
   return (
     <div class="links">
       {policies.map(({ name, role, mode }) => (
         <div key={name}>
           <PolicyLink namespace={namespace} name={name} />{' '}
-          <small>
+          <small class="inline">
             {ROLES[role]} · {mode}
           </small>
         </div>
       ))}
       {unboundPolicy && (
         <div>
-          <PolicyLink namespace={namespace} name={unboundPolicy} /> <small>Not bound</small>
+          <PolicyLink namespace={namespace} name={unboundPolicy} /> <small class="inline">Not bound</small>
         </div>
       )}
-      {proposal && (
-        <a class="button" href={toHref({ view: 'proposal', namespace, name: proposal })}>
-          Review proposal
-        </a>
-      )}
+      {proposal && <a href={toHref({ view: 'proposal', namespace, name: proposal })}>Review proposal</a>}
       {policies.length === 0 && !unboundPolicy && state === 'withoutPolicy' && (
         <span class="muted">None</span>
       )}
     </div>
   );
+}
+
+/** The two steps of `protect workloads`. */
+export function ProtectWorkloads({ workloads: rows }: { workloads: readonly WorkloadPlace[] }) {
+  const workloads = rows.map(({ namespace, kind, name }) => ({ namespace, kind, name }));
+  const [first] = workloads;
+  const subject =
+    first && workloads.length === 1 ? `${first.kind}/${first.name}` : counted(workloads.length, 'workload');
+  return (
+    <>
+      <ActionButton
+        look="primary"
+        label="Monitor"
+        subject={subject}
+        action={{ kind: 'protectWorkloads', workloads, mode: 'monitor' }}
+        explanation="Proposals become policies in monitor mode, and workloads are bound to them, which replaces their pods. Nothing is denied."
+      />
+      <ActionButton
+        label="Protect"
+        subject={subject}
+        action={{ kind: 'protectWorkloads', workloads, mode: 'protect' }}
+        explanation="Violations are denied from then on. Workloads whose violations would be denied are left out."
+      />
+    </>
+  );
+}
+
+function download({ csv }: WorkloadList): void {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(new Blob([csv.join('\n')], { type: 'text/csv' }));
+  link.download = 'workloads.csv';
+  link.click();
+  URL.revokeObjectURL(link.href);
 }

@@ -1,9 +1,13 @@
-import type { ImplicitPolicy, NamespacesView, NamespaceView, Route } from '../../server/protocol.ts';
+import { counted } from '../../../output/named.ts';
+import type { ImplicitPolicy, NamespacesView, NamespaceView } from '../../server/protocol.ts';
+import type { Route } from '../../server/route.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import { Card, Heading, NamespaceLink, PolicyLink } from '../components/elements.tsx';
 import { Search, Table } from '../components/lists.tsx';
 import { DeniedCard, Mode, ModeSwitch, Rollout } from '../components/policy-status.tsx';
-import { describeCounts, StateBar, StateTiles, WorkloadCard } from '../components/workloads.tsx';
+import { describeCounts, StateBar, StateTiles } from '../components/states.tsx';
+import { WorkloadCard } from '../components/workloads.tsx';
+import { toHref } from '../routing.ts';
 
 const ROLES: Readonly<Record<ImplicitPolicy['role'], { title: string; scope: string }>> = {
   cluster: { title: 'Cluster policy', scope: 'Applies to every pod. Only an administrator can change it' },
@@ -21,7 +25,7 @@ export function Namespaces({ view }: { view: NamespacesView }) {
       <div class="card">
         <Table
           paged={view.namespaces}
-          empty="No namespace with workloads or policies found."
+          empty="No namespace has workloads or policies. Deploy a workload, and it appears here."
           keyOf={({ name }) => name}
           columns={{
             Namespace: ({ name }) => <NamespaceLink namespace={name} />,
@@ -53,7 +57,13 @@ export function Namespace({ view, route }: { view: NamespaceView; route: Route }
   const canConvert = policies.every(({ role }) => role !== 'namespace');
   return (
     <>
-      <Heading above="Namespace" title={namespace} lead={describeCounts(counts)} />
+      <Heading above="Namespace" title={namespace} lead={describeCounts(counts)}>
+        {view.violations > 0 && (
+          <a class="button" href={toHref({ view: 'violations', namespace })}>
+            Review {counted(view.violations, 'violation')}
+          </a>
+        )}
+      </Heading>
       {policies.length === 0 && <Offer namespace={namespace} />}
       {policies.map(({ denied, ...policy }) => (
         <>

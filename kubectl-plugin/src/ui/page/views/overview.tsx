@@ -1,24 +1,35 @@
-import type { OverviewView, Route } from '../../server/protocol.ts';
+import type { OverviewView } from '../../server/protocol.ts';
+import type { Route } from '../../server/route.ts';
 import { Card, Heading, NamespaceLink } from '../components/elements.tsx';
 import { More } from '../components/lists.tsx';
 import { NodeList } from '../components/policy-status.tsx';
-import { Timeline } from '../components/timeline.tsx';
-import { describeCounts, StateBar, StateTiles, totalOf, WorkloadCard } from '../components/workloads.tsx';
+import { describeCounts, StateBar, StateTiles, totalOf } from '../components/states.tsx';
+import { NoViolations, Timeline } from '../components/timeline.tsx';
+import { WorkloadCard } from '../components/workloads.tsx';
+import { toHref } from '../routing.ts';
 
 export function Overview({ view, route }: { view: OverviewView; route: Route }) {
-  const { counts, workloads, namespaces, nodes, recent } = view;
+  const { counts, workloads, namespaces, nodes, worst } = view;
   return (
     <>
       <Heading title={describeCounts(counts)} />
       <StateBar counts={counts} />
-      <StateTiles counts={counts} route={route} />
-      <div class="columns">
-        <WorkloadCard paged={workloads} />
+      <div class="overview">
+        <Card title="Worst violations" lead="Bars span the first and the last occurrence">
+          {worst.total === 0 ? (
+            <p class="empty">
+              <NoViolations reporting={view.reporting} />
+            </p>
+          ) : (
+            <Timeline groups={worst.rows} />
+          )}
+          <More paged={worst} href={toHref({ view: 'violations' })} />
+        </Card>
         <div class="stack">
-          <Card title="Recent violations" lead="From first to last occurrence">
-            <Timeline groups={recent.rows} />
-            <More paged={recent} />
-          </Card>
+          <StateTiles counts={counts} route={route} />
+          <WorkloadCard paged={workloads} />
+        </div>
+        <div class="stack">
           <Card
             title="Nodes with problems"
             lead={!view.areAgentsVisible && 'As policies report them. You may not see the agents.'}
@@ -40,7 +51,7 @@ export function Overview({ view, route }: { view: OverviewView; route: Route }) 
                 </li>
               ))}
             </ul>
-            <More paged={namespaces} />
+            <More paged={namespaces} href={toHref({ view: 'namespaces' })} />
           </Card>
         </div>
       </div>

@@ -1,11 +1,14 @@
 import type { WorkloadRow } from '../../../output/workload-row.ts';
 import type { PoliciesView, PolicyView } from '../../server/protocol.ts';
+import type { Route } from '../../server/route.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import { Ago, Card, Heading, NamespaceLink, PolicyLink, Warnings } from '../components/elements.tsx';
 import { Search, Table } from '../components/lists.tsx';
 import { DeniedCard, Mode, ModeSwitch, NodeList, Rollout, Usage } from '../components/policy-status.tsx';
+import { RulesCard } from '../components/rules.tsx';
 import { WorkloadTable } from '../components/workloads.tsx';
 import { toHref } from '../routing.ts';
+import { NextProposal } from './proposals.tsx';
 
 export function Policies({ view }: { view: PoliciesView }) {
   return (
@@ -16,13 +19,18 @@ export function Policies({ view }: { view: PoliciesView }) {
       <div class="card">
         <Table
           paged={view.policies}
-          empty="No policy found. Promote a proposal or protect a namespace to create one."
+          empty={
+            <>
+              No policy exists yet. <a href={toHref({ view: 'proposals' })}>Promote a proposal</a>, or{' '}
+              <a href={toHref({ view: 'namespaces' })}>protect a namespace</a>.
+            </>
+          }
           keyOf={({ namespace, name }) => `${namespace}/${name}`}
           columns={{
             Policy: ({ namespace, name, managedBy }) => (
               <>
                 <PolicyLink namespace={namespace} name={name} />{' '}
-                {managedBy && <small>Managed by {managedBy}</small>}
+                {managedBy && <small class="inline">Managed by {managedBy}</small>}
               </>
             ),
             Namespace: ({ namespace }) => <NamespaceLink namespace={namespace} />,
@@ -33,7 +41,9 @@ export function Policies({ view }: { view: PoliciesView }) {
               violations === 0 ? (
                 <span class="muted">None</span>
               ) : (
-                <a href={toHref({ view: 'violations', namespace, name })}>{violations} active</a>
+                <a href={toHref({ view: 'violations', namespace, name })}>
+                  {violations === null ? 'Unknown' : `${violations} active`}
+                </a>
               ),
           }}
         />
@@ -42,8 +52,8 @@ export function Policies({ view }: { view: PoliciesView }) {
   );
 }
 
-export function Policy({ view }: { view: PolicyView }) {
-  const { policy, denied, acknowledged } = view;
+export function Policy({ view, route }: { view: PolicyView; route: Route }) {
+  const { policy, denied, acknowledged, lastChange } = view;
   return (
     <>
       <Heading
@@ -57,10 +67,17 @@ export function Policy({ view }: { view: PolicyView }) {
         lead={
           <>
             <Mode mode={policy.mode} /> <Rollout {...policy} /> · <Usage {...policy} />
+            {lastChange && (
+              <>
+                {' '}
+                · Changed by {lastChange.user}, <Ago time={lastChange.time} />
+              </>
+            )}
           </>
         }
       >
         <ModeSwitch {...policy} />
+        <NextProposal next={view.nextProposal} route={route} />
       </Heading>
       {view.unbound.map((workload) => (
         <Unbound workload={workload} policy={policy.name} />
@@ -70,27 +87,45 @@ export function Policy({ view }: { view: PolicyView }) {
         <div class="stack">
           <DeniedCard policy={policy} denied={denied} />
           <Card title="Workloads">
-            <WorkloadTable paged={view.workloads} empty="No workload uses this policy." />
+            {view.workloads.total === 0 ? (
+              <p class="empty">
+                No workload uses this policy. Bind one with{' '}
+                <code>
+                  kubectl runtime-enforcer bind KIND/NAME {policy.name} -n {policy.namespace}
+                </code>
+              </p>
+            ) : (
+              <WorkloadTable paged={view.workloads} />
+            )}
+          </Card>
+          {view.containers.map((rules) => (
+            <RulesCard key={rules.container} policy={policy} rules={rules} />
+          ))}
+        </div>
+        <div class="stack">
+          <Card title="Nodes">
+            <NodeList
+              nodes={view.nodes}
+              empty="No node has reported this policy yet. If that lasts, run kubectl runtime-enforcer doctor."
+            />
           </Card>
           {acknowledged.length > 0 && (
             <Card title="Acknowledged violations">
               <ul class="rows">
-                {acknowledged.map(({ executable, reason, at }) => (
+                {acknowledged.map(({ executable, reason, at, by }) => (
                   <li>
                     <div>
                       <code>{executable}</code> <small>{reason}</small>
                     </div>
-                    <Ago time={at} />
+                    <span class="muted">
+                      {by && `By ${by}, `}
+                      <Ago time={at} />
+                    </span>
                   </li>
                 ))}
               </ul>
             </Card>
           )}
-        </div>
-        <div class="stack">
-          <Card title="Nodes">
-            <NodeList nodes={view.nodes} empty="No node has reported this policy yet." />
-          </Card>
           <Card title="Definition">
             <pre class="code" tabIndex={0}>
               {view.yaml.join('\n')}

@@ -1,5 +1,7 @@
 import { counted } from '../../../output/named.ts';
-import type { Action, LearnedContainer, LearnedEntry, Place, ProposalView } from '../../server/protocol.ts';
+import type { Action, Place } from '../../server/action-protocol.ts';
+import type { LearnedContainer, LearnedEntry, ProposalView } from '../../server/protocol.ts';
+import type { Route } from '../../server/route.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import {
   Ago,
@@ -12,10 +14,13 @@ import {
   Warnings,
   toSentence,
 } from '../components/elements.tsx';
+import { ProgramTree } from '../components/program-tree.tsx';
+import { NextProposal } from './proposals.tsx';
 
 type Edit = Extract<Action, { kind: 'editProposal' }>;
 
-export function Proposal({ view: { proposal, warnings, containers } }: { view: ProposalView }) {
+export function Proposal({ view, route }: { view: ProposalView; route: Route }) {
+  const { proposal, warnings, containers } = view;
   const all = containers.flatMap(({ entries, groups }) => [
     ...entries,
     ...groups.flatMap((group) => group.entries),
@@ -28,6 +33,17 @@ export function Proposal({ view: { proposal, warnings, containers } }: { view: P
       .filter(({ isPattern }) => !isPattern)
       .map((entry) => `${entry.executable}: ${entry.warnings.join('; ')}`),
   ];
+  const promotion = {
+    subject: proposal.name,
+    details: <Warnings texts={concerns} />,
+    ...(containers.some(({ closed }) => closed !== undefined) && {
+      option: {
+        field: 'restrict',
+        label:
+          'Restrict: keep the programs of start-up, probes and hooks from the application and from kubectl exec',
+      } as const,
+    }),
+  };
   return (
     <>
       <Heading
@@ -42,18 +58,17 @@ export function Proposal({ view: { proposal, warnings, containers } }: { view: P
         <ActionButton
           look="primary"
           label="Promote to monitor"
-          subject={proposal.name}
+          {...promotion}
           action={{ kind: 'promote', ...proposal, mode: 'monitor' }}
-          details={<Warnings texts={concerns} />}
           explanation="After you bind the workload, other programs are reported. Nothing is denied."
         />
         <ActionButton
           label="Promote to protect"
-          subject={proposal.name}
+          {...promotion}
           action={{ kind: 'promote', ...proposal, mode: 'protect' }}
-          details={<Warnings texts={concerns} />}
           explanation="After you bind the workload, other programs are denied, also those that learning missed."
         />
+        <NextProposal next={view.next} route={route} />
       </Heading>
       <Warnings texts={warnings} />
       {containers.map((container) => (
@@ -88,7 +103,9 @@ function Container({ proposal, container }: { proposal: Place; container: Learne
         />
       }
     >
-      <Warnings texts={gaps} />
+      <Warnings texts={[...gaps, ...container.volumeGaps]} />
+      <ProgramTree container={container} />
+      {container.tree.length > 0 && <Warnings texts={container.conditionWarnings} />}
       <Entries entries={entries} edit={edit} />
       {groups.map(({ pattern, risks, entries: similar }) => (
         <div class="similar" key={pattern}>

@@ -1,0 +1,88 @@
+import type { AllowedCommand } from '@runtime-enforcer/api/resources/allowed-command';
+import type { ListName } from '@runtime-enforcer/api/resources/rule-settings';
+import { shellWord } from '../../../output/shell-word.ts';
+import type { ContainerRulesView, PolicyRow } from '../../server/protocol.ts';
+import { ActionButton } from './action-button.tsx';
+import { Badge, Card } from './elements.tsx';
+
+const NARROWS = 'From the next exec on, it is a violation unless another rule allows it. No pod restarts.';
+
+/** `removal` explains what removing an entry does. The page does not lift a denial. */
+const LISTS: Readonly<Record<ListName, { readonly title: string; readonly removal?: string }>> = {
+  allowed: { title: 'Allowed paths', removal: NARROWS },
+  allowedPatterns: { title: 'Allowed patterns', removal: NARROWS },
+  allowedInScripts: {
+    title: 'Only as the first program, from another of these, or with a listed command',
+    removal: 'The other rules then decide. If one of them allows the program, every caller may start it.',
+  },
+  allowedLibraries: { title: 'Allowed libraries', removal: NARROWS },
+  denied: { title: 'Denied' },
+};
+
+/** The allow-list of one container, with its conditions. */
+export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: ContainerRulesView }) {
+  const { container, title, settings, lists, commands } = rules;
+  const { namespace, name, managedBy } = policy;
+  return (
+    <Card
+      title={title}
+      lead={
+        <span class="subject">
+          {settings.map((setting) => (
+            <Badge tone="gray">{setting}</Badge>
+          ))}
+        </span>
+      }
+    >
+      {lists.length + commands.length === 0 && <p class="empty">No path is listed.</p>}
+      {lists.map(({ list, entries }) => {
+        const { title: heading, removal } = LISTS[list];
+        return (
+          <>
+            <h3 class="band">{heading}</h3>
+            <ul class="rows dense">
+              {entries.map((executable) => (
+                <li key={executable}>
+                  <div>
+                    <code>{executable}</code>
+                  </div>
+                  {removal !== undefined && managedBy === undefined && (
+                    <ActionButton
+                      look="quiet"
+                      label="Remove"
+                      subject={executable}
+                      action={{ kind: 'removeEntry', namespace, name, container, list, executable }}
+                      explanation={removal}
+                    />
+                  )}
+                </li>
+              ))}
+            </ul>
+          </>
+        );
+      })}
+      {commands.length > 0 && (
+        <>
+          <h3 class="band">Listed commands</h3>
+          <ul class="rows dense">
+            {commands.map((command) => (
+              <Command {...command} />
+            ))}
+          </ul>
+        </>
+      )}
+    </Card>
+  );
+}
+
+function Command({ command, startedBy, moreArguments }: AllowedCommand) {
+  return (
+    <li>
+      <div class="subject">
+        <code>{command.map(shellWord).join(' ')}</code>
+        {moreArguments === true && <Badge tone="amber">and any further arguments</Badge>}
+      </div>
+      <small>{startedBy === 'Anyone' ? 'For every caller' : 'For probes, hooks and kubectl exec'}</small>
+    </li>
+  );
+}

@@ -1,0 +1,73 @@
+import { counted } from '../../../output/named.ts';
+import { STATE_NAMES, STATES, type WorkloadState } from '../../../output/workload-row.ts';
+import type { StateCounts } from '../../server/protocol.ts';
+import type { Route } from '../../server/route.ts';
+import { amendRoute } from '../routing.ts';
+import { Badge, type Tone } from './elements.tsx';
+
+const LOOKS: Readonly<Record<WorkloadState, { meaning: string; tone: Tone; isRare?: true }>> = {
+  notEnforceable: { meaning: 'Policy is not in force', tone: 'red' },
+  unknown: { meaning: 'The node has not confirmed', tone: 'gray', isRare: true },
+  withoutPolicy: { meaning: 'Anything may run', tone: 'amber' },
+  learning: { meaning: 'Proposal to review', tone: 'violet' },
+  monitored: { meaning: 'Violations are reported', tone: 'blue' },
+  protected: { meaning: 'Violations are denied', tone: 'green' },
+  exempt: { meaning: 'Runtime Enforcer itself', tone: 'gray', isRare: true },
+};
+
+function titleOf(state: WorkloadState): string {
+  return STATE_NAMES[state].replace(/^./, (letter) => letter.toUpperCase());
+}
+
+/** The workloads that can have a policy. */
+export function totalOf(counts: StateCounts): number {
+  return STATES.reduce((sum, state) => sum + counts[state], 0) - counts.exempt;
+}
+
+/** Answers "what is unprotected?" in one sentence. */
+export function describeCounts(counts: StateCounts): string {
+  const total = totalOf(counts);
+  const open = total - counts.protected;
+  if (total === 0) return counts.exempt > 0 ? 'No workload needs a policy' : 'No workloads found';
+  if (open === 0) return 'Every workload is protected';
+  return `${open} of ${counted(total, 'workload')} ${open === 1 ? 'is' : 'are'} not protected`;
+}
+
+export function State({ state }: { state: WorkloadState }) {
+  return <Badge tone={LOOKS[state].tone}>{titleOf(state)}</Badge>;
+}
+
+/** Only protected workloads fill the bar. Monitored ones are hatched, and all others leave it empty. */
+export function StateBar({ counts }: { counts: StateCounts }) {
+  const present = STATES.filter((state) => state !== 'exempt' && counts[state] > 0);
+  if (present.length === 0) return null;
+  const label = present.map((state) => `${titleOf(state)}: ${counts[state]}`).join(', ');
+  const width = (count: number) => `${(100 * count) / totalOf(counts)}%`;
+  return (
+    <div class="bar" role="img" aria-label={label} title={label}>
+      <span class="green" style={{ width: width(counts.protected) }} />
+      <span class="blue hatched" style={{ width: width(counts.monitored) }} />
+    </div>
+  );
+}
+
+/** The number of workloads in each state. A tile filters the table. */
+export function StateTiles({ counts, route }: { counts: StateCounts; route: Route }) {
+  return (
+    <div class="tiles" role="group" aria-label="Filter by state">
+      {STATES.filter((state) => !LOOKS[state].isRare || counts[state] > 0 || route.state === state).map(
+        (state) => (
+          <button
+            key={state}
+            class={`tile ${counts[state] === 0 ? 'gray' : LOOKS[state].tone}`}
+            aria-pressed={route.state === state}
+            onClick={() => amendRoute({ state: route.state === state ? '' : state })}
+          >
+            <span>{titleOf(state)}</span> <strong>{counts[state]}</strong>{' '}
+            <small>{LOOKS[state].meaning}</small>
+          </button>
+        ),
+      )}
+    </div>
+  );
+}

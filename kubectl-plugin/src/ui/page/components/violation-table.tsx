@@ -1,0 +1,195 @@
+import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { AlarmSign } from '@runtime-enforcer/api/status/violation-rank';
+import type { ComponentChildren } from 'preact';
+import { counted } from '../../../output/named.ts';
+import type { Paged, ViolationGroup } from '../../server/protocol.ts';
+import type { Route } from '../../server/route.ts';
+import { ActionButton } from './action-button.tsx';
+import { Ago, Badge, Facts, Names, PolicyLink, toSentence, WorkloadLink } from './elements.tsx';
+import { type Disclosure, Table } from './lists.tsx';
+import { SelectionBar, useSelection } from './selection.tsx';
+
+const MATCH = 'had a session in this container at that time. This is a match, not proof.';
+const SIGNS: Readonly<Record<AlarmSign, string>> = {
+  changedFile: 'changed file',
+  shell: 'shell',
+  session: 'session',
+};
+const ORDERS: Readonly<Record<string, Route['sort']>> = {
+  Rank: '',
+  Count: 'count',
+  Executable: 'executable',
+  Workload: 'workload',
+  Origin: 'origin',
+  Caller: 'caller',
+  'Likely user': 'user',
+  Node: 'node',
+  'Last seen': 'lastSeen',
+};
+
+/** One line for each violation. A line opens to its details and actions. */
+export function ViolationTable({ paged, empty }: { paged: Paged<ViolationGroup>; empty: ComponentChildren }) {
+  const selection = useSelection<ViolationGroup>(
+    ({ executable, namespace, workload }) => `${executable} of ${workload} in ${namespace}`,
+    ({ key }) => key,
+  );
+  return (
+    <>
+      <Table
+        class="violations"
+        paged={paged}
+        empty={empty}
+        keyOf={({ key }) => key}
+        orders={ORDERS}
+        selection={selection}
+        details={(group) => <Details group={group} />}
+        columns={{
+          Rank: ({ record }) => <Verdict action={record.action} />,
+          Count: ({ record }) => record.occurrences.toLocaleString('en'),
+          Executable: (group, disclosure) => <Executable group={group} disclosure={disclosure} />,
+          Workload: ({ namespace, workload }) => <WorkloadLink namespace={namespace} workload={workload} />,
+          Origin: ({ record }) => record.origin,
+          Caller: ({ record: { caller } }) => caller && <code title={caller}>{caller}</code>,
+          'Likely user': ({ users }) =>
+            users.length > 0 && <span title={`${users.join(', ')} ${MATCH}`}>≈ {firstOf(users)}</span>,
+          Node: ({ nodes }) => <span title={nodes.join(', ')}>{firstOf(nodes)}</span>,
+          'Last seen': ({ record }) => <Ago time={record.lastObservedTimestamp} />,
+        }}
+      />
+      {paged.rows.some(({ users }) => users.length > 0) && <p class="more muted">≈ A likely user {MATCH}</p>}
+      <SelectionBar selection={selection}>
+        <Acknowledge groups={selection.rows} subject={counted(selection.rows.length, 'row')} look="primary" />
+      </SelectionBar>
+    </>
+  );
+}
+
+export function Verdict({ action, count }: { action: ViolationRecord['action']; count?: number }) {
+  return (
+    <Badge tone={action === 'protect' ? 'red' : 'blue'}>
+      {action === 'protect' ? 'Denied' : 'Reported'}
+      {count !== undefined && ` ${count.toLocaleString('en')}×`}
+    </Badge>
+  );
+}
+
+/** Why a violation has its rank, and why it is one unless its path is merely not listed. */
+export function Signs({ group: { signs, record } }: { group: ViolationGroup }) {
+  const { reason = 'Unlisted', loadedAs = 'Program' } = record;
+  return (
+    <>
+      {signs.map((sign) => (
+        <Badge tone="amber">{SIGNS[sign]}</Badge>
+      ))}
+      {reason !== 'Unlisted' && reason !== 'Changed' && <Badge tone="gray">{reason}</Badge>}
+      {loadedAs !== 'Program' && <Badge tone="gray">{loadedAs.toLowerCase()}</Badge>}
+    </>
+  );
+}
+
+function Executable({ group, disclosure }: { group: ViolationGroup; disclosure: Disclosure }) {
+  const { executable, command } = group;
+  return (
+    <div class="executable">
+      <button class="plain" aria-expanded={disclosure.isOpen} title={executable} onClick={disclosure.toggle}>
+        <code>{executable}</code>
+      </button>
+      <Signs group={group} />
+      {command && <code class="muted arguments">{command}</code>}
+    </div>
+  );
+}
+
+function Details({ group }: { group: ViolationGroup }) {
+  const { executable, namespace, policies, danger, record, command, users } = group;
+  const { containerName: container, caller } = record;
+  return (
+    <div role="group" aria-label={`Details of ${executable}`}>
+      <div>
+        <p class="subject">
+          <code>{executable}</code> {danger && <span class="muted">{danger}</span>}
+        </p>
+        {group.advice.map((text) => (
+          <p>{toSentence(text)}.</p>
+        ))}
+        {users.length > 0 && (
+          <p>
+            <strong>{users.join(', ')}</strong> {MATCH}
+          </p>
+        )}
+        <Facts
+          facts={{
+            Arguments: command && <code>{command}</code>,
+            Caller:
+              caller &&
+              `${describeCaller(caller)}${record.callerChanged === true ? ', changed in the container' : ''}`,
+            Reason: [record.reason, record.fileState].filter(Boolean).join(', '),
+            'First seen': <Ago time={record.firstObservedTimestamp} />,
+            Parent: <Names names={group.parents} />,
+            Container: container,
+            Violates: policies.map(({ name }, index) => (
+              <>
+                {index > 0 && ', '}
+                <PolicyLink namespace={namespace} name={name} />
+              </>
+            )),
+            Workload: group.workload,
+            Pod: <Names names={group.pods} />,
+            Node: <Names names={group.nodes} />,
+            Image: <Names names={group.images} />,
+          }}
+        />
+      </div>
+      <div class="actions">
+        <ActionButton
+          label="Allow"
+          subject={executable}
+          action={group.allow}
+          obstacle={group.notAllowable}
+          explanation={`This is the narrowest change that lets it pass. It applies to container ${container} in every pod of ${policies.map(({ name }) => name).join(' and ')} in this namespace.`}
+        />
+        <Acknowledge groups={[group]} subject={executable} />
+      </div>
+    </div>
+  );
+}
+
+function Acknowledge(props: { groups: readonly ViolationGroup[]; subject: string; look?: 'primary' }) {
+  const { groups, ...button } = props;
+  const byPolicy = Map.groupBy(
+    groups.flatMap(({ policies }) => policies),
+    ({ namespace, name }) => `${namespace}/${name}`,
+  );
+  const policies = Array.from(byPolicy.values(), (same) =>
+    same.reduce((all, { ids }) => ({ ...all, ids: [...all.ids, ...ids] })),
+  );
+  return (
+    <ActionButton
+      {...button}
+      label="Acknowledge"
+      action={{ kind: 'acknowledge', policies, reason: '' }}
+      input={{ field: 'reason', label: 'Reason' }}
+      explanation="An acknowledged violation leaves this list. Your name and your reason are recorded. The allow-list does not change."
+      details={
+        groups.length > 1 && (
+          <ul class="chosen">
+            {groups.map(({ key, executable, workload, namespace, record }) => (
+              <li key={key}>
+                <Verdict action={record.action} count={record.occurrences} /> <code>{executable}</code>{' '}
+                <span class="muted">
+                  {workload} in {namespace}
+                </span>
+              </li>
+            ))}
+          </ul>
+        )
+      }
+    />
+  );
+}
+
+/** `node-1 +2` */
+function firstOf([first = '', ...others]: readonly string[]): string {
+  return others.length === 0 ? first : `${first} +${others.length}`;
+}

@@ -1,0 +1,47 @@
+import { groupByWorkload } from '../../cluster/workload-pods.ts';
+import { judgeInNamespace } from '../../cluster/workload-rows.ts';
+import { formatCsv } from '../../output/csv.ts';
+import { type ListedWorkload, STATES, WORKLOAD_COLUMNS } from '../../output/workload-row.ts';
+import type { NamespaceModel } from './namespace-model.ts';
+import { matching, toPaged } from './paging.ts';
+import type { WorkloadList, WorkloadView } from './protocol.ts';
+import type { Route } from './route.ts';
+import { toViolationPage } from './violation-view.ts';
+
+/** The workloads that the filters of a route let through. The least protected come first. */
+export function findWorkloads(
+  models: readonly NamespaceModel[],
+  { search, state }: Route,
+): readonly ListedWorkload[] {
+  const found = matching(
+    models.flatMap(({ rows }) => rows),
+    search,
+    ({ namespace, kind, name, policies }) => [namespace, kind, name, ...policies.map((each) => each.name)],
+  );
+  return (state === '' ? STATES : [state]).flatMap((each) => found.filter((row) => row.state === each));
+}
+
+export function toWorkloadList(models: readonly NamespaceModel[], route: Route): WorkloadList {
+  const rows = findWorkloads(models, route);
+  return {
+    workloads: rows.map(({ namespace, kind, name }) => ({ namespace, kind, name })),
+    csv: formatCsv(rows, WORKLOAD_COLUMNS, { headers: true }).split('\n'),
+  };
+}
+
+/** Undefined if the namespace has no workload with the name of the route. */
+export function toWorkloadView(model: NamespaceModel, route: Route): WorkloadView | undefined {
+  const workload = model.rows.find(({ kind, name }) => `${kind}/${name}` === route.name);
+  if (workload === undefined) return undefined;
+  const pods = judgeInNamespace(model, groupByWorkload(model).get(route.name)?.pods ?? [])
+    .map(({ podName, nodeName, state, note }) => ({ name: podName, node: nodeName, state, note }))
+    .sort((one, other) => STATES.indexOf(one.state) - STATES.indexOf(other.state));
+  const violations = model.violations.filter((group) => group.workload === route.name);
+  return {
+    kind: 'workload',
+    workload,
+    violations: toViolationPage(violations, route),
+    pods: toPaged(pods, 0),
+    nextCommand: workload.nextStep === '' ? undefined : `kubectl runtime-enforcer ${workload.nextStep}`,
+  };
+}

@@ -1,0 +1,267 @@
+import { copyFile, readFile, stat } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { text as readText } from 'node:stream/consumers';
+import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
+import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
+import { objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
+import type { Locator, Page } from 'playwright-core';
+import { describe, expect, it } from 'vitest';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { createCompany } from '../../harness/plugin/company.ts';
+import { addConditions, addLearnedDatabase } from './company-additions.ts';
+import { useCluster } from './example-cluster.ts';
+import { PHONE, screenshotPath, visit } from './visitor.ts';
+
+const example = useCluster(async (client) => {
+  await createCompany(client);
+  await addConditions(client);
+  await addLearnedDatabase(client);
+});
+
+async function open(route = '') {
+  const visitor = await visit(example().browser, example().ui.url);
+  await visitor.see('workloads are not protected');
+  if (route !== '') await visitor.page.evaluate(`location.hash = ${JSON.stringify(route)}`);
+  return visitor;
+}
+
+const plugin = async (...args: readonly string[]) =>
+  await runHostCommand(['/bin/sh', '-c', `kubectl runtime-enforcer ${args.join(' ')}`], {
+    env: example().writer,
+  });
+
+const get = async (namespace: string, name: string, resource: Resource = WORKLOAD_POLICIES) =>
+  await example().plane.admin.client.request({ path: objectPath({ resource, namespace, name }) });
+
+const executables = async (page: Page) => await page.locator('.executable > button').allTextContents();
+const selected = (page: Page) => page.getByRole('group', { name: 'Selection' });
+
+async function isOnScreen(target: Locator): Promise<boolean> {
+  const box = await target.boundingBox();
+  return box !== null && box.y >= 0 && box.y + box.height <= (target.page().viewportSize()?.height ?? 0);
+}
+
+describe('the violations of 120 workloads', () => {
+  it('begin the overview with the worst, also on a phone and for the keyboard', async () => {
+    const { page, inspect } = await open();
+    const worst = page.getByRole('link', { name: '/tmp/update' });
+    await inspect('overview');
+    expect(await isOnScreen(worst)).toBe(true);
+    await page.setViewportSize(PHONE);
+    expect(await isOnScreen(worst)).toBe(true);
+
+    await page.getByRole('link', { name: 'Overview' }).press('Shift+Tab');
+    expect(await page.locator(':focus').textContent()).toBe('Skip to content');
+    for (const key of ['Enter', 'Tab']) await page.keyboard.press(key);
+    expect(await page.locator(':focus').textContent()).toBe('/tmp/update');
+  });
+
+  it('are ranked, and at least 15 are visible at 1,440 × 900', async () => {
+    const { page, see, row, inspect } = await open('view=violations');
+    await see('2,400', row('/usr/bin/curl'));
+    expect((await executables(page)).slice(0, 8)).toEqual([
+      '/tmp/update',
+      '/usr/bin/dash',
+      '/bin/sh',
+      '/app/migrate',
+      '/usr/bin/pg_dump',
+      '/usr/bin/curl',
+      '/usr/bin/gzip',
+      '/bin/bash',
+    ]);
+    expect(page.viewportSize()).toEqual({ width: 1_440, height: 900 });
+    for (const index of [0, 14]) expect(await isOnScreen(page.locator('tbody tr').nth(index))).toBe(true);
+    await see('This is a match, not proof.');
+    await inspect('violations');
+
+    const lines = (await plugin('violations -A --no-headers')).trim().split('\n');
+    expect(await page.getByRole('link', { name: /^Violations/ }).textContent()).toBe(
+      `Violations ${lines.length}`,
+    );
+  });
+
+  it('are sorted by a column, and found by each of them', async () => {
+    const { page, see } = await open('view=policy&namespace=orders&name=deploy-api');
+    await see('Rules of container app');
+    await page.keyboard.press('/');
+    await page.locator('[aria-label="Find a violation"]:focus').waitFor();
+    for (const [words, found] of [
+      ['alice', ['/bin/sh']],
+      ['/app/api caller', ['/usr/bin/dash']],
+      ['probe node-3', ['/usr/bin/pg_isready', '/usr/bin/redis-cli']],
+      ['2,400', ['/usr/bin/curl']],
+      ['--reset', ['/app/migrate']],
+      ['mallory', []],
+    ] as const) {
+      await page.keyboard.press('Control+A');
+      await page.keyboard.type(words);
+      await expect.poll(async () => await executables(page)).toEqual(found);
+    }
+    await page.getByRole('button', { name: 'Clear the filters' }).click();
+    const first = async () => (await executables(page))[0];
+    await page.getByRole('button', { name: 'Count' }).click();
+    await expect.poll(first).toBe('/usr/bin/pg_isready');
+    await page.getByRole('button', { name: 'Likely user' }).click();
+    await expect.poll(first).toBe('/bin/sh');
+    await page.getByRole('button', { name: 'Executable' }).dblclick();
+    await expect.poll(first).toBe('/usr/bin/xz');
+  });
+
+  it('name caller, arguments and user in the view of their workload', async () => {
+    const { page, see, row, expand, dialog, inspect } = await open('view=violations');
+    await row('/usr/bin/dash').getByRole('link', { name: 'orders/api' }).click();
+    await see('api-7d4b9c6f58-k9q7m');
+    const session = await expand('/app/migrate');
+    for (const text of ['Reason Command', 'erin@example.com had a session', 'Caller the runtime'])
+      await see(text, session);
+    const injected = await expand('/usr/bin/dash');
+    for (const text of ["Arguments sh -c 'ping x; id'", 'Caller /app/api', 'Reason Caller'])
+      await see(text, injected);
+    await see('kubectl runtime-enforcer violations --workload deployment/api -n orders');
+    await inspect('workload');
+    await injected.getByRole('button', { name: 'Allow' }).click();
+    await see('ping x; id', dialog.getByRole('insertion'));
+    await see('--from-violations --id 1 -n orders', dialog);
+    await page.keyboard.press('Escape');
+    await page.setViewportSize({ width: 1_000, height: 900 });
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(1_000);
+  });
+
+  it('are acknowledged together, across namespaces', async () => {
+    const { page, see, row, dialog } = await open('view=violations');
+    for (const path of ['/usr/bin/curl', '/bin/sh']) await row(path).getByRole('checkbox').check();
+    await selected(page).getByRole('button', { name: 'Acknowledge' }).click();
+    await dialog.getByLabel('Reason').fill('drill');
+    await dialog.getByRole('button', { name: 'Acknowledge' }).click();
+    await see('Successfully acknowledged');
+    for (const [namespace, name, id] of [
+      ['payments', 'deploy-api', 0],
+      ['payments', 'deploy-api', 1],
+      ['checkout', 'deploy-web', 0],
+    ] as const)
+      expect(await get(namespace, name)).toHaveProperty(
+        ['metadata', 'annotations', `${ACKNOWLEDGE_ANNOTATION_PREFIX}${id}`],
+        'drill',
+      );
+    await selected(page).waitFor({ state: 'detached' });
+  });
+});
+
+describe('the list of workloads', () => {
+  it('is downloaded as the plugin prints it', async () => {
+    const { page } = await open();
+    const download = page.waitForEvent('download');
+    await page.getByRole('button', { name: 'Download CSV' }).click();
+    const csv = await readText(await (await download).createReadStream());
+    expect(csv.trimEnd()).toBe((await plugin('workloads -A -o csv')).trimEnd());
+  });
+
+  it('fills the bar of a namespace only with protected workloads', async () => {
+    const { page, row, inspect } = await open('view=namespaces');
+    await page.getByText('Common policies').waitFor();
+    const filled = async (namespace: string) => {
+      const bar = row(namespace).getByRole('img');
+      const [whole, part] = [await bar.boundingBox(), await bar.locator('.green').boundingBox()];
+      return (part?.width ?? 0) / (whole?.width ?? 0);
+    };
+    for (const namespace of ['sandbox', 'analytics', 'billing']) expect(await filled(namespace)).toBe(0);
+    expect(await filled('payments')).toBeGreaterThan(0.95);
+    await inspect('namespaces');
+  });
+
+  it('previews one plan for a selection, and stops it on request', async () => {
+    const { page, see, dialog, inspect } = await open('state=monitored');
+    await see('32 in total');
+    await page.getByLabel('Select the rows of this page').check();
+    await selected(page).getByRole('button', { name: 'Select all 32' }).click();
+    await selected(page).getByRole('button', { name: 'Protect 32 workloads' }).click();
+    await see('24 to change, 8 left out, 0 with nothing to do.', dialog);
+    await see(
+      'protect mode would deny /usr/bin/wkhtmltopdf',
+      dialog.getByRole('group', { name: 'Left out' }),
+    );
+    await inspect('plan');
+    expect(await get('billing', 'deploy-web')).toHaveProperty('spec.mode', 'monitor');
+
+    // No node confirms the change, so the command waits in the first namespace.
+    await dialog.getByRole('button', { name: 'Protect', exact: true }).click();
+    await expect.poll(async () => await get('billing', 'deploy-web')).toHaveProperty('spec.mode', 'protect');
+    await dialog.getByRole('button', { name: 'Stop' }).click();
+    await see('stopped on request', dialog);
+    expect(await get('billing', 'deploy-api')).toHaveProperty('spec.mode', 'monitor');
+    expect(await get('shipping', 'deploy-web')).toHaveProperty('spec.mode', 'monitor');
+  });
+});
+
+describe('a policy', () => {
+  it('shows its conditions and authors, and warns of git when a path is removed', async () => {
+    const { see, row, dialog, inspect } = await open('view=policy&namespace=orders&name=deploy-api');
+    for (const text of [
+      'Changed by dana@example.com',
+      'By frank@example.com',
+      'unlistedCommands: Deny',
+      'Only as the first program',
+      "sh -c 'test -e /tmp/ready'",
+    ])
+      await see(text);
+    await inspect('policy');
+    await row('/app/healthcheck').getByRole('button', { name: 'Remove' }).click();
+    await see(/Argo CD manages WorkloadPolicy "deploy-api" .* It belongs in git/, dialog);
+    await see('/app/healthcheck', dialog.getByRole('deletion'));
+    await dialog.getByRole('button', { name: 'Remove' }).click();
+    await see('Successfully updated');
+    expect(await get('orders', 'deploy-api')).toHaveProperty(
+      'spec.rulesByContainer.app.executables.allowed',
+      ['/app/api', '/app/migrate'],
+    );
+  });
+});
+
+describe('the proposals', () => {
+  it('that need a look are reviewed one after the other', async () => {
+    const { page, see, row, inspect } = await open('view=proposals');
+    await page.getByRole('button', { name: 'Need a look 4' }).click();
+    await see('no start seen', row('analytics'));
+    await see('persistent volume', row('reviews'));
+    await inspect('proposals');
+    await row('analytics').getByRole('link', { name: 'sts-db' }).click();
+    const next = page.getByRole('link', { name: 'Next proposal' });
+    for (const namespace of ['marketing', 'reviews', 'support']) {
+      await next.click();
+      await see(`Proposal in ${namespace}`);
+    }
+    expect(await next.count()).toBe(0);
+  });
+
+  it('show who starts what and the gap of a volume, and are promoted with conditions', async () => {
+    const { page, see, dialog, inspect } = await open('view=proposal&namespace=reviews&name=sts-db');
+    await see('keeps data in /var/lib/postgresql; if it was learned on a filled volume');
+    const part = (name: string) => page.getByRole('group', { name, exact: true });
+    await see('/usr/sbin/gosu', part('start-up'));
+    await see("sh -c 'pg_isready -U postgres'", part('probes and hooks'));
+    await see('/usr/lib/postgresql/15/bin/postgres', part('application'));
+    await inspect('proposal');
+    await page.getByRole('button', { name: 'Promote to monitor' }).click();
+    await dialog.getByLabel('Restrict').check();
+    await see('allowedInScripts:', dialog.getByRole('insertion'));
+    await see('promote sts-db --mode monitor --restrict -n reviews', dialog);
+    await inspect('restrict');
+    await dialog.getByRole('button', { name: 'Promote to monitor' }).click();
+    await expect
+      .poll(async () => await get('reviews', 'sts-db', WORKLOAD_POLICY_PROPOSALS))
+      .toHaveProperty('spec.rulesByContainer.app.executables.unlistedCommands', 'Deny');
+  });
+});
+
+it('provides every screenshot of the manual', async () => {
+  const guide = await readFile(join(REPOSITORY, 'docs/guides/browser-page.md'), 'utf8');
+  const images = guide.match(/ui\/[\w-]+\.png/g) ?? [];
+  expect(images.length).toBeGreaterThan(3);
+  for (const image of images) {
+    const taken = screenshotPath(basename(image));
+    expect((await stat(taken)).mtimeMs).toBeGreaterThan(performance.timeOrigin);
+    if (process.env['RUNTIME_ENFORCER_WRITE_SCREENSHOTS'] === 'true')
+      await copyFile(taken, join(REPOSITORY, 'docs/guides', image));
+  }
+});
