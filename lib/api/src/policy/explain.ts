@@ -2,6 +2,7 @@ import { escapeArgument, type ExecutablePath } from '../paths/executable-path.ts
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { isChanged, toFileFacts, type FileFacts } from '../resources/file-state.ts';
 import { describeCaller, RUNTIME, type ExecCaller } from '../resources/exec-origin.ts';
+import { MAX_STATUS_NODES } from '../resources/limits.ts';
 import {
   comparesWithImage,
   hasConditions,
@@ -286,8 +287,9 @@ function* policySteps(
   if (index === 0) yield { question: `Does an agent run on node ${nodeName}?`, answer: AGENT_ANSWERS[agent] };
   if (policy.status === undefined) return;
   const issue = issueOnNode(policy, nodeName);
+  const unnamed = omitsNodes(policy) ? 'not known: too many nodes have an issue' : 'no issue is reported';
   const answer =
-    issue === undefined ? 'no issue is reported' : `${issue.code}: ${issue.message ?? 'no message'}`;
+    issue === undefined ? unnamed : `${issue.code}: ${issue.message ?? 'no message'}`;
   yield { question: `Has node ${nodeName} loaded it?`, answer };
 }
 
@@ -383,4 +385,9 @@ export function issueOnNode(policy: WorkloadPolicy, nodeName: string | undefined
     policy.status?.nodesWithIssues.get(nodeName) ??
     policy.status?.nodesTransitioning.find((node) => node.nodeName === nodeName)
   );
+}
+
+/** Whether more nodes have an issue than the status can name. Then a node that it omits may have one too. */
+export function omitsNodes({ status }: WorkloadPolicy): boolean {
+  return Math.max(status?.failedNodes ?? 0, status?.transitioningNodes ?? 0) >= MAX_STATUS_NODES;
 }

@@ -1,5 +1,5 @@
 import { type AppliedPolicy, type NamespacePolicies, selectPolicies } from '../policy/applied-policies.ts';
-import { issueOnNode } from '../policy/explain.ts';
+import { issueOnNode, omitsNodes } from '../policy/explain.ts';
 import type { PolicyMode } from '../resources/container-rules.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { NodeVerdict } from './node-status.ts';
@@ -120,6 +120,8 @@ function findDoubt(node: PodNode, policies: readonly WorkloadPolicy[]): Verdict 
       const note = `${which}the node reports ${issue.code}${issue.message === undefined ? '' : `: ${issue.message}`}`;
       return [{ state: issue.code === 'Failed' ? 'notEnforceable' : 'unknown', note }];
     }
+    if (omitsNodes(policy))
+      return [{ state: 'unknown', note: `${which}more nodes have an issue than its status can name` }];
     if (policy.status?.phase !== undefined) return [];
     return [{ state: 'unknown', note: `${which}no node has reported the policy yet` }];
   });
