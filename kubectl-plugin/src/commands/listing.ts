@@ -1,6 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { toUsage } from '@runtime-enforcer/api/resources/workload-policy-status';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import {
@@ -80,11 +81,15 @@ async function policyColumns({ client, namespace, objects }: Listing): Promise<r
   const counts = objects.length === 0 ? undefined : await fetchPodCounts(client, namespace);
   const podsOf = ({ metadata: { namespace: own = '', name } }: Stored) =>
     counts === undefined ? '<unknown>' : String(counts.get(toPolicyKey({ namespace: own, name })) ?? 0);
+  const stateOf = (policy: Stored): string => {
+    const phase = textOf(statusOf(policy).phase);
+    return phase === 'Ready' ? toUsage(phase, Number(podsOf(policy))).state : phase;
+  };
   const managerOf = (policy: Stored) => storedManagerOf(policy) ?? '';
   return [
     nameColumn,
     { title: 'MODE', cell: (policy) => textOf(uncheckedPolicy(policy).spec?.mode) },
-    { title: 'STATUS', cell: (policy) => textOf(statusOf(policy).phase) },
+    { title: 'STATUS', cell: stateOf },
     {
       title: 'NODES',
       cell: (policy) => {
