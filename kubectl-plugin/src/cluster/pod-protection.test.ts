@@ -61,8 +61,20 @@ describe('podProtections', () => {
       ['n1'],
       'notEnforced',
     ],
-    ['too many nodes have failed to name them', { label: 'web' }, { ...ready, failedNodes: 20 }, ['n1'], 'notEnforced'],
-    ['all other nodes that have failed are named', { label: 'web' }, { ...ready, failedNodes: 19 }, ['n1'], 'enforced'],
+    [
+      'too many nodes have failed to name them',
+      { label: 'web' },
+      { ...ready, failedNodes: 20 },
+      ['n1'],
+      'notEnforced',
+    ],
+    [
+      'all other nodes that have failed are named',
+      { label: 'web' },
+      { ...ready, failedNodes: 19 },
+      ['n1'],
+      'enforced',
+    ],
   ])('when %s', (_, given, status, agents, state) => {
     expect(enforcement(given, status, agents)?.state).toBe(state);
   });

@@ -288,8 +288,7 @@ function* policySteps(
   if (policy.status === undefined) return;
   const issue = issueOnNode(policy, nodeName);
   const unnamed = omitsNodes(policy) ? 'not known: too many nodes have an issue' : 'no issue is reported';
-  const answer =
-    issue === undefined ? unnamed : `${issue.code}: ${issue.message ?? 'no message'}`;
+  const answer = issue === undefined ? unnamed : `${issue.code}: ${issue.message ?? 'no message'}`;
   yield { question: `Has node ${nodeName} loaded it?`, answer };
 }
 
