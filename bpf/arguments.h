@@ -15,10 +15,18 @@
 #define ARM64_EXECVEAT 281
 #define DEFAULT_STACK_BYTES 16384
 
+static __always_inline bool has_typed_registers(void)
+{
+	return bpf_core_enum_value_exists(enum bpf_func_id, BPF_FUNC_task_pt_regs);
+}
+
+#define READ_REGISTER(REGISTERS, NAME)                                                                       \
+	(has_typed_registers() ? (REGISTERS)->NAME : BPF_CORE_READ(REGISTERS, NAME))
+
 /* The registers of the system call. Before 5.15 they are found at the top of the task's stack. */
 static __always_inline void *syscall_registers(void)
 {
-	if (bpf_core_enum_value_exists(enum bpf_func_id, BPF_FUNC_task_pt_regs))
+	if (has_typed_registers())
 		return (void *)bpf_task_pt_regs(bpf_get_current_task_btf());
 
 	struct task_struct *task = (void *)bpf_get_current_task();
@@ -34,11 +42,11 @@ static __always_inline char **argument_vector(void)
 
 	if (bpf_core_field_exists(struct pt_regs___x86, orig_ax)) {
 		struct pt_regs___x86 *x86 = registers;
-		__u64 number = BPF_CORE_READ(x86, orig_ax);
+		__u64 number = READ_REGISTER(x86, orig_ax);
 
 		if (number == X86_EXECVE)
-			return (void *)BPF_CORE_READ(x86, si);
-		return number == X86_EXECVEAT ? (void *)BPF_CORE_READ(x86, dx) : 0;
+			return (void *)READ_REGISTER(x86, si);
+		return number == X86_EXECVEAT ? (void *)READ_REGISTER(x86, dx) : 0;
 	}
 	if (!bpf_core_field_exists(struct pt_regs___arm64, syscallno))
 		return 0;
@@ -81,30 +89,36 @@ __attribute__((noinline)) int read_argument(__u32 scratch_id, __u64 address)
 	return true;
 }
 
-/* Fills scratch->arguments with as much as can be read and fits. */
+/* Fills scratch->arguments with as much as can be read and fits. Their addresses pass through the second
+ * buffer. */
 __attribute__((noinline)) int read_arguments(__u32 scratch_id)
 {
 	struct scratch *scratch = scratch_by_id(scratch_id);
-	char **vector = argument_vector();
+	struct scratch *second = scratch_by_id(second_id(scratch_id));
 
 	if (!scratch)
 		return 0;
 	scratch->arguments.bytes = 0;
 	scratch->arguments.whole = 0;
 	scratch->arguments.is_cut = true;
-#pragma clang loop unroll(disable)
-	for (int i = 0; i <= COMMAND_ARGUMENTS_MAX; i++) {
-		__u64 address;
 
-		if (bpf_probe_read_user(&address, sizeof(address), vector + i))
-			break;
-		if (!address) {
-			scratch->arguments.is_cut = false;
-			break;
-		}
-		if (i == COMMAND_ARGUMENTS_MAX || !read_argument(scratch_id, address))
+	struct linux_binprm *bprm = scratch->facts.bprm;
+	char **vector = argument_vector();
+	__u64 count = (__u32)BPF_CORE_READ(bprm, argc), fitting = count;
+
+	barrier_var(fitting);
+	if (fitting > COMMAND_ARGUMENTS_MAX)
+		fitting = COMMAND_ARGUMENTS_MAX;
+	if (!second || bpf_probe_read_user(second->arguments.text, fitting * sizeof(*vector), vector))
+		return 0;
+#pragma clang loop unroll(disable)
+	for (__u64 i = 0; i < COMMAND_ARGUMENTS_MAX; i++) {
+		/* keeps the constant bound of the loop */
+		barrier_var(count);
+		if (i >= count || !read_argument(scratch_id, ((__u64 *)second->arguments.text)[i]))
 			break;
 	}
+	scratch->arguments.is_cut = scratch->arguments.whole != count;
 	return 0;
 }
 

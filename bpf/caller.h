@@ -9,45 +9,39 @@
 #include "origin.h"
 #include "path.h"
 
-static __always_inline bool runs_file_of_own_namespace(void)
+/* The inode number of the mount namespace that the calling program's file belongs to; 0 if there is none. */
+static __always_inline __u32 namespace_of_caller(void)
 {
-	if (!has_typed_task()) {
+	struct mount *mount;
+
+	if (has_typed_task()) {
+		struct file *program = bpf_get_current_task_btf()->mm->exe_file;
+
+		if (!program)
+			return 0;
+		mount = mount_of(program->f_path.mnt);
+	} else {
 		struct task_struct *task = (void *)bpf_get_current_task();
-		struct mount *mount = mount_of(BPF_CORE_READ(task, mm, exe_file, f_path.mnt));
 
-		return BPF_CORE_READ(mount, mnt_ns) == BPF_CORE_READ(task, nsproxy, mnt_ns);
+		mount = mount_of(BPF_CORE_READ(task, mm, exe_file, f_path.mnt));
 	}
-
-	struct task_struct *task = bpf_get_current_task_btf();
-	struct file *program = task->mm->exe_file;
-
-	if (!program)
-		return false;
-
-	struct mount *mount = mount_of(program->f_path.mnt);
-
 	if (!has_typed_cast)
-		return BPF_CORE_READ(mount, mnt_ns) == task->nsproxy->mnt_ns;
-	mount = bpf_rdonly_cast(mount, bpf_core_type_id_kernel(struct mount));
-	return mount->mnt_ns == task->nsproxy->mnt_ns;
+		return BPF_CORE_READ(mount, mnt_ns, ns.inum);
+	return ((struct mount *)bpf_rdonly_cast(mount, bpf_core_type_id_kernel(struct mount)))
+	    ->mnt_ns->ns.inum;
 }
 
-/* Returns an enum caller. */
+/* Returns an enum caller. A program stays one if it enters another mount namespace. */
 __attribute__((noinline)) int caller_of(__u32 slot)
 {
-	if (runs_file_of_own_namespace())
-		return CALLER_PROGRAM;
-
 	struct container *container = bpf_map_lookup_elem(&containers, &slot);
-	struct task_struct *task = (void *)bpf_get_current_task();
-	struct mount *mount = mount_of(BPF_CORE_READ(task, mm, exe_file, f_path.mnt));
-	struct mnt_namespace *namespace = BPF_CORE_READ(mount, mnt_ns);
+	__u32 namespace = namespace_of_caller();
 
-	/* a program of the container that has entered another mount namespace */
-	if (!container ||
-	    (container->mount_namespace && BPF_CORE_READ(namespace, ns.inum) == container->mount_namespace))
+	if (!container || (namespace && (namespace == container->mount_namespace ||
+					 namespace == current_namespace_number())))
 		return CALLER_PROGRAM;
 
+	struct task_struct *task = (void *)bpf_get_current_task();
 	__u32 pid = node_pid_namespace == INITIAL_PID_NAMESPACE ? bpf_get_current_pid_tgid() >> 32
 								: node_pid(task, node_pid_level());
 
@@ -64,26 +58,6 @@ static __always_inline __u32 read_caller_path(__u32 scratch_id)
 			 (__u64)BPF_CORE_READ(program, f_path.dentry));
 }
 
-/* The same by plain loads. Linux 5.10 verifies it although it is never called there. */
-__attribute__((noinline)) int load_caller_path(__u32 scratch_id)
-{
-	if (!has_typed_task())
-		return REASON_UNRESOLVED;
-
-	struct scratch *scratch = scratch_by_id(scratch_id);
-	struct task_struct *task = bpf_get_current_task_btf();
-	struct file *program = task->mm->exe_file;
-
-	if (!scratch || !program)
-		return REASON_UNRESOLVED;
-	return build_path(scratch, scratch_id, program, task->nsproxy->mnt_ns);
-}
-
-static __always_inline __u32 build_caller_path(__u32 scratch_id)
-{
-	return has_typed_task() ? load_caller_path(scratch_id) : read_caller_path(scratch_id);
-}
-
 /* Distinguishes calling programs without their paths: the kernel hashes a name together with its directory.
  */
 static __always_inline __u64 hash_of_caller(void)
@@ -91,12 +65,12 @@ static __always_inline __u64 hash_of_caller(void)
 	if (!has_typed_task()) {
 		struct task_struct *task = (void *)bpf_get_current_task();
 
-		return BPF_CORE_READ(task, mm, exe_file, f_path.dentry, d_name.hash_len);
+		return BPF_CORE_READ(task, mm, exe_file, f_path.dentry, d_name.hash);
 	}
 
 	struct file *program = bpf_get_current_task_btf()->mm->exe_file;
 
-	return program ? program->f_path.dentry->d_name.hash_len : 0;
+	return program ? program->f_path.dentry->d_name.hash : 0;
 }
 
 #endif

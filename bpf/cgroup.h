@@ -27,6 +27,16 @@ static __always_inline struct task_struct *current_task(struct linux_binprm *bpr
 	return bprm->mm->owner;
 }
 
+static __always_inline __u32 current_namespace_number(void)
+{
+	if (has_typed_task())
+		return bpf_get_current_task_btf()->nsproxy->mnt_ns->ns.inum;
+
+	struct task_struct *task = (void *)bpf_get_current_task();
+
+	return BPF_CORE_READ(task, nsproxy, mnt_ns, ns.inum);
+}
+
 static __always_inline struct cgroup *cgroup_of(struct task_struct *task)
 {
 	if (cgroup_version == 2) {

@@ -70,34 +70,55 @@ static __always_inline bool is_caller_unchanged(__u32 device)
 	return read_file_state((__u64)BPF_CORE_READ(task, mm, exe_file, f_inode), device) < FILE_CREATED;
 }
 
-static __always_inline bool is_caller_listed(__u32 scratch_id, __u64 policy)
+/*
+ * Builds the caller's path by plain loads, and looks it up among the restricted paths. Returns an enum
+ * reason. Linux 5.10 verifies this function although it is never called there.
+ */
+__attribute__((noinline)) int look_up_caller(__u32 scratch_id, __u32 list)
 {
-	if (build_caller_path(scratch_id))
-		return false;
+	if (!has_typed_task())
+		return REASON_UNRESOLVED;
 
 	struct scratch *scratch = scratch_by_id(scratch_id);
+	struct task_struct *task = bpf_get_current_task_btf();
+	struct file *program = task->mm->exe_file;
 
-	return scratch && is_marked(scratch, scratch_id, policy, RESTRICTED_MARK_BYTE);
+	if (!scratch || !program || build_path(scratch, scratch_id, program, task->nsproxy->mnt_ns, true))
+		return REASON_UNRESOLVED;
+	return is_marked(scratch, scratch_id, list, RESTRICTED_MARK_BYTE) ? REASON_NONE : REASON_UNLISTED;
+}
+
+static __always_inline bool is_caller_listed(__u32 scratch_id, __u64 policy)
+{
+	if (!has_typed_task())
+		return !read_caller_path(scratch_id) && has_entry(scratch_id, policy, RESTRICTED_MARK_BYTE);
+
+	__u32 reason = look_up_caller(scratch_id, policy);
+
+	return !reason || (reason == REASON_UNLISTED && has_flag(policy, POLICY_HAS_PATTERNS) &&
+			   has_entry(scratch_id, policy, RESTRICTED_MARK_BYTE));
 }
 
 /* Returns why the caller may not start the program, or REASON_NONE. */
 static __always_inline __u32 condition_reason(__u32 scratch_id, __u32 slot, __u64 policy, bool is_restricted,
 					      __u32 device)
 {
-	__u32 caller = caller_of(slot);
 	__u32 reason = REASON_CALLER;
+
+	if (is_restricted && is_caller_listed(second_id(scratch_id), policy)) {
+		/* the path of a running program follows a rename, which the test for drift detects */
+		if (!has_flag(policy, POLICY_DENIES_DRIFT) || is_caller_unchanged(device))
+			return REASON_NONE;
+		reason |= OF_CHANGED_CALLER;
+	}
+
+	__u32 caller = caller_of(slot);
 
 	if (caller == CALLER_RUNTIME)
 		return is_command_listed(scratch_id, policy, RUNTIME_COMMAND_MARK_BYTE) ? REASON_NONE
 											: REASON_COMMAND;
 	if (caller == CALLER_FIRST_PROGRAM || !is_restricted)
 		return REASON_NONE;
-	if (is_caller_listed(second_id(scratch_id), policy)) {
-		/* the path of a running program follows a rename, which the test for drift detects */
-		if (!has_flag(policy, POLICY_DENIES_DRIFT) || is_caller_unchanged(device))
-			return REASON_NONE;
-		reason |= OF_CHANGED_CALLER;
-	}
 	return is_command_listed(scratch_id, policy, PROGRAM_COMMAND_MARK_BYTE) ? REASON_NONE : reason;
 }
 

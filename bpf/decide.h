@@ -110,20 +110,28 @@ static __always_inline __u32 decide_with_path(struct exec *exec, struct found *f
 	facts->other_namespace = exec->other_namespace;
 	barrier();
 
-	__u32 path_reason = build_path(scratch, scratch_id, exec->bprm->file, exec->namespace);
+	__u32 path_reason = build_path(scratch, scratch_id, exec->bprm->file, exec->namespace, false);
 
 	barrier();
-	if (path_reason || facts->other_namespace)
-		facts->listing = LISTING_OPEN;
-	else if (check_listing(exec, found, scratch, scratch_id))
+
+	enum shortcut shortcut = path_reason || facts->other_namespace
+				     ? SHORTCUT_NONE
+				     : try_shortcuts(exec, found, scratch, scratch_id);
+
+	if (shortcut == SHORTCUT_DONE)
 		return OUTCOME_ALLOWED;
+	facts->shortcut = shortcut;
 	store_facts(facts, exec, found, path_reason);
 
-	__u32 outcome = unenforced_outcome(exec, found->container);
+	/* without learning, only a container whose policies apply gets here */
+	bool learns = is_learned(exec, found->container);
+	__u32 outcome = learns ? unenforced_outcome(exec, found->container) : UNDECIDED;
 
 	if (outcome == UNDECIDED)
-		outcome = check_with_path(exec, found, scratch, scratch_id);
-	if (outcome == OUTCOME_DENIED || !is_learned(exec, found->container))
+		outcome = facts->shortcut == SHORTCUT_ALLOWED
+			      ? OUTCOME_ALLOWED
+			      : check_with_path(exec, found, scratch, scratch_id);
+	if (!learns || outcome == OUTCOME_DENIED)
 		return outcome;
 
 	__u32 learned = learn(scratch_id, found->slot);

@@ -5,12 +5,11 @@
 
 #include "policy_check.h"
 
-/* Compares the file with the image, at most once for all policies. */
-static __always_inline void test_image(struct exec *exec, struct exec_facts *facts)
+/* Compares the file with the image, unless that has succeeded for an earlier policy. */
+static __always_inline bool test_image(struct exec *exec, struct found *found, bool *is_image)
 {
-	if (facts->image_test == IMAGE_TEST_OPEN)
-		facts->image_test =
-		    is_unchanged(exec->bprm, facts->root_device) ? IMAGE_TEST_PASSED : IMAGE_TEST_FAILED;
+	*is_image = *is_image || is_unchanged(exec->bprm, root_device(found->container));
+	return *is_image;
 }
 
 /* The outcome if no policy needs the path. Otherwise UNDECIDED, and `open_slot` is that of the first that
@@ -28,8 +27,7 @@ static __always_inline __u32 check_without_path(struct exec *exec, struct found 
 		    has_flag(binding->policy, RESTRICTING_FLAGS))
 			return UNDECIDED;
 		if (has_flag(binding->policy, POLICY_ALLOWS_IMAGE_FILES) && !exec->other_namespace &&
-		    (is_image || is_unchanged(exec->bprm, root_device(found->container)))) {
-			is_image = true;
+		    test_image(exec, found, &is_image)) {
 			outcome = OUTCOME_ALLOWED;
 			continue;
 		}
@@ -48,65 +46,63 @@ static __always_inline __u32 check_without_path(struct exec *exec, struct found 
 	return outcome;
 }
 
-/*
- * The shortcut for a first policy that is only an allow-list, with or without the test for drift. Returns
- * whether the exec is allowed and nothing else is to be done. Otherwise it stores what it has found.
- */
-static __always_inline bool check_listing(struct exec *exec, struct found *found, struct scratch *scratch,
-					  __u32 scratch_id)
+/* The shortcut for a policy without conditions. False: check_policy must decide. */
+static __always_inline bool surely_allows(struct exec *exec, struct found *found, __u64 policy,
+					  __u32 scratch_id, bool *is_image)
 {
-	__u64 policy = scratch->parked;
-	volatile __u8 *listing = &scratch->facts.listing;
-
-	if (has_flag(policy, RESTRICTING_FLAGS | EXEMPTING_FLAGS) || !policy)
-		*listing = LISTING_OPEN;
-	else if (!is_allowed_path(scratch, scratch_id, policy))
-		*listing = LISTING_MISSING;
-	else if (has_flag(policy, POLICY_DENIES_DRIFT) &&
-		 !is_unchanged(exec->bprm, root_device(found->container)))
-		*listing = LISTING_OPEN;
-	else if (found->container->flags & (CONTAINER_HAS_NEXT | CONTAINER_LEARN))
-		*listing = LISTING_FOUND;
-	else
-		return true;
-	return false;
+	if (has_flag(policy, RESTRICTING_FLAGS) &&
+	    (has_flag(policy, CONDITION_FLAGS) || has_entry(scratch_id, policy, DENIED_MARK_BYTE)))
+		return false;
+	if (has_flag(policy, POLICY_ALLOWS_IMAGE_FILES))
+		return test_image(exec, found, is_image);
+	return policy && has_entry(scratch_id, policy, 0) &&
+	       (!has_flag(policy, POLICY_DENIES_DRIFT) || test_image(exec, found, is_image));
 }
 
-/* The shortcut for a file of the image. */
-static __always_inline bool allows_image_file(struct exec_facts *facts, __u64 policy)
+/* Tries the shortcuts for a file that has a path. The lookup of the most frequent policy needs no call. */
+static __always_inline enum shortcut try_shortcuts(struct exec *exec, struct found *found,
+						   struct scratch *scratch, __u32 scratch_id)
 {
-	return (policy >> POLICY_FLAGS_SHIFT & (RESTRICTING_FLAGS | POLICY_ALLOWS_IMAGE_FILES)) ==
-		   POLICY_ALLOWS_IMAGE_FILES &&
-	       facts->image_test == IMAGE_TEST_PASSED && !facts->other_namespace;
+	struct binding binding = {found->container, scratch->parked, found->slot};
+	bool is_image = false;
+
+	if (has_flag(binding.policy, RESTRICTING_FLAGS | EXEMPTING_FLAGS) || !binding.policy) {
+		if (!surely_allows(exec, found, binding.policy, scratch_id, &is_image))
+			return SHORTCUT_NONE;
+	} else if (!is_allowed_path(scratch, scratch_id, binding.policy)) {
+		return SHORTCUT_UNLISTED;
+	} else if (has_flag(binding.policy, POLICY_DENIES_DRIFT) && !test_image(exec, found, &is_image)) {
+		return SHORTCUT_NONE;
+	}
+	if (!(found->container->flags & (CONTAINER_HAS_NEXT | CONTAINER_LEARN)))
+		return SHORTCUT_DONE;
+#pragma unroll
+	for (int i = 1; i < POLICIES_PER_CONTAINER && next_binding(&binding); i++)
+		if (!surely_allows(exec, found, binding.policy, scratch_id, &is_image))
+			return SHORTCUT_NONE;
+	return found->container->flags & CONTAINER_LEARN ? SHORTCUT_ALLOWED : SHORTCUT_DONE;
 }
 
-/*
- * An exec must pass every policy. The outcome is that of the strictest violation, or
- * else that of the last policy.
+/* An exec must pass every policy. The outcome is that of the strictest violation, or else that of the last.
  */
 static __always_inline __u32 check_with_path(struct exec *exec, struct found *found, struct scratch *scratch,
 					     __u32 scratch_id)
 {
 	struct exec_facts *facts = &scratch->facts;
-	struct binding first = {found->container, scratch->parked, found->slot}, *binding = &first;
-	enum listing listing = facts->listing;
+	struct binding binding = {found->container, scratch->parked, found->slot};
 	__u32 outcome = UNDECIDED;
 
-	if (listing == LISTING_FOUND && has_flag(binding->policy, POLICY_DENIES_DRIFT))
-		facts->image_test = IMAGE_TEST_PASSED;
-	FOR_EACH_BINDING (binding) {
-		__u64 policy = binding->policy;
-		__u32 own = listing == LISTING_MISSING ? VIOLATION(REASON_UNLISTED) : OUTCOME_ALLOWED;
+	FOR_EACH_BINDING (&binding) {
+		__u32 own = VIOLATION(REASON_UNLISTED);
 
-		if (listing == LISTING_OPEN) {
-			if (has_flag(policy, IMAGE_FLAGS))
-				test_image(exec, facts);
-			if (!allows_image_file(facts, policy))
-				own = check_policy(scratch_id, binding->slot, policy);
+		if (i > 0 || facts->shortcut != SHORTCUT_UNLISTED) {
+			if (has_flag(binding.policy, IMAGE_FLAGS))
+				facts->is_image = is_unchanged(exec->bprm, facts->root_device);
+			own = check_policy(scratch_id, binding.slot, binding.policy);
 		}
-		listing = LISTING_OPEN;
 		if (own > OUTCOME_COUNT)
-			own = report_violation(scratch_id, binding->slot, policy, own >> VIOLATION_SHIFT);
+			own = report_violation(scratch_id, binding.slot, binding.policy,
+					       own >> VIOLATION_SHIFT);
 		if (own == OUTCOME_DENIED || (outcome != OUTCOME_DENIED && outcome != OUTCOME_MONITORED))
 			outcome = own;
 	}

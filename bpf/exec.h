@@ -88,7 +88,6 @@ static __always_inline void store_facts(struct exec_facts *facts, struct exec *e
 	facts->first_slot = found->slot;
 	facts->root_device = root_device(found->container);
 	facts->path_reason = path_reason;
-	facts->image_test = IMAGE_TEST_OPEN;
 	facts->override = exec->node->override;
 	facts->is_check_only = is_check_only(exec->bprm);
 	facts->is_copy = !is_primary(exec->attachment);

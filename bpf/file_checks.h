@@ -32,16 +32,6 @@ enum file_hook {
 	HOOK_OPEN,
 };
 
-static __always_inline __u32 current_namespace_number(void)
-{
-	if (has_typed_task())
-		return bpf_get_current_task_btf()->nsproxy->mnt_ns->ns.inum;
-
-	struct task_struct *task = (void *)bpf_get_current_task();
-
-	return BPF_CORE_READ(task, nsproxy, mnt_ns, ns.inum);
-}
-
 /* Like is_own_namespace, for the current task and with checked reads. */
 static __always_inline bool is_in_own_namespace(struct container *container)
 {

@@ -65,7 +65,7 @@ struct files_struct {
 struct qstr {
 	__u32 len;
 	const unsigned char *name;
-	__u64 hash_len;
+	__u32 hash;
 };
 
 struct hlist_bl_node {
@@ -211,6 +211,7 @@ struct linux_binprm {
 	struct mm_struct *mm;
 	const char *filename;
 	const char *interp;
+	int argc;
 };
 
 /* from 6.14 on: set by execveat(AT_EXECVE_CHECK) */

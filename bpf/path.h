@@ -184,10 +184,11 @@ __attribute__((noinline)) int climb_to_top(__u32 scratch_id)
 /*
  * Builds the path of `file` in the scratch buffer. Returns REASON_NONE if the path names the file: its mount
  * belongs to `namespace`, its tree ends at the root of that namespace, and it is not unlinked. Otherwise
- * returns the reason, and the buffer holds the part that could be read, for the record.
+ * returns the reason, and the buffer holds the part that could be read, for the record. With `own_only`,
+ * nothing is read of a file that belongs to another namespace.
  */
 static __always_inline __u32 build_path(struct scratch *scratch, __u32 scratch_id, struct file *file,
-					struct mnt_namespace *namespace)
+					struct mnt_namespace *namespace, const bool own_only)
 {
 	struct dentry *dentry = file->f_path.dentry;
 	struct vfsmount *vfsmount = file->f_path.mnt;
@@ -197,7 +198,10 @@ static __always_inline __u32 build_path(struct scratch *scratch, __u32 scratch_i
 	bool foreign = false;
 	/* An update of a volume unlinks a file that subPath has mounted. The mount still names it. */
 	void *linked = dentry == root ? root : (void *)dentry->d_hash.pprev;
+	bool is_on_root = own_only && is_root_mount(mount, namespace->root);
 
+	if (own_only && !is_on_root && BPF_CORE_READ(mount, mnt_ns) != namespace)
+		return REASON_FOREIGN_MOUNT;
 	scratch->shortened = false;
 #pragma clang loop unroll(disable)
 	for (int i = 0; i < QUICK_COMPONENTS && dentry != root; i++) {
@@ -233,7 +237,7 @@ static __always_inline __u32 build_path(struct scratch *scratch, __u32 scratch_i
 			scratch->start = start;
 		return REASON_MEMFD;
 	}
-	if (dentry != root || !is_root_mount(mount, namespace->root)) {
+	if (dentry != root || !(own_only ? is_on_root : is_root_mount(mount, namespace->root))) {
 		foreign = BPF_CORE_READ(mount, mnt_ns) != namespace;
 		scratch->dentry = dentry;
 		scratch->mount = mount;

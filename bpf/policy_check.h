@@ -29,7 +29,7 @@ static __always_inline __u32 exemption(struct exec_facts *facts, __u64 policy)
 										 : UNDECIDED;
 	if (!has_flag(policy, POLICY_ALLOWS_IMAGE_FILES))
 		return UNDECIDED;
-	if (facts->image_test == IMAGE_TEST_PASSED)
+	if (facts->is_image)
 		return OUTCOME_ALLOWED;
 	/* the root is no overlay; the agent reports the container as not enforceable */
 	if (!facts->root_device)
@@ -76,8 +76,22 @@ __attribute__((noinline)) int report_violation(__u32 scratch_id, __u32 slot, __u
 
 static __always_inline bool is_drift(struct exec_facts *facts, __u64 policy)
 {
-	return has_flag(policy, POLICY_DENIES_DRIFT) && facts->image_test != IMAGE_TEST_PASSED &&
-	       state_of(facts) >= FILE_CREATED;
+	return has_flag(policy, POLICY_DENIES_DRIFT) && !facts->is_image && state_of(facts) >= FILE_CREATED;
+}
+
+/* The result for a file whose path can be on no allow-list. */
+static __always_inline __u32 check_unnamed(struct exec_facts *facts, __u64 policy)
+{
+	/* it could be a denied or a restricted one */
+	bool is_suspect = (has_flag(policy, POLICY_HAS_DENIED) && is_incomplete(facts->path_reason)) ||
+			  (has_flag(policy, CONDITION_FLAGS) && !facts->other_namespace);
+	__u32 exempt = is_suspect ? UNDECIDED : exemption(facts, policy);
+
+	if (exempt != UNDECIDED)
+		return exempt;
+	if (has_flag(policy, POLICY_ALLOWS_HOST_FILES) && is_host_file(facts))
+		return OUTCOME_UNCHECKED;
+	return VIOLATION(facts->other_namespace ? REASON_OTHER_MOUNT_NAMESPACE : facts->path_reason);
 }
 
 /* Returns the outcome, or a VIOLATION. The buffer holds the path and the facts of the exec. */
@@ -91,44 +105,31 @@ __attribute__((noinline)) int check_policy(__u32 scratch_id, __u32 slot, __u64 p
 		return VIOLATION(REASON_NO_POLICY);
 
 	struct exec_facts *facts = &scratch->facts;
-	__u32 exempt = exemption(facts, policy);
 
-	/* a file without a comparable path could be a denied or restricted one */
-	if ((has_flag(policy, POLICY_HAS_DENIED) && is_incomplete(facts->path_reason)) ||
-	    (has_flag(policy, CONDITION_FLAGS) && facts->path_reason && !facts->other_namespace))
-		exempt = UNDECIDED;
-	if (may_be_denied(policy, facts->path_reason) &&
-	    is_marked(scratch, scratch_id, policy, DENIED_MARK_BYTE))
+	if (may_be_denied(policy, facts->path_reason) && has_entry(scratch_id, policy, DENIED_MARK_BYTE))
 		return VIOLATION(REASON_DENIED);
+	if (facts->path_reason || facts->other_namespace)
+		return check_unnamed(facts, policy);
 
-	bool is_named = !facts->path_reason && !facts->other_namespace;
-	bool listed = exempt == UNDECIDED && is_named && is_listed(scratch, policy);
+	__u32 outcome = has_flag(policy, POLICY_ALLOWS_IMAGE_FILES) ? exemption(facts, policy) : UNDECIDED;
+	bool listed = outcome == UNDECIDED && is_listed(scratch, policy);
+	/* The agent leaves restricted paths out of the ordinary entries. */
+	bool is_ordinary = listed && !has_flag(policy, POLICY_HAS_PATTERNS) && !scratch->shortened;
+	bool restricted = !is_ordinary && has_flag(policy, POLICY_HAS_RESTRICTED_PROGRAMS) &&
+			  is_marked(scratch, scratch_id, policy, RESTRICTED_MARK_BYTE);
 
-	if (has_flag(policy, CONDITION_FLAGS) && is_named) {
-		/* The agent leaves restricted paths out of the ordinary entries. */
-		bool is_ordinary = listed && !has_flag(policy, POLICY_HAS_PATTERNS) && !scratch->shortened;
-		bool restricted = has_flag(policy, POLICY_HAS_RESTRICTED_PROGRAMS) && !is_ordinary &&
-				  is_marked(scratch, scratch_id, policy, RESTRICTED_MARK_BYTE);
+	if (restricted || has_flag(policy, POLICY_DENIES_UNLISTED_COMMANDS)) {
+		__u32 reason = condition_reason(scratch_id, slot, policy, restricted, facts->root_device);
 
-		if (restricted || has_flag(policy, POLICY_DENIES_UNLISTED_COMMANDS)) {
-			__u32 reason =
-			    condition_reason(scratch_id, slot, policy, restricted, facts->root_device);
-
-			if (reason)
-				return VIOLATION(reason);
-		}
-		listed |= restricted;
+		if (reason)
+			return VIOLATION(reason);
 	}
-	if (exempt != UNDECIDED)
-		return exempt;
-	if (is_named) {
-		listed =
-		    listed || (has_flag(policy, POLICY_HAS_PATTERNS) && matches_pattern(scratch_id, policy));
-		return listed && !is_drift(facts, policy) ? OUTCOME_ALLOWED : VIOLATION(REASON_UNLISTED);
-	}
-	if (has_flag(policy, POLICY_ALLOWS_HOST_FILES) && is_host_file(facts))
-		return OUTCOME_UNCHECKED;
-	return VIOLATION(facts->other_namespace ? REASON_OTHER_MOUNT_NAMESPACE : facts->path_reason);
+	if (outcome != UNDECIDED)
+		return outcome;
+	if (!listed && !restricted &&
+	    !(has_flag(policy, POLICY_HAS_PATTERNS) && matches_pattern(scratch_id, policy)))
+		return VIOLATION(REASON_UNLISTED);
+	return is_drift(facts, policy) ? VIOLATION(REASON_UNLISTED) : OUTCOME_ALLOWED;
 }
 
 #endif

@@ -46,17 +46,12 @@ struct arguments {
 	char text[PATTERN_START_MIN + PATTERN_ROOM];
 };
 
-/* What the allow-list of the first policy says about an exec. */
-enum listing {
-	LISTING_OPEN, /* check_policy must decide */
-	LISTING_MISSING,
-	LISTING_FOUND,
-};
-
-enum image_test {
-	IMAGE_TEST_OPEN,
-	IMAGE_TEST_FAILED,
-	IMAGE_TEST_PASSED,
+/* See enforce.h. */
+enum shortcut {
+	SHORTCUT_NONE,
+	SHORTCUT_UNLISTED, /* by the first policy */
+	SHORTCUT_ALLOWED,  /* by all policies */
+	SHORTCUT_DONE,	   /* the same, and the container is not learned */
 };
 
 /* What global functions need to know about an exec. Before 5.12 they cannot take a pointer. */
@@ -66,8 +61,8 @@ struct exec_facts {
 	__u32 root_device;
 	__u8 path_reason; /* the result of build_path */
 	__u8 other_namespace;
-	__u8 listing;
-	__u8 image_test; /* made before the check of a policy that needs it */
+	__u8 shortcut;
+	__u8 is_image; /* stored before the check of a policy that needs it */
 	__u8 override;
 	__u8 is_check_only;
 	__u8 is_copy;
