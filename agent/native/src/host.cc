@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Calls that Node lacks: cgroup ids, file system types, a mount, file locks, the memlock limit, malloc_trim, a cheap exec. */
+/* Calls that Node lacks: cgroup ids, file system types, a mount, file locks, the memlock limit, malloc_trim,
+ * a cheap exec. */
 #include "host.h"
 
 #include <cerrno>
