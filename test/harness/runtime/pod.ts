@@ -46,6 +46,8 @@ export interface PodSpec {
   /** Needs a CNI configuration. */
   readonly hostUsers?: false;
   readonly hostPid?: boolean;
+  /** All containers are in the pid namespace of the sandbox. */
+  readonly sharesPids?: boolean;
   /** Started one after another. */
   readonly containers: readonly ContainerSpec[];
 }
@@ -254,8 +256,8 @@ function logName(container: string, attempt: number): string {
   return `${container}_${attempt}.log`;
 }
 
-function namespaceOptions({ hostPid, hostUsers }: PodSpec): NamespaceOptions {
-  const pid = hostPid === true ? 'NODE' : 'CONTAINER';
+function namespaceOptions({ hostPid, sharesPids, hostUsers }: PodSpec): NamespaceOptions {
+  const pid = hostPid === true ? 'NODE' : sharesPids === true ? 'POD' : 'CONTAINER';
   if (hostUsers !== false) return { network: 'NODE', pid, ipc: 'POD' };
   const ids = [{ hostId: 65_536, containerId: 0, length: 65_536 }];
   return { network: 'POD', pid, ipc: 'POD', usernsOptions: { mode: 'POD', uids: ids, gids: ids } };

@@ -6,6 +6,7 @@ import { runParts } from '../../harness/runner/reports-in-turn.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
+import { packagedGoProgram } from '../../../tools/host/conda-package.ts';
 import { openPrivateApt } from '../../../tools/host/debian.ts';
 import type { PayloadItem } from '../../harness/vm/guest-initramfs.ts';
 import { guestSlots } from '../../harness/vm/guest-process.ts';
@@ -42,7 +43,7 @@ const BOOTS: readonly Boot[] = [
   {
     title: 'binding with the cgroupfs driver, on Linux 6.12',
     guest: { kernel: '6.12' },
-    suites: ['pods', 'binding', 'all-pods', 'selection'],
+    suites: ['pods', 'binding', 'all-pods', 'selection', 'conditions'],
     isByNameOnly: true,
   },
   {
@@ -85,7 +86,7 @@ const BOOTS: readonly Boot[] = [
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'agent lifecycle, late binding, policies for all pods, gVisor, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
+      'agent lifecycle, late binding, policies for all pods, conditions, gVisor, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
     );
   const selected = selectSuites(process.env[ONLY_VARIABLE]);
   const payload = await agentPayload();
@@ -118,6 +119,10 @@ async function runtimePayload(suites: readonly string[]): Promise<readonly Paylo
   const payload: PayloadItem[] = [];
   if (suites.includes('crio')) {
     payload.push({ path: NRI_RUNTIME_PROGRAM, source: await nriRuntimeBinary('0.11.0', printProgress) });
+  }
+  if (suites.includes('conditions')) {
+    const source = await packagedGoProgram('github.com/opencontainers/runc', '1.4.1', printProgress);
+    payload.push({ path: '/run/payload/runc-1.4', source });
   }
   if (suites.includes('gvisor')) {
     const asset: Asset = {
