@@ -172,9 +172,10 @@ __attribute__((noinline)) int claim_other_scratch(__u32 slot)
 		__u32 id = slot * SCRATCHES_PER_CONTAINER + i, second = ~id;
 
 		bpf_map_update_elem(&spare_scratches, &id, blank, BPF_NOEXIST);
+		if (!try_claim(bpf_map_lookup_elem(&spare_scratches, &id)))
+			continue;
 		bpf_map_update_elem(&spare_scratches, &second, blank, BPF_NOEXIST);
-		if (try_claim(bpf_map_lookup_elem(&spare_scratches, &id)))
-			return id;
+		return id;
 	}
 	return 0;
 }
