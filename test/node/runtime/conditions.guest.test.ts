@@ -55,7 +55,8 @@ enforcedSuite('conditions with real containers', (suite) => {
 
   for (const runtime of ['runc', 'crun'] as const)
     for (const [name, spec] of PODS)
-      it(`hold with ${runtime}: ${name}`, async () => await check(`${runtime}-${name}`, { runtime, ...spec }));
+      it(`hold with ${runtime}: ${name}`, async () =>
+        await check(`${runtime}-${name}`, { runtime, ...spec }));
 
   it('hold with runc 1.4, which executes itself in the cgroup of the container', async () => {
     const runc = execFileSync('sh', ['-c', 'realpath "$(command -v runc)"'], { encoding: 'utf8' }).trim();
