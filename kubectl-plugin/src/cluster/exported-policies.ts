@@ -1,3 +1,4 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import {
   API_VERSION,
   CLUSTER_POLICY_LABEL,
@@ -8,7 +9,6 @@ import {
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf } from '../base/kube-types.ts';
-import { compareText } from '../output/named.ts';
 import { CLUSTER_POLICIES, listObjects, POLICIES } from './objects.ts';
 
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';

@@ -1,3 +1,4 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import {
   type FieldError,
   formatFieldError,
@@ -34,7 +35,6 @@ import {
   type ObjectReference,
   type Resource,
 } from '@runtime-enforcer/kube/resource-path';
-import { compareText } from '../output/named.ts';
 import { labelsOf, type Node, type Pod, recordOf, type Stored } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from './connection.ts';

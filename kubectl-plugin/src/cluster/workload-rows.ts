@@ -1,3 +1,4 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -8,7 +9,6 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows';
 import { leastProtected } from '@runtime-enforcer/api/status/workload-state';
 import type { Pod } from '../base/kube-types.ts';
-import { compareText } from '../output/named.ts';
 import type { WorkloadPolicyUse, WorkloadRow } from '../output/workload-row.ts';
 import { type JudgedPod, judgePods, type ProtectionFacts } from './pod-protection.ts';
 import {

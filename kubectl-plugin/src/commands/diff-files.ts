@@ -1,3 +1,4 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import {
   API_VERSION,
   CLUSTER_WORKLOAD_POLICY_KIND,
@@ -21,7 +22,6 @@ import type { CommandContext } from '../cluster/command-context.ts';
 import { listClusterPolicies, listOwnPolicies, toExported } from '../cluster/exported-policies.ts';
 import { clusterPolicyOf, policyOf } from '../cluster/objects.ts';
 import { diffLines } from '../output/line-diff.ts';
-import { compareText } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, printData } from '../output/print.ts';
 import { isMeantAsPolicy, namespaceOf } from './policy-file.ts';
 

@@ -1,5 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { promote } from '@runtime-enforcer/api/learning/promotion';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
@@ -14,7 +15,7 @@ import type { RunCommand } from '../cluster/command-context.ts';
 import { listClusterPolicies, listOwnPolicies, toExported } from '../cluster/exported-policies.ts';
 import { ignoreForbidden, isMissingKind, listObjects, proposalOf, PROPOSALS } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
-import { compareText, counted, named } from '../output/named.ts';
+import { counted, named } from '../output/named.ts';
 
 /** `export [POLICY...]`: prints policies for a repository, or writes one file for each. */
 export const exportPolicies: RunCommand = async ({ terminal, connect }, operands, options) => {

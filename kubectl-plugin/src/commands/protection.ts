@@ -1,8 +1,8 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { fetchProtectionFacts } from '../cluster/protection-facts.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { compareText } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { ignoreForbidden, listObjects, statusErrorOf } from '../cluster/objects.ts';

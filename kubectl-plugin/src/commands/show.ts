@@ -1,3 +1,4 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
@@ -23,7 +24,7 @@ import { fetchPodCounts } from '../cluster/protection-facts.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { compareText, counted } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import type { Terminal } from '../base/terminal.ts';

@@ -1,8 +1,8 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
 import { labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
-import { compareText } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { installCommand, logsOf } from './installation-checks.ts';
 

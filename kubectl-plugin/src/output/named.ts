@@ -17,8 +17,3 @@ export function shortList(names: readonly string[]): string {
   const more = names.length - SHOWN_NAMES;
   return names.slice(0, SHOWN_NAMES).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
-
-/** Orders by code unit, independent of the locale. */
-export function compareText(one: string, other: string): number {
-  return Number(one > other) - Number(one < other);
-}

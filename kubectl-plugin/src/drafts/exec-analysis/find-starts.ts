@@ -1,7 +1,7 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { toPolicyPath } from '../../image/executables.ts';
-import { compareText } from '../../output/named.ts';
 import { CommandTrace, type TracedCall } from './command-trace.ts';
 import type { ContainerView } from './container-view.ts';
 import { type Change, Workspace } from './file-changes.ts';

@@ -1,3 +1,4 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
@@ -9,7 +10,7 @@ import { type DeniedExec, deniedExecs } from '@runtime-enforcer/api/status/denie
 import { isReported } from '@runtime-enforcer/api/status/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { statusErrorOf } from '../../cluster/objects.ts';
-import { compareText, counted } from '../../output/named.ts';
+import { counted } from '../../output/named.ts';
 import { type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
 import type { ContainerRulesView, NodeRow, PolicyRow, PolicyView } from './protocol.ts';

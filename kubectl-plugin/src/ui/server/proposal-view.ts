@@ -1,3 +1,4 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import {
   conditionWarnings,
   describeClosed,
@@ -14,7 +15,6 @@ import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/a
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { createCommandOptions } from '../../cluster/command-context.ts';
 import { volumeGaps } from '../../commands/proposal-draft.ts';
-import { compareText } from '../../output/named.ts';
 import {
   CONCERN_TEXTS,
   describeCoverage,

@@ -1,6 +1,7 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
-import { compareText, counted, named } from '../../output/named.ts';
+import { counted, named } from '../../output/named.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
 import { countStates, distinctNodes, type NamespaceModel } from './namespace-model.ts';
 import { matching, toPaged } from './paging.ts';

@@ -1,3 +1,4 @@
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
@@ -11,7 +12,6 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violation-rank';
 import { consentFor } from '../../cluster/violation-remedies.ts';
 import { distinctViolations, workloadOfViolation } from '../../cluster/workload-rows.ts';
-import { compareText } from '../../output/named.ts';
 import { formatArguments } from '../../output/shell-word.ts';
 import type { ViolationGroup } from './protocol.ts';
 

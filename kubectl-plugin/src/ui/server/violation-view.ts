@@ -1,4 +1,4 @@
-import { compareText } from '../../output/named.ts';
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import type { NamespaceModel } from './namespace-model.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Paged, Reporting, ViolationGroup, ViolationsView } from './protocol.ts';

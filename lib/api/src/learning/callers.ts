@@ -1,3 +1,4 @@
+import { compareText } from '../base/text-order.ts';
 import { commandBytes } from '../resources/allowed-command.ts';
 import { FIRST_PROGRAM, RUNTIME, type ExecCaller, type ExecOrigin } from '../resources/exec-origin.ts';
 import {
@@ -104,16 +105,12 @@ export function mergeProcesses(processes: readonly ObservedProcess[]): readonly 
     (one, other) =>
       Date.parse(other.time) - Date.parse(one.time) ||
       Number(one.exited ?? false) - Number(other.exited ?? false) ||
-      compare(one.executablePath, other.executablePath),
+      compareText(one.executablePath, other.executablePath),
   );
   const byFile = Map.groupBy(latestFirst, ({ executablePath }) => executablePath);
   return [...byFile.values()].flatMap((reports) => reports.slice(0, 1)).slice(0, MAX_OBSERVED_PROCESSES);
 }
 
 function sortedValues<T>(map: ReadonlyMap<string, T>): T[] {
-  return [...map].toSorted(([one], [other]) => compare(one, other)).map(([, value]) => value);
-}
-
-function compare(one: string, other: string): number {
-  return Number(one > other) - Number(one < other);
+  return [...map].toSorted(([one], [other]) => compareText(one, other)).map(([, value]) => value);
 }

@@ -1,3 +1,4 @@
+import { compareText } from '../base/text-order.ts';
 import { toFileFacts } from '../resources/file-state.ts';
 import { escapeArgument } from '../paths/executable-path.ts';
 import { RUNTIME } from '../resources/exec-origin.ts';
@@ -150,12 +151,7 @@ function byOutcomeAndName(one: SimulatedExec, other: SimulatedExec): number {
   const rank = ({ decision }: SimulatedExec) => (decision.outcome === 'violation' ? 0 : 1);
   return (
     rank(one) - rank(other) ||
-    compare(one.containerName, other.containerName) ||
-    compare(one.executablePath, other.executablePath)
+    compareText(one.containerName, other.containerName) ||
+    compareText(one.executablePath, other.executablePath)
   );
-}
-
-function compare(one: string, other: string): number {
-  if (one === other) return 0;
-  return one < other ? -1 : 1;
 }
