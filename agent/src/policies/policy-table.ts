@@ -1,6 +1,6 @@
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toNodeRules, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
-import { comparesWithImage } from '@runtime-enforcer/api/resources/rule-settings';
+import { comparesWithImage, CONDITIONS } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -171,8 +171,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
         return rule.current?.settings.enabled.some(comparesWithImage) === true;
       },
       get hasConditions() {
-        const enabled = rule.current?.settings.enabled ?? [];
-        return enabled.includes('allowedInScripts') || enabled.includes('unlistedCommands');
+        return CONDITIONS.some((name) => rule.current?.settings.enabled.includes(name) === true);
       },
       get stale() {
         return !isRetained(entry) && ruleOf(entry, containerName) !== rule;

@@ -160,6 +160,9 @@ const allowedCommands = {
 
 export const SETTINGS = { ...LISTS, allowedCommands, ...SWITCHES };
 
+/** The settings under which the caller of an exec can decide about it. */
+export const CONDITIONS = ['allowedInScripts', 'unlistedCommands'] as const satisfies readonly SettingName[];
+
 export type ListName = keyof typeof LISTS;
 export type SwitchName = keyof typeof SWITCHES;
 export type SettingName = keyof typeof SETTINGS;
@@ -213,7 +216,7 @@ export function joinSettings(settings: Settings, added: Settings): Settings {
 
 /** Whether an exec's caller can decide about it. Commands alone only lift conditions. */
 export function hasConditions(settings: Settings | undefined): boolean {
-  return isEnabled(settings, 'allowedInScripts') || isEnabled(settings, 'unlistedCommands');
+  return CONDITIONS.some((name) => isEnabled(settings, name));
 }
 
 /** All lists as the kernel stores them. Commands are among the paths. */
