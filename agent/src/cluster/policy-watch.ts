@@ -23,7 +23,7 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import type { PolicyExistence } from '../node/refusals.ts';
-import { createPacer } from '../policies/pacer.ts';
+import { createPacer } from '../base/pacer.ts';
 import { createPathSharing, type PathSharing } from '../policies/path-interner.ts';
 import type { LoadedPolicies } from '../policies/policy-table.ts';
 

@@ -3,7 +3,7 @@ import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { createPacer } from '../policies/pacer.ts';
+import { createPacer } from '../base/pacer.ts';
 import {
   PolicyNotReadyError,
   type ContainerBinder,

@@ -14,7 +14,7 @@ import {
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createPeriodicTask } from '../base/periodic-task.ts';
-import { createPacer } from '../policies/pacer.ts';
+import { createPacer } from '../base/pacer.ts';
 
 /** Polling interval while the log links cannot be watched, and the longest time from a notification to the scan. */
 const POLL_MS = 500;

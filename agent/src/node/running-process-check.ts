@@ -12,7 +12,7 @@ import type { ContainerBinder, LateContainer } from '../containers/container-bin
 import type { RunningProgram } from '../containers/running-programs.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentCounters } from '../base/metrics.ts';
-import { createPacer } from '../policies/pacer.ts';
+import { createPacer } from '../base/pacer.ts';
 import type { Occurrence } from '../violations/container-violations.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
 

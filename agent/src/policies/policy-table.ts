@@ -12,7 +12,7 @@ import type { Native } from '../kernel/native.ts';
 import { createAllowLists, type AllowLists, type AllowList } from './allow-list.ts';
 import { createAllowedTables, type AllowedTables, TableFullError } from './allowed-tables.ts';
 import { createInheritance } from './inheritance.ts';
-import { createPacer } from './pacer.ts';
+import { createPacer } from '../base/pacer.ts';
 import { createPathInterner } from './path-interner.ts';
 import { createPatternHints } from './pattern-hints.ts';
 import {

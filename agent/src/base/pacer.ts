@@ -1,4 +1,4 @@
-import { nextTurn } from '../base/event-loop.ts';
+import { nextTurn } from './event-loop.ts';
 
 const SLICE_MS = 4;
 
