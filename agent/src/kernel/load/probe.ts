@@ -179,7 +179,7 @@ function judgeBpfFs({ bpfFsMagic }: NodeFacts): Finding {
     : missing(
         'bpffs',
         'No BPF file system is mounted at /sys/fs/bpf, so enforcement would end with the agent. Install the chart with ' +
-          '--set agent.mountBpfFs=true, as kind, k3d and minikube need, or run `mount -t bpf bpf /sys/fs/bpf` on the node.',
+          '--set agent.mountBpfFs=true, or run `mount -t bpf bpf /sys/fs/bpf` on the node.',
       );
 }
 
