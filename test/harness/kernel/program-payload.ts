@@ -26,7 +26,7 @@ export async function programPayload(): Promise<readonly PayloadItem[]> {
     { path: OBJECTS.rebuilt, source: join(bpf, 'enforcer-other-build.bpf.o') },
     { path: OBJECTS.otherAbi, source: join(bpf, 'enforcer-other-abi.bpf.o') },
     { path: OBJECTS.probe, source: join(bpf, 'probe.bpf.o') },
-    { path: OBJECTS.busybox, source: BUSYBOX },
+    { path: OBJECTS.busybox, source: BUSYBOX, mode: 0o755 },
     ...GUEST_PROGRAMS.map((name) => ({ path: `${PROGRAMS}/${name}`, source: programs[name] })),
   ];
 }

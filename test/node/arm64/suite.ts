@@ -7,6 +7,7 @@ import { buildImages } from '../../../tools/release/images/build.ts';
 import { ADDON_FILE, crossBuildAddon } from '../../../tools/release/images/cross-build.ts';
 import { IMAGE_PROGRAMS } from '../../../tools/release/images/programs.ts';
 import { buildGuestPrograms } from '../../harness/guest-programs/build.ts';
+import { readBusybox } from '../../harness/images/busybox.ts';
 import { agentPayload } from '../../harness/runtime/agent-payload.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runParts } from '../../harness/runner/reports-in-turn.ts';
@@ -111,9 +112,10 @@ export const run: RunSuite = async (report, scope) => {
 
 /** Replaces the addon and the guest programs with their arm64 builds. */
 async function toArm64Payload(payload: readonly PayloadItem[]): Promise<readonly PayloadItem[]> {
-  const builds: Readonly<Record<string, string>> = {
+  const builds: Readonly<Record<string, PayloadItem['source']>> = {
     ...(await buildGuestPrograms('arm64')),
     [ADDON_FILE]: await crossBuildAddon(ARM64, printProgress),
+    busybox: await readBusybox('arm64'),
   };
   return payload.map((item) => ({ ...item, source: builds[basename(item.path)] ?? item.source }));
 }
