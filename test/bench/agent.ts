@@ -89,7 +89,7 @@ async function benchLearning(bench: Bench): Promise<void> {
       const before = requests.length;
       const control = await startEchoControl(directory);
       try {
-        await delay(COUNTED_MS);
+        bench.report('cpu_learning_millicores', await agent.watchedMillicores(COUNTED_MS), 'millicores');
         reportRequests(bench, 'learning', requests.slice(before));
         await checkLearned(bench.cluster);
         // Warms up the reader process, whose start costs more CPU than a read.

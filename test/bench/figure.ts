@@ -54,6 +54,7 @@ const BARS: Readonly<Record<string, Bar>> = {
   'agent.rss_idle_mib': { bound: 'at most', must: 120, goal: 65 },
   'agent.cgroup_idle_mib': { bound: 'at most', must: 160, goal: 95 },
   'agent.cpu_idle_millicores': { bound: 'at most', must: 10, goal: 2 },
+  'agent.cpu_learning_millicores': { bound: 'at most', must: 500 },
   'agent.cgroup_1000_policies_mib': { bound: 'at most', must: 200, goal: 160 },
   'agent.cgroup_10000_policies_mib': { bound: 'at most', must: 400, goal: 190 },
   'agent.ready_10000_policies_s': { bound: 'at most', must: 15, goal: 3 },

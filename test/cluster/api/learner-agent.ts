@@ -32,9 +32,8 @@ export interface LearnerReport {
   readonly state: LearningState;
   /** Number of executables with observations. */
   readonly observed: number;
-  /** How long the event loop was blocked during the command, in CPU time. */
-  readonly loopHeldMs: { readonly p99: number; readonly max: number };
-  readonly cpuMs: number;
+  /** The longest that the event loop was blocked during the command, in CPU time. */
+  readonly loopHeldMs: number;
 }
 
 /** A learner in a process of its own. */

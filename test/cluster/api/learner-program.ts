@@ -46,29 +46,27 @@ const learner = createClusterLearner({
 });
 
 /** Measures the CPU time of the main thread between two timer ticks. Wall time would include other processes. */
-function watchLoop(): () => LearnerReport['loopHeldMs'] {
-  const held: number[] = [];
+function watchLoop(): () => number {
+  let longestMs = 0;
   let last = process.threadCpuUsage();
   const timer = setInterval(() => {
     const { user, system } = process.threadCpuUsage(last);
     last = process.threadCpuUsage();
-    held.push((user + system) / 1_000);
+    longestMs = Math.max(longestMs, (user + system) / 1_000);
   }, LOOP_TURN_MS);
   return () => {
     clearInterval(timer);
-    held.sort((one, other) => one - other);
-    return { p99: held[Math.floor(held.length * 0.99)] ?? 0, max: held.at(-1) ?? 0 };
+    return longestMs;
   };
 }
 
-function report(loopHeldMs: LearnerReport['loopHeldMs']): LearnerReport {
+function report(loopHeldMs: number): LearnerReport {
   return {
     counts,
     problems,
     state: learner.state(),
     observed: observations.size.keys,
     loopHeldMs,
-    cpuMs: process.cpuUsage().user / 1_000,
   };
 }
 

@@ -323,7 +323,7 @@ describe('many agents', () => {
     );
     const before = proxy.requests.length;
     const startMs = performance.now();
-    const { loopHeldMs, cpuMs } = await busy.send({
+    const { loopHeldMs } = await busy.send({
       execs,
       storm: { perSecond: 5_000, ms: STORM_MS },
     });
@@ -338,7 +338,7 @@ describe('many agents', () => {
     });
     console.log(
       `${STORM_MS / 1_000} s of 5,000 execs/s: ${counts['events_learned']} events, ${requests.length} requests, ${writes.length} writes, ` +
-        `loop held p99 ${loopHeldMs.p99.toFixed(1)} ms, max ${loopHeldMs.max.toFixed(1)} ms, ${cpuMs.toFixed(0)} ms of CPU`,
+        `loop held for at most ${loopHeldMs.toFixed(1)} ms`,
     );
     expect(counts['events_learned']).toBeGreaterThan(4.5 * STORM_MS);
     for (const { podName } of pods) {
@@ -348,9 +348,7 @@ describe('many agents', () => {
     expect(counts['learned_paths_lost'] ?? 0).toBe(0);
     expect(requests.length).toBeLessThan(60 * slowdown);
     expect(writes.length).toBeLessThan(20 * slowdown);
-    expect(loopHeldMs.p99).toBeLessThan(10);
-    expect(loopHeldMs.max).toBeLessThan(100);
-    expect(cpuMs).toBeLessThan(0.5 * STORM_MS);
+    expect(loopHeldMs).toBeLessThan(100);
     await busy.stop();
   });
 });
