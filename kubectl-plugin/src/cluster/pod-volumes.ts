@@ -21,6 +21,8 @@ export interface VolumeMount {
   /** `scripts` and `data`: a read-only ConfigMap, Secret or projected volume, with and without an execute bit. */
   readonly content: 'scripts' | 'data' | 'other';
   readonly isWritable: boolean;
+  /** It has the host's /proc, through which a container can enter the host's namespaces. */
+  readonly hasHostProcesses: boolean;
   /** The container can write to its files through no mount, so `readOnlyVolumes: Allow` applies. */
   readonly isReadOnly: boolean;
 }
@@ -34,6 +36,7 @@ export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
       const isAlwaysReadOnly =
         Boolean(source ?? volume.downwardAPI ?? volume.image) ||
         [volume.csi, volume.persistentVolumeClaim, volume.nfs].some((each) => each?.readOnly === true);
+      const files = posix.join(storageOf(volume), textOf(mount.subPath), '/');
       return {
         container,
         volume: textOf(mount.name),
@@ -41,7 +44,8 @@ export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
         hasSubPath: textOf(mount.subPath) !== '' || textOf(mount.subPathExpr) !== '',
         content: source === undefined ? 'other' : hasExecuteBit(source) ? 'scripts' : 'data',
         isWritable: !isAlwaysReadOnly && mount.readOnly !== true,
-        files: posix.join(storageOf(volume), textOf(mount.subPath), '/'),
+        hasHostProcesses: /^host\/(?:proc\/(?:1\/.*)?)?$/.test(files),
+        files,
       } as const;
     });
     const writable = mounts.filter(({ isWritable }) => isWritable).map(({ files }) => files);

@@ -2,7 +2,7 @@ import { posix } from 'node:path';
 import type { V1Container, V1PodSpec } from '@kubernetes/client-node';
 import { containersOf, hookCommands, programsOfCommand } from '@runtime-enforcer/api/learning/hook-command';
 import { type Container, listOf, textOf, unchecked } from '../base/kube-types.ts';
-import { mountOf, type VolumeMount } from './pod-volumes.ts';
+import { mountOf, type VolumeMount, volumeMounts } from './pod-volumes.ts';
 
 /** These start the program that follows their options. */
 const WRAPPER = /(?:^|\/)(?:env|nohup|nice|timeout|setsid|stdbuf|tini|dumb-init|catatonit|gosu|su-exec)$/;
@@ -27,6 +27,7 @@ export interface ContainerStarts {
 export function findSpecStarts(podSpec: unknown): readonly ContainerStarts[] {
   const hooks = hookCommands(podSpec);
   const { hostPID } = unchecked<V1PodSpec>(podSpec);
+  const mounts = volumeMounts(podSpec);
   return Array.from(containersOf(podSpec), ([container, json]) => {
     const spec = unchecked<V1Container>(json);
     const command = listOf(spec.command).map(textOf);
@@ -37,10 +38,12 @@ export function findSpecStarts(podSpec: unknown): readonly ContainerStarts[] {
         const mount = mountOf(podSpec, container, path);
         return mount === undefined ? [] : [{ path, loadedAs, mount }];
       });
+    const seesHost =
+      hostPID === true || mounts.some((mount) => mount.container === container && mount.hasHostProcesses);
     return {
       container,
       fromVolumes: [...onVolumes(programs, 'Program'), ...onVolumes(preloadedBy(spec), 'Library')],
-      usesHostFiles: hostPID === true && programs.some((program) => HOST_PROGRAM.test(program)),
+      usesHostFiles: seesHost && programs.some((program) => HOST_PROGRAM.test(program)),
     };
   });
 }

@@ -123,6 +123,12 @@ describe('the preview', () => {
     add('step', { emptyDir: {} }, '/var/run/ci', {
       livenessProbe: { exec: { command: ['sh', '-c', '/var/run/ci/alive'] } },
     });
+    add('network', { hostPath: { path: '/proc' } }, '/node', {
+      command: ['sh', '-ec', 'cp /fix /host/fix; nsenter --mount=/node/1/ns/mnt "$DIRECTORY/fix"'],
+    });
+    add('jailer', { hostPath: { path: '/process' } }, '/node', {
+      command: ['nsenter', '-t', '7', '-n', 'ip'],
+    });
     putPod(cluster, 'tuner', { command: ['nsenter', '-t', '1', '-m', 'sysctl'] }, { hostPID: true });
     const mounts = ['/a', '/b', '/c'].map((mountPath) => ({ name: 'scratch', mountPath }));
     putPod(
@@ -137,8 +143,8 @@ describe('the preview', () => {
     Array.from(text.matchAll(/^warning: Pod shop\/(\w+)/gm), ([, name]) => name);
 
   it.each([
-    ['protect-namespace shop', ['builder', 'game', 'step', 'traced', 'tuner']],
-    ['protect namespace shop', ['game', 'step', 'tuner']],
+    ['protect-namespace shop', ['builder', 'game', 'network', 'step', 'traced', 'tuner']],
+    ['protect namespace shop', ['game', 'network', 'step', 'tuner']],
   ])('of "%s" names each workload with a command that allows it', async (command, workloads) => {
     const cluster = clusterWithVolumes();
     const { stderr } = await cluster.run(`${command} --no-wait`);
