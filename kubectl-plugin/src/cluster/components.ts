@@ -1,7 +1,8 @@
-import type { VersionInfo } from '@kubernetes/client-node';
+import type { V1MutatingWebhookConfiguration, VersionInfo } from '@kubernetes/client-node';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { activeCondition, labelsOf, type Pod, textOf, unchecked } from '../base/kube-types.ts';
+import type { Resource } from '@runtime-enforcer/kube/resource-path';
+import { activeCondition, labelsOf, listOf, type Pod, textOf, unchecked } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, PODS } from './objects.ts';
 
 type ComponentName = 'agent' | 'controller' | 'debugger';
@@ -10,18 +11,35 @@ const COMPONENT_LABEL = 'app.kubernetes.io/component';
 /** Selects all Runtime Enforcer objects, whatever the release name. */
 export const PRODUCT_SELECTOR = 'app.kubernetes.io/part-of=runtime-enforcer';
 
-/** Lists the pods of each component in all namespaces. Throws an ApiError if that is forbidden. */
+/** The chart's configuration names the namespace of the controller. Unlike a pod's labels, no tenant can write it. */
+export const MUTATING_WEBHOOKS: Resource = {
+  group: 'admissionregistration.k8s.io',
+  version: 'v1',
+  plural: 'mutatingwebhookconfigurations',
+};
+
+/** Whether the product may be installed in a namespace. Without a configuration that names one, it may be in any. */
+export function mayHoldProduct(configurations: readonly KubeObject[], namespace: string): boolean {
+  const named = configurations
+    .flatMap((each) => listOf(unchecked<V1MutatingWebhookConfiguration>(each).webhooks))
+    .flatMap(({ clientConfig }) => clientConfig?.service?.namespace ?? []);
+  return named.length === 0 || named.includes(namespace);
+}
+
+/** Lists the pods of each component. Throws an ApiError if listing pods in all namespaces is forbidden. */
 export async function findComponents(client: ApiClient): Promise<Record<ComponentName, Pod[]>> {
-  const pods = await listObjects(client, PODS, undefined, PRODUCT_SELECTOR);
+  const [labelled, configurations = []] = await Promise.all([
+    listObjects(client, PODS, undefined, PRODUCT_SELECTOR),
+    listObjects(client, MUTATING_WEBHOOKS, undefined, PRODUCT_SELECTOR).catch(ignoreForbidden),
+  ]);
+  const pods = labelled.filter(({ metadata }) => mayHoldProduct(configurations, metadata.namespace ?? ''));
   const select = (name: ComponentName) => pods.filter((pod) => labelsOf(pod).get(COMPONENT_LABEL) === name);
   return { agent: select('agent'), controller: select('controller'), debugger: select('debugger') };
 }
 
 /** The chart's `admission.exemptNamespaces`, from the arguments of the controller. Empty if the user may not see it. */
 export async function findExemptNamespaces(client: ApiClient): Promise<readonly string[]> {
-  const pods = await listObjects(client, PODS, undefined, componentSelector('controller')).catch(
-    ignoreForbidden,
-  );
+  const pods = (await findComponents(client).catch(ignoreForbidden))?.controller;
   const args = (pods?.[0]?.spec?.containers ?? []).flatMap((container) => container.args ?? []);
   return args.flatMap((arg) => /^--exempt-namespaces=(.+)/.exec(arg)?.[1]?.split(',') ?? []);
 }

@@ -2,6 +2,7 @@ import { API_VERSION, POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '@runtime-enfo
 import { describe, expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';
 import { CRON_JOBS } from '../cluster/workloads.ts';
+import { MUTATING_WEBHOOKS } from '../cluster/components.ts';
 import { createFakeCluster, type FakeCluster } from '../testing/fake-cluster.ts';
 
 function putPolicy(cluster: FakeCluster, name: string, mode: string): void {
@@ -65,6 +66,21 @@ describe('status', () => {
     expect((await cluster.run('status --pods')).stdout).toMatch(/silent .* unknown: no agent is ready/);
   });
 
+  it("does not take a tenant's pod with the product's labels for an agent", async () => {
+    const cluster = createFakeCluster();
+    const labels = { [PRODUCT_LABEL]: PRODUCT, 'app.kubernetes.io/component': 'agent' };
+    for (const namespace of ['shop', 'enforcer'])
+      cluster.put(PODS, {
+        metadata: { name: 'agent', namespace, labels },
+        spec: { containers: [{ name: 'app' }] },
+      });
+    cluster.put(MUTATING_WEBHOOKS, {
+      metadata: { name: 'enforcer', labels: { [PRODUCT_LABEL]: PRODUCT } },
+      webhooks: [{ clientConfig: { service: { namespace: 'enforcer' } } }],
+    });
+    expect((await cluster.run('status -A')).stdout).toContain('1 without a policy, 1 exempt');
+  });
+
   it('lists a CronJob between its runs, and does not call its policy in force', async () => {
     const cluster = createFakeCluster();
     putPolicy(cluster, 'backup', 'protect');
@@ -77,7 +93,7 @@ describe('status', () => {
       /shop\/backup +CronJob +backup +Protect/,
     );
     expect((await cluster.run('policy protect backup --wait')).stdout).toContain(
-      'loaded on all 1 node. No pod uses it.',
+      'loaded on the only node. No pod uses it.',
     );
   });
 

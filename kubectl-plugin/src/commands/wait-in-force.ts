@@ -31,7 +31,8 @@ export async function waitUntilInForce(
   place: NamespacedName,
   waitMs: number,
 ): Promise<void> {
-  const nodes = `on all ${counted(await waitUntilLoaded(context, connection, place, waitMs), 'node')}`;
+  const count = await waitUntilLoaded(context, connection, place, waitMs);
+  const nodes = count === 1 ? 'on the only node' : `on all ${counted(count, 'node')}`;
   const isUnused =
     (await fetchPodCounts(connection.client, place.namespace))?.has(toPolicyKey(place)) === false;
   const state = isUnused ? `loaded ${nodes}. No pod uses it` : `in force ${nodes}`;

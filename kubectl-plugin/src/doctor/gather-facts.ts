@@ -11,7 +11,13 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS, NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import { findComponents, isReady, nodeOf, PRODUCT_SELECTOR } from '../cluster/components.ts';
+import {
+  findComponents,
+  isReady,
+  MUTATING_WEBHOOKS,
+  nodeOf,
+  PRODUCT_SELECTOR,
+} from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
   isMissingKind,
@@ -55,7 +61,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
   const [components, crds, mutating, validating, admissionPolicies, nodes, secrets] = await Promise.all([
     known(findComponents(client)),
     list(CRDS),
-    list({ ...ADMISSION, plural: 'mutatingwebhookconfigurations' }, PRODUCT_SELECTOR),
+    list(MUTATING_WEBHOOKS, PRODUCT_SELECTOR),
     list({ ...ADMISSION, plural: 'validatingwebhookconfigurations' }, PRODUCT_SELECTOR),
     list({ ...ADMISSION, plural: 'validatingadmissionpolicies' }, PRODUCT_SELECTOR),
     list(NODES),

@@ -181,7 +181,7 @@ describe('under the cluster policy of the quick start', () => {
     await team().plugin('unprotect namespace team');
     await expect.poll(copy, WITHIN).toContain('exit code 0');
     expect(await team().plugin('protect namespace team --mode protect')).toContain(
-      'is in force on all 1 node',
+      'is in force on the only node',
     );
     expect(await copy()).toContain(DENIED);
     // Neither a cluster policy in monitor mode nor a pod's own policy makes a denied program run.

@@ -9,7 +9,14 @@ import { matchesLabels } from '@runtime-enforcer/kube/label-selector';
 import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import type { Event } from '../../base/kube-types.ts';
-import { componentSelector, isReady, nodeOf } from '../../cluster/components.ts';
+import {
+  componentSelector,
+  isReady,
+  mayHoldProduct,
+  MUTATING_WEBHOOKS,
+  nodeOf,
+  PRODUCT_SELECTOR,
+} from '../../cluster/components.ts';
 import { PODS, POLICIES, policyOf, proposalOf, PROPOSALS, statusErrorOf } from '../../cluster/objects.ts';
 import { toWorkloadObject, workloadSelector } from '../../cluster/workload-pods.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
@@ -91,11 +98,25 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
     client,
     resource: PODS,
     labelSelector: componentSelector('agent'),
-    transform: (pod) => (isReady(pod) ? [nodeOf(pod)] : []),
+    transform: (pod) => ({
+      namespace: pod.metadata.namespace ?? '',
+      nodes: isReady(pod) ? [nodeOf(pod)] : [],
+    }),
     onChange: () => onChange(),
   });
+  const webhooks = createResourceWatch({
+    client,
+    resource: MUTATING_WEBHOOKS,
+    labelSelector: PRODUCT_SELECTOR,
+    transform: (object) => object,
+    onChange() {
+      expiresAtMs = 0;
+      onChange();
+    },
+  });
+  const holdsProduct = (namespace: string): boolean => mayHoldProduct(webhooks.values(), namespace);
   const contents = [policies, proposals, pods, events, ...workloads];
-  const watches = [...contents, agents];
+  const watches = [...contents, agents, webhooks];
 
   const agentSelector = parseLabelSelector(componentSelector('agent'));
 
@@ -113,14 +134,15 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
       pods: pods.isForbidden() ? undefined : pods.values(name),
       workloads: workloads.flatMap((watch) => watch.values(name)),
       containerEvents: events.isForbidden() ? undefined : toContainerEvents(events.values(name)),
-      productNamespaces: new Set(hasAgents ? [name] : []),
+      productNamespaces: new Set(hasAgents && holdsProduct(name) ? [name] : []),
       agentNodes,
     });
   }
 
   function currentModels(): readonly NamespaceModel[] {
     const previous = agentNodes;
-    agentNodes = agents.isForbidden() ? undefined : new Set(agents.values().flat());
+    const own = agents.values().filter(({ namespace }) => holdsProduct(namespace));
+    agentNodes = agents.isForbidden() ? undefined : new Set(own.flatMap(({ nodes }) => nodes));
     const isExpired = performance.now() > expiresAtMs || !isDeepStrictEqual(previous, agentNodes);
     if (isExpired) expiresAtMs = performance.now() + MODEL_LIFETIME_MS;
     return [...models.keys()].sort().map((name) => {
