@@ -10,8 +10,9 @@
 
 /* Components resolved by plain loads; deeper paths continue with checked reads. */
 #define QUICK_COMPONENTS 16
-#define STEPS_PER_CLIMB 64
-#define CLIMBS 36 /* 2,047 components fit into a path; the mounts crossed on the way count too */
+#define QUICK_CALLER_COMPONENTS 8
+#define STEPS_PER_CLIMB 16
+#define CLIMBS 144 /* 2,047 components fit into a path; the mounts crossed on the way count too */
 
 #define TWO_DOTS 0x2e2e
 
@@ -204,7 +205,7 @@ static __always_inline __u32 build_path(struct scratch *scratch, __u32 scratch_i
 		return REASON_FOREIGN_MOUNT;
 	scratch->shortened = false;
 #pragma clang loop unroll(disable)
-	for (int i = 0; i < QUICK_COMPONENTS && dentry != root; i++) {
+	for (int i = 0; i < (own_only ? QUICK_CALLER_COMPONENTS : QUICK_COMPONENTS) && dentry != root; i++) {
 		struct dentry *parent = dentry->d_parent;
 
 		if (dentry == parent)

@@ -20,6 +20,15 @@
 #define STORED_STAR ('/' << 8)
 #define WORDS_PER_NAME 32
 #define EACH_BYTE 0x0101010101010101ULL
+#define STEPS_PER_SCAN 16
+/* A step passes at least two bytes, except for the first slash. */
+#define SCANS (PATTERN_DIRECTORY_BYTES_MAX / 2 / STEPS_PER_SCAN + 1)
+
+/* A scan that is not finished returns the bytes that it has passed, which are more. */
+enum scan {
+	SCAN_NO_MATCH = 0,
+	SCAN_MATCH = 1,
+};
 
 /* Zero if the word has no slash. Otherwise its lowest set bit is the top bit of the first slash. */
 static __always_inline __u64 find_slash(__u64 word)
@@ -191,33 +200,36 @@ __attribute__((noinline)) int matches_shapes(__u32 scratch_id, __u32 list, __u32
 	return false;
 }
 
-/* Whether a pattern of the allow-list matches the path in the scratch buffer. */
-__attribute__((noinline)) int matches_pattern(__u32 scratch_id, __u32 list)
+/*
+ * Tries the directories after the first `from` bytes, for STEPS_PER_SCAN steps. Returns an enum scan.
+ * The verifier reads each step of a loop, but a global function only once.
+ */
+__attribute__((noinline)) int scan_directories(__u32 scratch_id, __u32 list, __u32 from)
 {
 	struct scratch *scratch = scratch_by_id(scratch_id);
 	__u32 zero = 0;
 	volatile __u64 *hints = bpf_map_lookup_elem(&pattern_hints, &zero);
 
 	if (!scratch || !hints || scratch->start >= PATH_ROOM)
-		return false;
+		return SCAN_NO_MATCH;
 
 	char *path = scratch->text + PATH_START_MIN + scratch->start;
 
 	*(__u64 *)(path - 8) = 0; /* pads the tail of a short directory */
-	scratch->pattern.scanned = 0;
+	scratch->pattern.scanned = from;
 #pragma clang loop unroll(disable)
-	for (__u64 i = 0; i <= PATTERN_DIRECTORY_BYTES_MAX / 2; i++) {
+	for (__u64 i = 0; i < STEPS_PER_SCAN; i++) {
 		__u64 bytes = scratch->pattern.scanned;
 
 		if (bytes >= PATTERN_DIRECTORY_BYTES_MAX)
-			break;
+			return SCAN_NO_MATCH;
 
 		__u64 word = *(__u64 *)(path + bytes);
 		__u64 found = find_slash(word);
 
 		if (!found) {
 			if (!(word >> 56))
-				break;
+				return SCAN_NO_MATCH;
 			scratch->pattern.scanned = bytes + 8;
 			continue;
 		}
@@ -232,9 +244,20 @@ __attribute__((noinline)) int matches_pattern(__u32 scratch_id, __u32 list)
 			continue;
 		if (hint == SHAPE_MORE ? matches_shapes(scratch_id, list, bytes, tail)
 				       : hint >> 32 == (__u32)hash && matches_shape(scratch_id, list, hint))
-			return true;
+			return SCAN_MATCH;
 	}
-	return false;
+	return scratch->pattern.scanned;
+}
+
+/* Whether a pattern of the allow-list matches the path in the scratch buffer. */
+static __always_inline bool matches_pattern(__u32 scratch_id, __u32 list)
+{
+	__u32 result = scan_directories(scratch_id, list, 0);
+
+#pragma clang loop unroll(disable)
+	for (int i = 1; result > SCAN_MATCH && i < SCANS; i++)
+		result = scan_directories(scratch_id, list, result);
+	return result == SCAN_MATCH;
 }
 
 #endif
