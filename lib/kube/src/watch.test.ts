@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { linesOf } from './watch.ts';
+import { eventOf, linesOf } from './watch.ts';
 
 async function lines(chunks: readonly Buffer[]): Promise<string[]> {
   const found: string[] = [];
@@ -38,5 +38,38 @@ describe('linesOf', () => {
   it('rejects an overlong line', async () => {
     const chunk = Buffer.alloc(8 * 1024 * 1024, 'x');
     await expect(lines([chunk, chunk, chunk])).rejects.toThrow('an event exceeds');
+  });
+});
+
+describe('eventOf', () => {
+  const decoy = ',"managedFields":[';
+  const text = fc.array(fc.constantFrom('"', '\\', '[', ']', ',', 'a', decoy)).map((parts) => parts.join(''));
+  const policy = (metadata: object) => ({
+    apiVersion: 'example.com/v1',
+    kind: 'Policy',
+    metadata: { name: 'web', uid: '1', resourceVersion: '2', ...metadata },
+    spec: { allowed: ['/bin/sh'] },
+  });
+  const read = (object: object) => eventOf(JSON.stringify({ type: 'ADDED', object }), '/x').object;
+
+  it('leaves out managedFields and nothing else, whatever the texts contain', () => {
+    fc.assert(
+      fc.property(fc.dictionary(text, text), fc.array(text), (annotations, keys) => {
+        const fieldsV1 = Object.fromEntries(keys.map((key) => [`v:${JSON.stringify(key)}`, {}]));
+        const managedFields = keys.map((manager) => ({ manager, fieldsV1 }));
+        const object = policy({ annotations, managedFields, finalizers: keys });
+        expect(read(object)).toEqual(policy({ annotations, finalizers: keys }));
+      }),
+    );
+  });
+
+  it('reads an object whose managedFields have several megabytes', () => {
+    const keys = Array.from({ length: 100_000 }, (_, index) => [`v:"/usr/bin/tool-${index}"`, {}] as const);
+    expect(read(policy({ managedFields: [{ fieldsV1: Object.fromEntries(keys) }] }))).toEqual(policy({}));
+  });
+
+  it('parses managedFields of an unknown form', () => {
+    const object = policy({ managedFields: [{ fieldsV2: [['spec']] }] });
+    expect(read(object)).toEqual(object);
   });
 });

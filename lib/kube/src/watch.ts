@@ -8,11 +8,16 @@ const MAX_LINE_BYTES = 16 * 1024 * 1024;
 /** Longest time for which reading events may occupy the event loop. */
 const TURN_MS = 4;
 const NEWLINE = 0x0a;
+/**
+ * `managedFields` has a key for each item of a set, and parsing so many different keys takes several times as long as the
+ * rest of a policy. No string can contain this text, because its quotes would be escaped. The list has no other in it.
+ */
+const MANAGED_FIELDS = /,"managedFields":\[[^"[\]]*(?:"[^"\\]*(?:\\.[^"\\]*)*"[^"[\]]*)*\]/;
 
 /** An event of a watch. */
 export interface WatchEvent {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
-  /** A bookmark has only the resource version and annotations. */
+  /** It may lack `managedFields`. A bookmark has only the resource version and annotations. */
   readonly object: KubeObject;
 }
 
@@ -99,10 +104,11 @@ export async function* linesOf(body: AsyncIterable<Buffer>, path: string): Async
   }
 }
 
-function eventOf(line: string, path: string): WatchEvent {
+/** @throws ApiError for an ERROR event; MalformedEventError */
+export function eventOf(line: string, path: string): WatchEvent {
   let json: unknown;
   try {
-    json = JSON.parse(line);
+    json = JSON.parse(line.replace(MANAGED_FIELDS, ''));
   } catch {
     throw new MalformedEventError(path, 'a line is not JSON');
   }
