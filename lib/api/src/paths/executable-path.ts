@@ -26,6 +26,8 @@ const DELETED_SUFFIX = ' (deleted)';
 const EXPECTED = 'an absolute path of 2 to 4,095 bytes, as the kernel resolves it';
 /** One or more components, each after a slash, none of them `.` or `..`. */
 const WELL_FORMED = /^(?:\/(?!\.{1,2}(?:\/|$))[^/]+)+$/;
+/** Nearly every path. It breaks none of the rules. */
+const ORDINARY = /^(?:\/[\w+-][\w.+-]*)+$/;
 const PLAIN_ASCII = /^[ -[\]-~]*$/;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/u;
 const TOKEN = /\\\\|\\x[0-9a-fA-F]{2}|[^\\]/uy;
@@ -39,6 +41,8 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
  * ASCII must not be escaped, so that an escape cannot hide a `/` or `.`. `at` is the field path for errors.
  */
 export function parseExecutablePath(text: string, at: readonly PathSegment[] = []): Parsed<ExecutablePath> {
+  if (text.length <= MAX_PATH_BYTES && ORDINARY.test(text))
+    return { ok: true, value: text as ExecutablePath };
   if (text.length <= MAX_PATH_BYTES && PLAIN_ASCII.test(text)) return checkRules(text, text.length, at);
   if (text.length > MAX_PATH_TEXT_CHARACTERS) {
     return refuse(at, { message: `the path is written in ${text.length} characters, too many for any path` });

@@ -115,7 +115,8 @@ export function list<T>(
     }
     const values: T[] = [];
     const seen = new Map<string, number>();
-    for (const [index, entry] of input.entries()) {
+    for (let index = 0; index < input.length; index++) {
+      const entry: unknown = input[index];
       const value = below(index, item, entry, at, findings);
       if (value === null) continue;
       const key = options.key?.(value, entry);
