@@ -13,10 +13,10 @@ const STOP_BUDGET_MS = 9_000;
 const MAX_WAITING_BYTES = 1024 * 1024;
 const EXIT_FAILED = 1;
 /**
- * A thousand agents can report a million states at once, which become garbage immediately. These flags collect the heap
- * before it grows, with one thread. They must be set before much is allocated.
+ * These flags collect the heap before it grows much, and the young generation with one thread. They must be set before
+ * much is allocated. `--optimize-for-size` would save little more, and spend a third of the processor time on collections.
  */
-const HEAP_FLAGS = '--semi-space-growth-factor=1 --optimize-for-size --no-parallel-scavenge';
+const HEAP_FLAGS = '--semi-space-growth-factor=1 --heap-growing-percent=30 --no-parallel-scavenge';
 /** Each connection holds small buffers, and with each of them the whole pool that it was allocated from. */
 const BUFFER_POOL_BYTES = 8 * 1024;
 const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;

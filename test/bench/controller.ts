@@ -32,13 +32,13 @@ const VIOLATIONS = 100;
 const IDLE_SECONDS = 60;
 const STORM_SECONDS = 60;
 const STORM_PER_SECOND = 10_000;
-/** The flags of the baseline's image. */
-const BASELINE_FLAGS = ['--min-semi-space-size=4', '--liftoff-only'];
+/** As in the baseline's image. */
+const BASELINE = { nodeFlags: ['--min-semi-space-size=4', '--liftoff-only'] };
 
 /** A mode change of all policies, by this controller and then by the baseline, with the same agents and API server. */
 export async function benchModeChange(report: (measured: Measured) => void): Promise<void> {
   const figure = createReport('controller', report);
-  const command = controllerCommand(await buildBaselineController(printProgress), BASELINE_FLAGS);
+  const command = controllerCommand(await buildBaselineController(printProgress), BASELINE);
   await withFleet(AGENTS, async (fleet) => {
     const current = await measureModeChange(fleet, figure, { mode: 'protect' });
     const baseline = await measureModeChange(fleet, createReport('controller.baseline', report), {

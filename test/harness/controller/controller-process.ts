@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { issueCertificate } from '@runtime-enforcer/certs/authority';
 import { CONTROLLER } from '../../../tools/release/bundle/controller-program.ts';
 import { NODE_ENVIRONMENT } from '../../../tools/release/images/node-runtime.ts';
-import { bundleProgram } from '../../../tools/release/bundle/program-bundle.ts';
+import { bundleProgram, type Program } from '../../../tools/release/bundle/program-bundle.ts';
 import { accountKubeconfig } from '../control-plane/account-kubeconfig.ts';
 import type { ControlPlane } from '../control-plane/control-plane.ts';
 import { freePorts } from '../control-plane/port.ts';
@@ -169,10 +169,13 @@ async function bundleController(): Promise<readonly string[]> {
   return controllerCommand(join(directory, `${CONTROLLER.name}.mjs`));
 }
 
-/** Runs a bundle with the environment of the image. */
-export function controllerCommand(bundle: string, nodeFlags = CONTROLLER.nodeFlags ?? []): readonly string[] {
-  const environment = Object.entries(NODE_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
-  return ['env', ...environment, process.execPath, ...nodeFlags, bundle];
+/** Runs a bundle with the flags and the environment of the image. */
+export function controllerCommand(
+  bundle: string,
+  { nodeFlags = [], environment }: Pick<Program, 'nodeFlags' | 'environment'> = CONTROLLER,
+): readonly string[] {
+  const variables = Object.entries({ ...NODE_ENVIRONMENT, ...environment });
+  return ['env', ...variables.map((each) => each.join('=')), process.execPath, ...nodeFlags, bundle];
 }
 
 async function statusOf(port: number, path: string): Promise<number | undefined> {

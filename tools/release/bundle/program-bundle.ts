@@ -19,6 +19,8 @@ export interface Program {
   readonly name: string;
   /** Flags that Node accepts only on its command line. */
   readonly nodeFlags?: readonly string[];
+  /** Variables that its image sets, in addition to those of all images. */
+  readonly environment?: Readonly<Record<string, string>>;
   /** Source files by output name, without `.mjs`. The main entry point has the program's name. */
   readonly entryPoints: Readonly<Record<string, string>>;
   /**

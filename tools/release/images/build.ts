@@ -118,7 +118,7 @@ function imageDefaults(program: Program, userId: number): ImageDefaults {
   return {
     entrypoint: [NODE_IN_IMAGE, ...(program.nodeFlags ?? []), programInImage(program)],
     path: PATH_IN_IMAGE,
-    environment: { SSL_CERT_FILE: CA_CERTIFICATES, ...NODE_ENVIRONMENT },
+    environment: { SSL_CERT_FILE: CA_CERTIFICATES, ...NODE_ENVIRONMENT, ...program.environment },
     user: `${userId}:${userId}`,
   };
 }
