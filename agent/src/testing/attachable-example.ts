@@ -14,7 +14,13 @@ export interface AttachableNative extends Native {
  * of each of its programs one that may be attached and pinned anywhere. Everything else is the addon's.
  */
 export function attachableNative(native: Native): AttachableNative {
-  const attachable: AttachableNative = { ...native, loads: [], onAttach: () => undefined, load };
+  const attachable: AttachableNative = {
+    ...native,
+    loads: [],
+    onAttach: () => undefined,
+    load,
+    loadAsync: (objectPath, options) => Promise.resolve().then(() => load(objectPath, options)),
+  };
   return attachable;
 
   function load(objectPath: string, options: LoadOptions): NativeObject {

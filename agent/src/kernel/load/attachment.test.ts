@@ -27,6 +27,16 @@ describe('the LSM hook', () => {
     expect(chosen(EXAMPLE_FACTS).degraded).toBeUndefined();
   });
 
+  test('is chosen without an attempt to load the other program', () => {
+    const facts = {
+      ...EXAMPLE_FACTS,
+      get fmodRetProgram(): never {
+        throw new Error('the program was tried');
+      },
+    };
+    expect(chosen(facts).kind).toBe('lsm');
+  });
+
   describe('on a kernel that skips LSM programs too', () => {
     const skipping = { ...EXAMPLE_FACTS, release: '5.15.0', lsmReentry: false };
     const preempting = { ...skipping, schedPreempt: 'none voluntary (full)' };

@@ -69,10 +69,9 @@ function skipsLsmPrograms({ release, lsmReentry }: AttachmentFacts): boolean {
  */
 export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind): Attachment | NoAttachment {
   const noLsm = whyNotLsm(facts);
-  const noFmodRet = whyNotLoaded(facts, facts.fmodRetProgram);
   const preemption = preemptionOf(facts);
   const isLsmSkipped = mayPreempt(preemption) && skipsLsmPrograms(facts);
-  const isLsmBest = !isLsmSkipped || noFmodRet !== undefined;
+  const isLsmBest = !isLsmSkipped || !facts.fmodRetProgram.works;
   if (noLsm === undefined && (forced === 'lsm' || (forced === undefined && isLsmBest)))
     return {
       kind: 'lsm',
@@ -83,6 +82,7 @@ export function chooseAttachment(facts: AttachmentFacts, forced?: AttachmentKind
   if (forced === 'lsm') return { problem: `The LSM hook was requested, but ${noLsm ?? ''}` };
 
   const version = parseKernelVersion(facts.release);
+  const noFmodRet = whyNotLoaded(facts, facts.fmodRetProgram);
   if (noFmodRet !== undefined)
     return {
       problem: `No hook can deny an exec here. With lsm: ${noLsm ?? 'not tried.'} With fmod_ret: ${noFmodRet}`,

@@ -47,6 +47,7 @@ export interface NodeFacts {
   readonly largeKeys: Attempt;
   /** Load and attach of the smallest program; it is detached again. */
   readonly lsmProgram: Attempt;
+  /** The same, tried when it is first read: most nodes do not need it, and each attempt parses the kernel's BTF. */
   readonly fmodRetProgram: Attempt;
   /** Whether LSM programs run while another task is preempted inside them on the same CPU (6.2, or a backport). */
   readonly lsmReentry: boolean;
@@ -80,6 +81,7 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
   const { objectPath, bpfFs = BPF_FS, cgroupFs = '/sys/fs/cgroup' } = sources;
   const lsmList = readText('/sys/kernel/security/lsm');
   const lsmProgram = attempt(() => tryProgram(native, objectPath, 'probe_lsm'));
+  let fmodRetProgram: Attempt | undefined;
   return {
     architecture: arch(),
     release: release(),
@@ -95,7 +97,9 @@ export function gatherNodeFacts(native: Native, sources: FactSources): NodeFacts
     ringBuffer: attempt(() => tryMap(native, MAP_TYPE_RINGBUF, 0, 0, 65536, 0)),
     largeKeys: attempt(() => tryMap(native, MAP_TYPE_HASH, LARGE_KEY_BYTES, 4, 1, NO_PREALLOC)),
     lsmProgram,
-    fmodRetProgram: attempt(() => tryProgram(native, objectPath, 'probe_fmod_ret')),
+    get fmodRetProgram() {
+      return (fmodRetProgram ??= attempt(() => tryProgram(native, objectPath, 'probe_fmod_ret')));
+    },
     lsmReentry: hasLsmReentry(native),
     bpfFsMagic: magicOf(native, bpfFs),
     cgroupMagic: magicOf(native, cgroupFs),

@@ -175,10 +175,7 @@ describe('opening the enforcer', () => {
     const id = programId('check_lsm');
     const rejecting: typeof native = {
       ...native,
-      load(path, options) {
-        if (options.programs.length === 0) return native.load(path, options);
-        return loadNative().load(RECORDS_OBJECT, { programs: ['rejected'] });
-      },
+      loadAsync: () => loadNative().loadAsync(RECORDS_OBJECT, { programs: ['rejected'] }),
     };
     await expect(open({ native: rejecting, kernelRelease: '6.18.0' })).rejects.toMatchObject({
       code: 'EACCES',

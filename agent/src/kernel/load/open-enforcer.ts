@@ -125,7 +125,7 @@ async function openOverPinnedMaps(
       await removeOthers(options, live);
       return { maps: pinned, object: undefined, fileChecks, adopted: 'adopted', commit: undefined };
     }
-    const object = load(options, plan, pinned);
+    const object = await load(options, plan, pinned);
     try {
       await completeLists(options, plan, pinned);
       await replaceLinks(live, object, plan.programs, build);
@@ -148,7 +148,7 @@ async function openWithNewMaps(
   build: string,
 ): Promise<Opened> {
   const { pinRoot = DEFAULT_PIN_ROOT } = options;
-  const object = load(options, plan);
+  const object = await load(options, plan);
   const maps = createSharedMaps(object);
   const fileChecks = openFileChecks(options, plan, maps);
   const commit = async (): Promise<void> => {
@@ -233,9 +233,13 @@ async function carryOver(
   return false;
 }
 
-function load(options: OpenOptions, plan: LoadPlan, reuse?: ReadonlyMap<string, NativeMap>): NativeObject {
+async function load(
+  options: OpenOptions,
+  plan: LoadPlan,
+  reuse?: ReadonlyMap<string, NativeMap>,
+): Promise<NativeObject> {
   try {
-    return options.native.load(options.objectPath, toLoadOptions(plan, reuse));
+    return await options.native.loadAsync(options.objectPath, toLoadOptions(plan, reuse));
   } catch (error) {
     logVerifierError(options, plan.programs, error);
     throw error;
@@ -248,16 +252,12 @@ function openFileChecks(
   plan: LoadPlan,
   maps: ReadonlyMap<string, NativeMap>,
 ): OwnedFileChecks {
-  const { native, objectPath, attachment, log, countFailure } = options;
+  const { attachment, log, countFailure } = options;
   return createFileChecks({
     kind: attachment.kind,
     log,
     countFailure,
-    load: (programs) =>
-      native.loadAsync(objectPath, toLoadOptions({ ...plan, programs }, maps)).catch((error: unknown) => {
-        logVerifierError(options, programs, error);
-        throw error;
-      }),
+    load: (programs) => load(options, { ...plan, programs }, maps),
   });
 }
 
