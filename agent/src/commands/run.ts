@@ -20,11 +20,11 @@ const FLUSH_TIMEOUT_MS = 500;
  */
 const START_V8_FLAGS = [
   // Memory that the heap takes while policies load stays resident.
-  '--optimize-for-size',
   '--semi-space-growth-factor=1',
   '--heap-growing-percent=50',
-  // The optimizing compiler takes 5 MiB once it has run. Code that runs only at startup does not need it.
+  // The optimizing compilers take time, and 5 MiB once they have run. Code that runs only at startup needs neither.
   '--invocation-count-for-turbofan=30000',
+  '--invocation-count-for-maglev=2500',
   '--no-use-osr',
   // One thread collects the small young generation faster than several.
   '--no-parallel-scavenge',
@@ -32,8 +32,8 @@ const START_V8_FLAGS = [
   '--no-wasm-tier-up',
   '--no-wasm-dynamic-tiering',
 ].join(' ');
-/** After startup, latency matters more: a small heap is collected often, which delays the container runtime. */
-const READY_V8_FLAGS = '--no-optimize-for-size --use-osr';
+/** After startup, latency matters more: a long loop delays the container runtime. */
+const READY_V8_FLAGS = '--use-osr';
 /** Reduces full collections, which delay container starts. On a slow node, loading continues after the agent is ready. */
 const LOADED_V8_FLAGS = '--heap-growing-percent=100';
 

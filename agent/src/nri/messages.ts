@@ -81,6 +81,7 @@ export function nriCodecs(): NriCodecs {
 function createCodecs() {
   const root = protobuf.Root.fromJSON(descriptor);
   root.resolveAll();
+  generateCode(root);
   const codec = <Name extends keyof Messages>(name: Name): Codec<Messages[Name]> => {
     const type = root.lookupType(name);
     return {
@@ -109,6 +110,12 @@ function createCodecs() {
     stopContainer: codec('StopContainerRequest'),
     removeContainer: codec('RemoveContainerRequest'),
   };
+}
+
+/** protobufjs would generate the code of a type at its first message, while the runtime waits. */
+function generateCode(item: protobuf.ReflectionObject): void {
+  if (item instanceof protobuf.Type) item.setup();
+  else if (item instanceof protobuf.Namespace) item.nestedArray.forEach(generateCode);
 }
 
 /** Reads the event number of a StateChange, even if the rest is invalid. Returns 0 if it is unreadable. */
