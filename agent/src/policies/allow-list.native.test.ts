@@ -154,12 +154,12 @@ describe('path interner', () => {
     expect(interner.size).toBe(3);
   });
 
-  it('writes the bytes that the kernel compares', () => {
+  it('has the bytes that the kernel compares', () => {
     const interner = createPathInterner();
     const number = interner.use(examplePath(String.raw`/ü\xff\\`));
-    const into = Buffer.alloc(10, 0x2e);
-    interner.write(number, into, 2);
     expect(interner.byteLength(number)).toBe(5);
-    expect(into).toEqual(Buffer.from([0x2e, 0x2e, 0x2f, 0xc3, 0xbc, 0xff, 0x5c, 0x2e, 0x2e, 0x2e]));
+    expect(Buffer.from(interner.latin1(number), 'latin1')).toEqual(
+      Buffer.from([0x2f, 0xc3, 0xbc, 0xff, 0x5c]),
+    );
   });
 });

@@ -1,5 +1,6 @@
 import { toError } from '@runtime-enforcer/api/base/errors';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { viewOf } from '../kernel/bytes.ts';
 import { AllowedFlag, LIST_ID_BYTES } from '../kernel/gen/abi.ts';
 import type { AllowedTable } from '../kernel/maps.ts';
 import { isNativeError } from '../kernel/native.ts';
@@ -215,33 +216,35 @@ function keysByTable(
 ): TableKeys[] {
   const perTable = tables.map((table) => ({
     table,
-    keys: Buffer.alloc(0),
-    values: new Uint32Array(),
-    count: 0,
+    ids: [] as number[],
+    texts: [] as string[],
+    values: [] as number[],
   }));
-  const tableFor = (bytes: number): (typeof perTable)[number] => {
-    const found = perTable.find(({ table }) => bytes + LIST_ID_BYTES <= table.keyBytes);
-    if (found === undefined) throw new RangeError(`a path of ${bytes} bytes fits into no table`);
-    return found;
-  };
-  for (const list of lists) for (const bytes of entryLengths(list, paths)) tableFor(bytes).count++;
-  for (const each of perTable) {
-    each.keys = Buffer.alloc(each.table.keyBytes * each.count);
-    each.values = new Uint32Array(each.count);
-    each.count = 0;
-  }
-  /** `entry` is the number of a path, or the text of another entry. */
-  const append = (id: number, entry: number | string, value: number): void => {
-    const into = tableFor(typeof entry === 'string' ? entry.length : paths.byteLength(entry));
-    const offset = into.keys.writeUInt32LE(id, into.count * into.table.keyBytes);
-    if (typeof entry === 'string') into.keys.write(entry, offset, 'latin1');
-    else paths.write(entry, into.keys, offset);
-    into.values[into.count++] = value;
+  /** `text` has one character for each byte. */
+  const append = (id: number, text: string, value: number): void => {
+    for (let i = 0, into; (into = perTable[i]) !== undefined; i++) {
+      if (text.length + LIST_ID_BYTES > into.table.keyBytes) continue;
+      into.ids.push(id);
+      into.texts.push(text);
+      into.values.push(value);
+      return;
+    }
+    throw new RangeError(`a path of ${text.length} bytes fits into no table`);
   };
   for (const { id, paths: ordinary, shortened, patterns } of lists) {
-    for (const path of ordinary) append(id, path, ORDINARY);
-    for (const path of shortened) append(id, path, AllowedFlag.ALLOWED_IF_SHORTENED);
+    ordinary.forEach((path) => append(id, paths.latin1(path), ORDINARY));
+    shortened.forEach((path) => append(id, paths.latin1(path), AllowedFlag.ALLOWED_IF_SHORTENED));
     for (const { text, value } of toPatternEntries(patterns)) append(id, text, value);
   }
-  return perTable.filter(({ count }) => count > 0);
+  return perTable
+    .filter(({ ids }) => ids.length > 0)
+    .map(({ table, ids, texts, values }) => {
+      const keys = Buffer.alloc(table.keyBytes * ids.length);
+      const view = viewOf(keys);
+      texts.forEach((text, i) => {
+        view.setUint32(i * table.keyBytes, ids[i] ?? 0, true);
+        keys.write(text, i * table.keyBytes + LIST_ID_BYTES, 'latin1');
+      });
+      return { table, keys, values: new Uint32Array(values), count: ids.length };
+    });
 }

@@ -12,15 +12,14 @@ export interface PathInterner {
   release(number: number): void;
   text(number: number): ExecutablePath;
   byteLength(number: number): number;
-  write(number: number, into: Buffer, offset: number): void;
+  /** The path with one character for each of its bytes. */
+  latin1(number: number): string;
   readonly size: number;
 }
 
 interface Interned {
   readonly text: ExecutablePath;
-  readonly byteLength: number;
-  /** Undefined for a plain path. */
-  readonly bytes: Uint8Array | undefined;
+  readonly latin1: string;
   uses: number;
 }
 
@@ -42,9 +41,9 @@ export function createPathInterner(): PathInterner {
         at(known).uses++;
         return known;
       }
-      const bytes = PLAIN.test(text) ? undefined : executablePathBytes(text);
+      const latin1 = PLAIN.test(text) ? text : Buffer.from(executablePathBytes(text)).toString('latin1');
       const number = unused.pop() ?? paths.length;
-      paths[number] = { text, byteLength: bytes?.length ?? text.length, bytes, uses: 1 };
+      paths[number] = { text, latin1, uses: 1 };
       numbers.set(text, number);
       return number;
     },
@@ -57,12 +56,8 @@ export function createPathInterner(): PathInterner {
       unused.push(number);
     },
     text: (number) => at(number).text,
-    byteLength: (number) => at(number).byteLength,
-    write(number, into, offset) {
-      const { text, bytes } = at(number);
-      if (bytes === undefined) into.write(text, offset, 'latin1');
-      else into.set(bytes, offset);
-    },
+    byteLength: (number) => at(number).latin1.length,
+    latin1: (number) => at(number).latin1,
     get size() {
       return numbers.size;
     },
