@@ -2,6 +2,7 @@
 /* Single operations on a map. */
 #include "map.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <fstream>
 
@@ -119,6 +120,24 @@ static Napi::Value lookup(const Napi::CallbackInfo &info)
 	return value;
 }
 
+/* (map, key, value) */
+static Napi::Value holds(const Napi::CallbackInfo &info)
+{
+	const auto map = open_map(info[0], "holds");
+	const Bytes key = bytes_argument(info[1], "key");
+	const Bytes value = bytes_argument(info[2], "value");
+	require_size(info.Env(), "key of " + map_subject(*map), key.size, map->key_size);
+	std::vector<uint8_t> found(map->value_bytes);
+
+	if (bpf_map_lookup_elem(map->fd->get(), key.data, found.data())) {
+		if (errno != ENOENT)
+			fail(errno, "holds", map_subject(*map));
+		return Napi::Boolean::New(info.Env(), false);
+	}
+	return Napi::Boolean::New(
+	    info.Env(), std::equal(found.begin(), found.end(), value.data, value.data + value.size));
+}
+
 /* (map, key, value, flags) */
 static Napi::Value update(const Napi::CallbackInfo &info)
 {
@@ -201,6 +220,7 @@ void export_map(Napi::Env env, Napi::Object exports)
 {
 	exports.Set("createMap", Napi::Function::New<guarded<create_map>>(env));
 	exports.Set("mapLookup", Napi::Function::New<guarded<lookup>>(env));
+	exports.Set("mapHolds", Napi::Function::New<guarded<holds>>(env));
 	exports.Set("mapUpdate", Napi::Function::New<guarded<update>>(env));
 	exports.Set("mapDelete", Napi::Function::New<guarded<remove>>(env));
 	exports.Set("mapMemoryBytes", Napi::Function::New<guarded<memory_bytes>>(env));

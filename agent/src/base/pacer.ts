@@ -1,6 +1,22 @@
 import { nextTurn } from './event-loop.ts';
 
 const SLICE_MS = 4;
+const LOOP_SLICE_MS = 2;
+
+/** Visits the items in order, and yields to the event loop every 2 ms. An asynchronous visit is awaited. */
+export async function forEachPaced<T>(
+  items: Iterable<T>,
+  visit: (item: T) => void | Promise<void>,
+): Promise<void> {
+  let sliceEnd = performance.now() + LOOP_SLICE_MS;
+  for (const item of items) {
+    const visiting = visit(item);
+    if (visiting !== undefined) await visiting;
+    if (performance.now() < sliceEnd) continue;
+    await nextTurn();
+    sliceEnd = performance.now() + LOOP_SLICE_MS;
+  }
+}
 
 /** Resumes callers in order and yields every 4 ms, so that thousands of them do not block the event loop. */
 export function createPacer(): () => Promise<void> {

@@ -1,5 +1,5 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import type { Slot } from './slot-entry.ts';
 import { isProcessPresent } from './sandboxed-runtime.ts';
 import { isGone, mountNamespaceFile, processesBelow, readMountNamespace } from './running-programs.ts';
@@ -69,7 +69,7 @@ export function isFirstProcessOf({
 }: Pick<Slot, 'initPid' | 'mountNamespace'>): boolean {
   if (initPid === 0 || mountNamespace === 0) return false;
   try {
-    return statSync(mountNamespaceFile(initPid)).ino === mountNamespace;
+    return readlinkSync(mountNamespaceFile(initPid)) === `mnt:[${mountNamespace}]`;
   } catch {
     return false;
   }

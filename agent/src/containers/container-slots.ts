@@ -1,9 +1,9 @@
-import { pairsOf, readU32, readU64, u32, u64 } from '../kernel/bytes.ts';
+import { pairsOf, readU32, readU64, u32, u64, viewOf } from '../kernel/bytes.ts';
 import type { CountFailure } from '../kernel/failures.ts';
 import { CONTAINER_COUNTERS_LAYOUT, SCRATCHES_PER_CONTAINER } from '../kernel/gen/abi.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
-import type { MapEntries } from '../kernel/native.ts';
+import type { MapEntries, NativeMap } from '../kernel/native.ts';
 import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 import {
   decodeSlots,
@@ -26,6 +26,12 @@ export class SlotsExhaustedError extends Error {
   constructor(capacity: number) {
     super(`all ${capacity} container slots of this node are taken; move some pods to another node`);
   }
+}
+
+interface MapEntry {
+  readonly map: NativeMap;
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
 }
 
 /** Manages the containers' entries in the BPF maps. */
@@ -71,6 +77,8 @@ export function createContainerSlots(parts: {
   const taken = new Set<number>();
   const generations = new Map<number, number>();
   const releasing = new Set<Promise<void>>();
+  /** An idle agent compares the same entries again and again. */
+  const expected = new WeakMap<Slot, readonly MapEntry[]>();
   let last = 0;
 
   /** The program tries the slot of the id's low bits first (bpf/cgroup.h); slot 0 stands for none. */
@@ -106,10 +114,19 @@ export function createContainerSlots(parts: {
     maps.containerExtensions.update(first.key, first.extension);
   };
 
-  const pointsTo = (map: KernelMaps['cgroups'], key: Uint8Array, slot: number): boolean => {
-    const value = map.lookup(key);
-    return value !== undefined && readU32(value) === slot;
-  };
+  const pointsTo = (map: KernelMaps['cgroups'], key: Uint8Array, slot: number): boolean =>
+    map.holds(key, u32(slot));
+
+  /** The entries by which the program finds and checks a container. */
+  const entriesOf = (slot: Slot): readonly MapEntry[] => [
+    ...encodeSlot(slot).flatMap(({ key, container, extension }) => [
+      { map: maps.containers, key, value: container },
+      { map: maps.containerExtensions, key, value: extension },
+    ]),
+    slot.cgroupId === 0n
+      ? { map: maps.mountNamespaces, key: u32(slot.mountNamespace), value: u32(slot.slot) }
+      : { map: maps.cgroups, key: u64(slot.cgroupId), value: u32(slot.slot) },
+  ];
 
   /** An agent killed during a bind or release leaves inconsistent maps. `cgroups` is authoritative. */
   const repair = (
@@ -161,21 +178,19 @@ export function createContainerSlots(parts: {
       return [...adopted.values()];
     },
     holds(slot) {
-      return (
-        encodeSlot(slot).every(
-          ({ key, container, extension }) =>
-            hasValue(maps.containers, key, container) && hasValue(maps.containerExtensions, key, extension),
-        ) &&
-        (slot.cgroupId === 0n
-          ? pointsTo(maps.mountNamespaces, u32(slot.mountNamespace), slot.slot)
-          : pointsTo(maps.cgroups, u64(slot.cgroupId), slot.slot))
-      );
+      const entries = expected.get(slot) ?? entriesOf(slot);
+      expected.set(slot, entries);
+      return entries.every(({ map, key, value }) => map.holds(key, value));
     },
     async removeStrays() {
       let removed = 0;
-      for (const [cgroup, value] of pairsOf(await maps.cgroups.entries())) {
-        const number = readU32(value);
-        if (taken.has(number) || !pointsTo(maps.cgroups, cgroup, number)) continue;
+      const { keys, values, count } = await maps.cgroups.entries();
+      const numbers = viewOf(values);
+      for (let i = 0; i < count; i++) {
+        const number = numbers.getUint32(i * 4, true);
+        if (taken.has(number)) continue;
+        const cgroup = keys.subarray(i * 8, (i + 1) * 8);
+        if (!pointsTo(maps.cgroups, cgroup, number)) continue;
         maps.cgroups.delete(cgroup);
         removed++;
       }
@@ -271,8 +286,4 @@ export function createContainerSlots(parts: {
   function isOwnNamespace(namespace: number): boolean {
     return namespace !== 0 && namespace !== hostMountNamespace;
   }
-}
-
-function hasValue(map: KernelMaps['containers'], key: Uint8Array, value: Uint8Array): boolean {
-  return Buffer.compare(map.lookup(key) ?? new Uint8Array(), value) === 0;
 }

@@ -1,6 +1,6 @@
 import type { ReportedBinding } from '@runtime-enforcer/rpc/reported';
 import type { BoundContainer } from '../base/bound-container.ts';
-import { pairsOf, readU32, readU64, viewOf } from '../kernel/bytes.ts';
+import { pairsOf, readU32, readU64, usedIndexes, viewOf } from '../kernel/bytes.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { MapEntries, Native } from '../kernel/native.ts';
 import { decodePolicyWord } from '../policies/policy-words.ts';
@@ -98,13 +98,11 @@ const NO_SLOT: Omit<Slot, 'rootDevice' | 'slot' | 'namespaceSerial'> = {
 };
 
 /** By policy id. A zero word means no allow-list. */
-function modesOf({ keys, values, count }: MapEntries): ReadonlyMap<number, 'monitor' | 'protect'> {
+function modesOf({ keys, values }: MapEntries): ReadonlyMap<number, 'monitor' | 'protect'> {
   const ids = viewOf(keys);
   const words = viewOf(values);
   const modes = new Map<number, 'monitor' | 'protect'>();
-  for (let i = 0; i < count; i++) {
-    const word = words.getBigUint64(i * 8, true);
-    if (word !== 0n) modes.set(ids.getUint32(i * 4, true), decodePolicyWord(word).mode);
-  }
+  for (const i of usedIndexes(values, 8))
+    modes.set(ids.getUint32(i * 4, true), decodePolicyWord(words.getBigUint64(i * 8, true)).mode);
   return modes;
 }

@@ -3,7 +3,7 @@ import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import { createPacer } from '../base/pacer.ts';
+import { forEachPaced } from '../base/pacer.ts';
 import {
   PolicyNotReadyError,
   type ContainerBinder,
@@ -88,7 +88,6 @@ export function createRunningContainers(
     return ['late', { ...after, container: late }];
   };
 
-  const pace = createPacer();
   const isDamaged = (entry: Entry | undefined): boolean =>
     entry?.slot !== undefined && !slots.holds(entry.slot);
 
@@ -133,17 +132,26 @@ export function createRunningContainers(
     },
     async verify() {
       const repaired: BoundContainer[] = [];
-      for (const containerId of Array.from(entries.keys())) {
-        await pace();
+      const damaged: string[] = [];
+      const fail = (containerId: string, err: unknown): void => {
+        countFailure('container_unbind');
+        log.error({ err, containerId }, 'failed to rebind a container');
+      };
+      await forEachPaced(Array.from(entries.keys()), (containerId) => {
         try {
-          if (!isDamaged(entries.get(containerId))) continue;
+          if (isDamaged(entries.get(containerId))) damaged.push(containerId);
+        } catch (error) {
+          fail(containerId, error);
+        }
+      });
+      await forEachPaced(damaged, async (containerId) => {
+        try {
           const container = await serialized(containerId, () => Promise.resolve(repair(containerId)));
           if (container !== undefined) repaired.push(container);
         } catch (error) {
-          countFailure('container_unbind');
-          log.error({ err: error, containerId }, 'failed to rebind a container');
+          fail(containerId, error);
         }
-      }
+      });
       const removed = await inherited.releaseEnded();
       const strays = await slots.removeStrays().catch((error: unknown) => {
         countFailure('container_unbind');

@@ -1,4 +1,4 @@
-import { readU32, u32, viewOf } from '../kernel/bytes.ts';
+import { readU32, u32, usedIndexes, viewOf } from '../kernel/bytes.ts';
 import {
   CONTAINER_DEVICE_SHIFT,
   CONTAINER_EXTENSION_LAYOUT,
@@ -123,11 +123,11 @@ export function readSlot(maps: SlotMaps, number: number): Slot | undefined {
   return value && decodeSlot(maps, viewOf(value), 0, number);
 }
 
-/** Decodes the entries of the `containers` map, by slot number. */
-export function decodeSlots({ keys, values, count }: MapEntries, maps: SlotMaps): ReadonlyMap<number, Slot> {
+/** Decodes the entries of the `containers` map that were ever written, by slot number. */
+export function decodeSlots({ keys, values }: MapEntries, maps: SlotMaps): ReadonlyMap<number, Slot> {
   const contents = viewOf(values);
   const slots = new Map<number, Slot>();
-  for (let i = 0; i < count; i++) {
+  for (const i of usedIndexes(values, SIZE)) {
     const number = readU32(keys, i * 4);
     slots.set(number, decodeSlot(maps, contents, i * SIZE, number));
   }

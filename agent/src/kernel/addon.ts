@@ -65,6 +65,7 @@ interface Binding {
   ): MapDescription;
   openPinnedMap(path: string): MapDescription;
   mapLookup(map: Handle, key: Uint8Array): Uint8Array | undefined;
+  mapHolds(map: Handle, key: Uint8Array, value: Uint8Array): boolean;
   mapUpdate(map: Handle, key: Uint8Array, value: Uint8Array, flags: number): void;
   mapDelete(map: Handle, key: Uint8Array): boolean;
   mapEntries(map: Handle): Promise<MapEntries>;
@@ -177,6 +178,7 @@ function toMap(binding: Binding, { handle, ...description }: MapDescription): Na
   const map: NativeMap = {
     ...description,
     lookup: (key) => binding.mapLookup(handle, key),
+    holds: (key, value) => binding.mapHolds(handle, key, value),
     update: (key, value, flags = 0) => binding.mapUpdate(handle, key, value, flags),
     delete: (key) => binding.mapDelete(handle, key),
     entries: async () => binding.mapEntries(handle),

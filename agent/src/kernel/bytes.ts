@@ -1,5 +1,7 @@
 import type { MapEntries } from './native.ts';
 
+const BLOCK_VALUES = 64;
+
 // Keys and values of BPF maps are little-endian on every supported architecture.
 
 export function u32(value: number): Uint8Array {
@@ -24,6 +26,19 @@ export function readU32(bytes: Uint8Array, at = 0): number {
 
 export function readU64(bytes: Uint8Array, at = 0): bigint {
   return viewOf(bytes).getBigUint64(at, true);
+}
+
+/** The indexes of the values that are not all zeros. Most of an array map is unused, and is skipped in blocks. */
+export function* usedIndexes(values: Uint8Array, valueSize: number): Generator<number> {
+  const zeros = Buffer.alloc(valueSize * BLOCK_VALUES);
+  const isZero = (start: number, end: number): boolean =>
+    zeros.compare(values, start * valueSize, end * valueSize, 0, (end - start) * valueSize) === 0;
+  const count = values.length / valueSize;
+  for (let start = 0; start < count; start += BLOCK_VALUES) {
+    const end = Math.min(start + BLOCK_VALUES, count);
+    if (isZero(start, end)) continue;
+    for (let index = start; index < end; index++) if (!isZero(index, index + 1)) yield index;
+  }
 }
 
 /** Iterates over keys and values without copying them. */

@@ -28,6 +28,16 @@ describe('one key', () => {
     expect(map.delete(key(1))).toBe(false);
   });
 
+  test('is held only with exactly its value', () => {
+    const map = create();
+    expect(map.holds(key(1), value(0n))).toBe(false);
+    map.update(key(1), value(7n));
+    expect(map.holds(key(1), value(7n))).toBe(true);
+    expect(map.holds(key(1), value(7n + 2n ** 56n))).toBe(false);
+    expect(map.holds(key(1), value(7n).subarray(0, 4))).toBe(false);
+    expect(() => map.holds(value(1n), value(7n))).toThrow('key of map');
+  });
+
   test('update flags are the kernel’s', () => {
     const map = create();
     expect(thrownBy(() => map.update(key(1), value(1n), 2))).toMatchObject({

@@ -33,6 +33,8 @@ export interface NativeMap {
   readonly flags: number;
   readonly id: number;
   lookup(key: Uint8Array): Uint8Array | undefined;
+  /** Whether the key has this value. Cheaper than `lookup`, whose result is a new buffer. */
+  holds(key: Uint8Array, value: Uint8Array): boolean;
   /** `flags`: the kernel's BPF_ANY (0, default), BPF_NOEXIST (1), BPF_EXIST (2). A full map is E2BIG. */
   update(key: Uint8Array, value: Uint8Array, flags?: number): void;
   /** False if the key was missing. */

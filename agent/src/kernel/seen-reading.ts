@@ -1,4 +1,4 @@
-import { nextTurn } from '../base/event-loop.ts';
+import { forEachPaced } from '../base/pacer.ts';
 import type { BootClock } from './boot-clock.ts';
 import { viewOf } from './bytes.ts';
 import type { ContainerLookup, SeenEntry } from './enforcer.ts';
@@ -6,9 +6,6 @@ import { seenEntryAt } from './exec-record.ts';
 import { Mode, SEEN_KEY_LAYOUT, SEEN_VALUE_LAYOUT } from './gen/abi.ts';
 import type { NativeMap } from './native.ts';
 
-/** Decoding yields to the event loop after this long: all 65,536 entries may have changed. */
-const SLICE_MS = 2;
-const ENTRIES_PER_CLOCK_CHECK = 64;
 /** Entries this close to the newest are returned again: a preempted program stores its timestamp late. */
 const OVERLAP_NS = 1_000_000_000;
 const HIGH_WORD = 2 ** 32;
@@ -35,15 +32,11 @@ export function createSeenReading(
       if (lastNs > newestNs) newestNs = lastNs;
     }
     const entries: SeenEntry[] = [];
-    let sliceStart = performance.now();
-    for (const index of changed) {
+    // All 65,536 entries may have changed.
+    await forEachPaced(changed, (index) => {
       const [key, value] = [index * SEEN_KEY_LAYOUT.size, index * SEEN_VALUE_LAYOUT.size];
       entries.push(seenEntryAt(keyView, key, valueView, value, clock, lookup));
-      if (entries.length % ENTRIES_PER_CLOCK_CHECK !== 0 || performance.now() - sliceStart < SLICE_MS)
-        continue;
-      await nextTurn();
-      sliceStart = performance.now();
-    }
+    });
     return entries;
   };
 }

@@ -14,7 +14,7 @@ import {
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createPeriodicTask } from '../base/periodic-task.ts';
-import { createPacer } from '../base/pacer.ts';
+import { forEachPaced } from '../base/pacer.ts';
 
 /** Polling interval while the log links cannot be watched, and the longest time from a notification to the scan. */
 const POLL_MS = 500;
@@ -95,7 +95,6 @@ export function createContainerWatch(parts: {
   let isFailing = false;
   let hasScanned = false;
   const pollMs = timings?.pollMs ?? POLL_MS;
-  const pace = createPacer();
   const stopping = new AbortController();
 
   const isUnknown = (link: string): boolean => binder.container(linkedContainerId(link) ?? '') === undefined;
@@ -108,20 +107,18 @@ export function createContainerWatch(parts: {
     return added.some(isUnknown);
   };
 
-  const removeEnded = async (): Promise<void> => {
-    for (const { containerId, cgroupPath, state } of Array.from(binder.containers())) {
+  const removeEnded = (): Promise<void> =>
+    forEachPaced(Array.from(binder.containers()), async ({ containerId, cgroupPath, state }) => {
       if (stopping.signal.aborted) return;
       // The cgroup of an ignored container is never resolved.
-      if (cgroupPath === '' && state !== 'refused' && state !== 'notEnforceable') continue;
-      await pace();
+      if (cgroupPath === '' && state !== 'refused' && state !== 'notEnforceable') return;
       try {
         if (await binder.hasEnded(containerId)) await remove(containerId);
       } catch (error) {
         failures('container_watch');
         log.debug({ err: error, containerId }, 'failed to check whether the container has ended');
       }
-    }
-  };
+    });
 
   const compareKnown = async (): Promise<void> => {
     await removeEnded();

@@ -1,6 +1,6 @@
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { splitByPolicy, type BoundContainer } from '../base/bound-container.ts';
-import { nextTurn } from '../base/event-loop.ts';
+import { forEachPaced } from '../base/pacer.ts';
 import type { RecordKey, SeenEntry } from '../kernel/enforcer.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 
@@ -8,8 +8,6 @@ import { createPeriodicTask } from '../base/periodic-task.ts';
 const READING_MS = 3_000;
 /** All containers are read at least this often, in case a mark was lost. */
 const FALLBACK_MS = 60_000;
-/** Longest time for which a reading blocks the event loop. */
-const SLICE_MS = 2;
 
 /** Reads the exec and violation counters of the containers that the kernel has marked as changed. */
 export interface CounterReading {
@@ -82,15 +80,11 @@ export function createCounterReading(parts: {
         const key = slotKey(entry);
         changed.set(key, (changed.get(key) ?? new Map<RecordKey, SeenEntry>()).set(entry.key, entry));
       }
-      let sliceStart = performance.now();
-      for (const { container, total } of counted) {
+      await forEachPaced(counted, ({ container, total }) => {
         const key = slotKey(container);
         onContainer(container, total, [...(changed.get(key)?.values() ?? [])]);
         changed.delete(key);
-        if (performance.now() - sliceStart < SLICE_MS) continue;
-        await nextTurn();
-        sliceStart = performance.now();
-      }
+      });
       if (isAll) changed.clear();
       const ids = [...present, ...leaving.map(({ container }) => container)].map((each) => each.containerId);
       onRead(new Set(ids));

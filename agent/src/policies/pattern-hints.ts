@@ -1,4 +1,5 @@
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { usedIndexes } from '../kernel/bytes.ts';
 import type { NativeMap } from '../kernel/native.ts';
 import { SEVERAL_SHAPES, toHints } from './pattern-entries.ts';
 
@@ -34,10 +35,8 @@ export function createPatternHints(map: Pick<NativeMap, 'mmap'>): PatternHints {
     },
     takeOver() {
       hints = new BigUint64Array(map.mmap());
-      // The low half of a hint is never 0, and reading it allocates no bigint.
-      const halves = new Int32Array(hints.buffer);
-      for (let index = 0; index < hints.length; index++)
-        if (halves[2 * index] !== 0 && !users.has(index)) set(index, []);
+      for (const index of usedIndexes(new Uint8Array(hints.buffer), hints.BYTES_PER_ELEMENT))
+        if (!users.has(index)) set(index, []);
       for (const [index, values] of users) set(index, values);
     },
   };

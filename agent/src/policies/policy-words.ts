@@ -2,7 +2,7 @@ import { uptime } from 'node:os';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { RuleSettings } from '@runtime-enforcer/api/policy/policy-digest';
 import { FLAG_SETTINGS, SETTINGS } from '@runtime-enforcer/api/resources/rule-settings';
-import { viewOf, readU64, u32, u64 } from '../kernel/bytes.ts';
+import { viewOf, readU64, u32, u64, usedIndexes } from '../kernel/bytes.ts';
 import type { FileChecks } from '../kernel/file-checks.ts';
 import { Mode, POLICY_FLAGS_SHIFT, POLICY_MODE_SHIFT, PolicyFlag } from '../kernel/gen/abi.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
@@ -102,14 +102,14 @@ export function createPolicyWords(
       windows.delete(id);
     },
     async adopt() {
-      const { keys, values, count } = await map.entries();
+      const { keys, values } = await map.entries();
       const found = new Map<number, PolicyWord>();
       const allKeys = viewOf(keys);
       const allValues = viewOf(values);
-      for (let i = 0; i < count; i++) {
+      for (const i of usedIndexes(values, 8)) {
         const id = allKeys.getUint32(i * 4, true);
         const word = allValues.getBigUint64(i * 8, true);
-        if (word === 0n || id === 0) continue;
+        if (id === 0) continue;
         const hasWindow = hasFlag(word, PolicyFlag.POLICY_HAS_MONITOR_WINDOW);
         found.set(id, { ...decodePolicyWord(word), ...(hasWindow && { monitorUntilMs: readWindow(id) }) });
         taken.add(id);

@@ -14,6 +14,8 @@ import { listPins, removeAllPins, type PinDirectory } from './pins.ts';
 import { createSeenReading } from '../seen-reading.ts';
 import { testProgram } from './self-test.ts';
 
+const UNMARKED = u32(0);
+
 export interface RunningEnforcerParts {
   readonly native: Native;
   readonly log: Logger;
@@ -86,7 +88,7 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
         maxEntries,
       );
     },
-    rearm: (slot) => maps.slotMarks.update(u32(slot), u32(0)),
+    rearm: (slot) => maps.slotMarks.update(u32(slot), UNMARKED),
     async attached() {
       const links = (await listPins(pins))?.links ?? [];
       return attachment.programs.every((name) => links.includes(name));
