@@ -54,7 +54,7 @@ agent:
       memory: 256Mi
     requests:
       cpu: 100m
-      memory: 144Mi
+      memory: 128Mi
   podLabels: {}
   podAnnotations: {}
   nodeSelector:
