@@ -194,8 +194,7 @@ function findPromoteStep(
     return manual(`gaps in learning: ${gaps.join(', ')}`, reviewCommand(row));
   const restriction = restricts ? restrictProposal(proposal, object?.template.spec) : undefined;
   if (restriction?.ok === false) return manual('it cannot be restricted', reviewCommand(row));
-  const isPartial = restriction?.notes.some((note) => note.startsWith('warning:')) === true;
-  const remarks = [...gaps, ...concerns, ...(isPartial ? ['conditions'] : [])];
+  const remarks = [...gaps, ...concerns, ...(restriction?.isPartial === true ? ['conditions'] : [])];
   return automatic(['promote', 'bind'], promoted.value.metadata.name, remarks);
 }
 

@@ -156,6 +156,8 @@ export type Restriction =
       readonly proposal: WorkloadPolicyProposal;
       /** Lines that state what is closed, each listed command, and the warnings. */
       readonly notes: readonly string[];
+      /** Whether the conditions leave something open, which the notes warn of. */
+      readonly isPartial: boolean;
     }
   | { readonly ok: false; readonly problems: readonly string[] };
 
@@ -172,5 +174,10 @@ export function restrictProposal(proposal: WorkloadPolicyProposal, podSpec: unkn
     if (executables)
       rulesByContainer.set(containerName, { ...rulesByContainer.get(containerName), executables });
   const notes = [...containers.flatMap(describeConditions), ...warnings.map((each) => `warning: ${each}`)];
-  return { ok: true, proposal: { ...proposal, spec: { rulesByContainer } }, notes };
+  return {
+    ok: true,
+    proposal: { ...proposal, spec: { rulesByContainer } },
+    notes,
+    isPartial: warnings.length > 0,
+  };
 }

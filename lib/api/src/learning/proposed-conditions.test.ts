@@ -225,6 +225,12 @@ describe('restrictProposal', () => {
     expect(problemsOf(learnChain(CHAINS.tomcat), undefined)).toBe('');
   });
 
+  it('says whether the conditions leave something open', () => {
+    const restrict = (chain: typeof CHAINS.web) => restrictProposal(learnChain(chain), podSpecOf(chain));
+    expect(restrict(CHAINS.valkey)).toMatchObject({ ok: true, isPartial: false });
+    expect(restrict(CHAINS.rabbitmq)).toMatchObject({ ok: true, isPartial: true });
+  });
+
   const program = fc.constantFrom(
     ...'/bin/dash /bin/bash /bin/busybox /bin/env /bin/tini /bin/node /app /bin/id /a.sh /st*r'.split(' '),
     `/${'long'.repeat(70)}`,
