@@ -5,7 +5,8 @@ import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path
 import { type ControlPlane } from '../harness/control-plane/control-plane.ts';
 import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import { controllerCommand } from '../harness/controller/controller-process.ts';
-import { buildBaselineController } from '../harness/released/released-programs.ts';
+import { UNTAGGED_RELEASES } from '../../tools/release/version.ts';
+import { buildReleasedPrograms } from '../harness/released/released-programs.ts';
 import { markForPromotion, propose } from '../harness/controller/proposals.ts';
 import { printProgress } from '../../tools/host/progress.ts';
 import { eventually } from '../harness/runner/eventually.ts';
@@ -32,13 +33,17 @@ const VIOLATIONS = 100;
 const IDLE_SECONDS = 60;
 const STORM_SECONDS = 60;
 const STORM_PER_SECOND = 10_000;
-/** As in the baseline's image. */
-const BASELINE = { nodeFlags: ['--min-semi-space-size=4', '--liftoff-only'] };
+/** The last controller that kept the state of every policy on every node, with the flags of its image. */
+const BASELINE = {
+  commit: UNTAGGED_RELEASES[1].commit,
+  nodeFlags: ['--min-semi-space-size=4', '--liftoff-only'],
+};
 
 /** A mode change of all policies, by this controller and then by the baseline, with the same agents and API server. */
 export async function benchModeChange(report: (measured: Measured) => void): Promise<void> {
   const figure = createReport('controller', report);
-  const command = controllerCommand(await buildBaselineController(printProgress), BASELINE);
+  const { controller } = await buildReleasedPrograms(BASELINE.commit, printProgress);
+  const command = controllerCommand(controller, BASELINE);
   await withFleet(AGENTS, async (fleet) => {
     const current = await measureModeChange(fleet, figure, { mode: 'protect' });
     const baseline = await measureModeChange(fleet, createReport('controller.baseline', report), {

@@ -23,26 +23,32 @@ import { type ServerProcess, startServer } from '../../harness/control-plane/ser
 import { printProgress } from '../../../tools/host/progress.ts';
 import { createControllerFixture } from '../../harness/controller/controller-process.ts';
 import { markForPromotion, objectOf } from '../../harness/controller/proposals.ts';
-import { buildReleasedPrograms } from '../../harness/released/released-programs.ts';
+import { buildReleasedPrograms, type ReleasedPrograms } from '../../harness/released/released-programs.ts';
+import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
+import { UNTAGGED_RELEASES } from '../../../tools/release/version.ts';
 import { createBoundPod } from '../../harness/controller/simulated-agents.ts';
 
 const POLICY = 'web';
 const PROPOSAL = 'deploy-host-1';
 const BUILD_TIMEOUT_MS = 1_800_000;
+const COMMITS = UNTAGGED_RELEASES.slice(0, IS_WHOLE_SUITE ? undefined : 1).map(({ commit }) => commit);
 
-let released: Awaited<ReturnType<typeof buildReleasedPrograms>>;
+const released = new Map<string, ReleasedPrograms>();
 beforeAll(async () => {
-  released = await buildReleasedPrograms(printProgress);
+  for (const commit of COMMITS)
+    released.set(commit.slice(0, 7), await buildReleasedPrograms(commit, printProgress));
   await helmBinary(printProgress);
   // On a new machine, the first start installs the API server.
   await (await startControlPlane()).stop();
 }, BUILD_TIMEOUT_MS);
 
-it.each([
-  ['released', 'current'],
-  ['current', 'released'],
-])(
-  'the %s agent works with the %s controller',
+it.each(
+  COMMITS.flatMap((commit) => [
+    [commit.slice(0, 7), 'this checkout'],
+    ['this checkout', commit.slice(0, 7)],
+  ]),
+)(
+  'the agent of %s works with the controller of %s',
   { timeout: 300_000 },
   async (agentVersion, controllerVersion) => {
     const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-skew-'));
@@ -57,13 +63,14 @@ it.each([
       body,
     });
 
-    const program =
-      agentVersion === 'released' ? [released.agent] : await bundleHostAgent(join(directory, 'agent'));
+    const oldAgent = released.get(agentVersion)?.agent;
+    const oldController = released.get(controllerVersion)?.controller;
+    const program = oldAgent === undefined ? await bundleHostAgent(join(directory, 'agent')) : [oldAgent];
     const { port, access, learnedPod } = await startAgent(cluster, program, directory);
     const controllers = await createControllerFixture(cluster.plane);
     onTestFinished(() => controllers.stop());
     const controller = await controllers.start({
-      ...(controllerVersion === 'released' && { command: [process.execPath, released.controller] }),
+      ...(oldController !== undefined && { command: [process.execPath, oldController] }),
       args: [
         `--wp-status-reconciler-agent-grpc-port=${port}`,
         `--wp-status-reconciler-agent-grpc-mtls-cert-dir=${access.controllerCertificates}`,

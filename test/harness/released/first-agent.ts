@@ -1,18 +1,16 @@
-import { mkdir, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
-import { HostCommandError, runHostCommand } from '../../../tools/host/host-command.ts';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
 import type { Progress } from '../../../tools/host/progress.ts';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { checkOut } from './released-sources.ts';
 
 /** The commit from which on all that an agent stores must be taken over. Never raised. */
 export const FIRST_AGENT_COMMIT = 'fd2c9938a1a403dac9601170fb14d123a1f063b0';
 /** To be raised when first-agent-pins.mjs changes. */
 const RECIPE = '1';
 const PINS_ENTRY = join(import.meta.dirname, 'first-agent-pins.mjs');
-/** Build inputs that are not part of the commit. */
-const BUILD_PACKAGES = ['esbuild', '@esbuild', 'node-addon-api', 'node-api-headers'];
 
 /** The agent of {@link FIRST_AGENT_COMMIT}, built from this repository's history. */
 export interface FirstAgent {
@@ -39,22 +37,7 @@ export async function firstAgent(progress: Progress): Promise<FirstAgent> {
 }
 
 async function buildFirstAgent(directory: string): Promise<void> {
-  const sources = join(directory, 'sources');
-  const archive = join(directory, 'sources.tar');
-  await mkdir(sources);
-  try {
-    await runHostCommand(['git', 'archive', `--output=${archive}`, FIRST_AGENT_COMMIT], { cwd: REPOSITORY });
-  } catch (cause) {
-    if (!(cause instanceof HostCommandError)) throw cause;
-    const remedy = 'fetch the whole history: git fetch --unshallow';
-    throw new Error(`commit ${FIRST_AGENT_COMMIT} cannot be read; ${remedy}\n${cause.message}`, { cause });
-  }
-  await runHostCommand(['tar', '-xf', archive, '-C', sources]);
-  const install = ['ci', '--omit=dev', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
-  await runHostCommand(['npm', ...install], { cwd: sources });
-  for (const name of BUILD_PACKAGES) {
-    await symlink(join(REPOSITORY, 'node_modules', name), join(sources, 'node_modules', name));
-  }
+  const sources = await checkOut(FIRST_AGENT_COMMIT, directory);
   await runHostCommand(['npm', 'run', '--silent', 'build'], { cwd: sources });
   await build({
     stdin: { contents: await readFile(PINS_ENTRY, 'utf8'), resolveDir: sources, loader: 'js' },
@@ -66,5 +49,4 @@ async function buildFirstAgent(directory: string): Promise<void> {
   });
   await rename(join(sources, 'agent/dist'), join(directory, 'agent'));
   await rm(sources, { recursive: true });
-  await rm(archive);
 }
