@@ -41,4 +41,4 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory '*'
       - run: npm test
-      - run: npm test -- ui registry packages images
+      - run: npm test -- ui registry packages images platforms demo

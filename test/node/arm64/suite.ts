@@ -27,7 +27,7 @@ const GUEST = { architecture: 'arm64', kernel: '6.12', timeoutMs: 2_400_000 } as
 const TEST_TIMEOUT_MS = 900_000;
 /** Selects test files by name, separated by commas. */
 const SUITE_VARIABLE = 'RUNTIME_ENFORCER_SUITE';
-/** The files that `npm test` runs. */
+/** The files that the `platforms` suite runs. */
 const DEFAULT_FILES = ['decisions', 'outcomes'];
 /** Selects the test of the container images. */
 const IMAGES = 'images';

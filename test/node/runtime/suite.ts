@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { applicationDisk } from '../../harness/images/applications.ts';
 import { nriRuntimeBinary } from '../../harness/nri-runtime/nri-runtime-binary.ts';
 import { runParts } from '../../harness/runner/reports-in-turn.ts';
-import type { RunSuite } from '../../harness/runner/report.ts';
+import type { RunSuite, SuiteReport, SuiteScope } from '../../harness/runner/report.ts';
 import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import { type Asset, cachedAsset, contentKey } from '../../../tools/host/cache.ts';
 import { packagedGoProgram } from '../../../tools/host/conda-package.ts';
@@ -30,8 +30,8 @@ interface Boot {
   readonly guest: Pick<GuestSuiteOptions, 'kernel' | 'cgroups' | 'init' | 'containerdVersion'>;
   /** Names of test files here, without `.guest.test.ts`. */
   readonly suites: readonly string[];
-  /** Too slow for `npm test`. */
-  readonly isByNameOnly?: true;
+  /** What runs its short form. The others run only with the whole suite. */
+  readonly partOf?: 'npm test' | 'platforms';
 }
 
 const BOOTS: readonly Boot[] = [
@@ -39,46 +39,44 @@ const BOOTS: readonly Boot[] = [
     title: 'enforcement and learning, on Linux 6.12',
     guest: { kernel: '6.12' },
     suites: ['lists', 'policy-changes', 'attacks', 'learning', 'config-map'],
+    partOf: 'npm test',
   },
   {
     title: 'binding with the cgroupfs driver, on Linux 6.12',
     guest: { kernel: '6.12' },
     suites: ['pods', 'binding', 'all-pods', 'selection', 'conditions'],
-    isByNameOnly: true,
   },
   {
     title: 'systemd with containerd 2 and emulated CRI-O, on Linux 6.12',
     guest: { kernel: '6.12', init: 'systemd' },
     suites: ['systemd', 'crio'],
+    partOf: 'platforms',
   },
   {
     title: 'systemd with containerd 1.7, on Linux 6.12',
     guest: { kernel: '6.12', init: 'systemd', containerdVersion: '1.7' },
     suites: ['systemd'],
+    partOf: 'platforms',
   },
   {
     title: 'files of the image and real applications, with systemd on Linux 6.12',
     guest: { kernel: '6.12', init: 'systemd' },
     suites: ['image-only'],
-    isByNameOnly: true,
   },
   {
     title: 'hybrid cgroups, on Linux 6.1',
     guest: { kernel: '6.1', cgroups: 'hybrid' },
     suites: ['hybrid'],
-    isByNameOnly: true,
   },
   {
     title: 'agent lifecycle, late binding and gVisor, on Linux 6.12',
     guest: { kernel: '6.12' },
     suites: ['agent-lifecycle', 'late-binding', 'gvisor'],
-    isByNameOnly: true,
   },
   ...KERNEL_SERIES.filter((kernel) => kernel !== '6.12').map((kernel): Boot => ({
     title: `ConfigMap volumes, on Linux ${kernel}`,
     guest: { kernel },
     suites: ['config-map'],
-    isByNameOnly: true,
   })),
 ];
 
@@ -86,11 +84,29 @@ const BOOTS: readonly Boot[] = [
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'agent lifecycle, late binding, policies for all pods, conditions, gVisor, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
+      'agent lifecycle, late binding, policies for all pods, conditions, other runtimes, and more paths, cgroup layouts and kernels run by name: npm test -- runtime',
     );
+  await runBoots(
+    BOOTS.filter(({ partOf }) => scope === 'whole' || partOf === 'npm test'),
+    scope,
+    report,
+  );
+  return report.result();
+};
+
+/** Runs systemd, containerd 1.7 and CRI-O. */
+export async function runPlatformBoots(report: SuiteReport): Promise<void> {
+  await runBoots(
+    BOOTS.filter(({ partOf }) => partOf === 'platforms'),
+    'part',
+    report,
+  );
+}
+
+async function runBoots(all: readonly Boot[], scope: SuiteScope, report: SuiteReport): Promise<void> {
   const selected = selectSuites(process.env[ONLY_VARIABLE]);
   const payload = await agentPayload();
-  const boots = BOOTS.filter(({ isByNameOnly }) => scope === 'whole' || isByNameOnly !== true)
+  const boots = all
     .filter(({ title }) => title.includes(process.env['RUNTIME_ENFORCER_BOOT'] ?? ''))
     .map((boot) => ({ ...boot, suites: boot.suites.filter((suite) => selected.has(suite)) }))
     .filter(({ suites }) => suites.length > 0);
@@ -111,8 +127,7 @@ export const run: RunSuite = async (report, scope) => {
       part,
     );
   });
-  return report.result();
-};
+}
 
 /** The runtimes that the suites need and the guest's disk does not have. */
 async function runtimePayload(suites: readonly string[]): Promise<readonly PayloadItem[]> {
