@@ -22,7 +22,10 @@ const example = useCluster(async (client) => {
 async function open(route = '') {
   const visitor = await visit(example().browser, example().ui.url);
   await visitor.see('workloads are not protected');
+  const overview = await visitor.page.locator('main h1').elementHandle();
   if (route !== '') await visitor.page.evaluate(`location.hash = ${JSON.stringify(route)}`);
+  // The overview stays until the other view has arrived, and has some of the same rows.
+  if (route.startsWith('view=')) await overview.waitForElementState('hidden');
   return visitor;
 }
 
