@@ -65,6 +65,18 @@ describe('what kubectl apply accepts', () => {
     expect(notes).toContain('skipped 1 object of other kinds than WorkloadPolicy');
   });
 
+  it('reads the policies of an export that has a cluster policy, and warns of that one', async () => {
+    const clusterWide = yamlText({ ...policy('images'), kind: 'ClusterWorkloadPolicy', spec: {} });
+    const { names, notes } = await readPolicies(
+      write('export.yaml', `${clusterWide}---\n${yamlText(policy('a'))}`),
+    );
+    expect(names).toEqual(['a']);
+    expect(notes).toContainEqual(expect.stringContaining('ClusterWorkloadPolicy "images" is left out'));
+    await expect(readPolicies(write('export.yaml', `${SERVICE}---\n${clusterWide}`))).rejects.toThrow(
+      'does not read a ClusterWorkloadPolicy',
+    );
+  });
+
   it.each([
     ['WorkloadPolicy', 'Workloadpolicies', ':6:7: kind: "Workloadpolicies" is not known'],
     [API_VERSION, 'v1', ':5:13: apiVersion: "v1" is not known'],

@@ -1,6 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import {
+  CLUSTER_WORKLOAD_POLICY_KIND,
   GROUP,
   WORKLOAD_POLICY_KIND,
   WORKLOAD_POLICY_PROPOSAL_KIND,
@@ -23,7 +24,8 @@ export interface FilePolicy {
 }
 
 /**
- * Reads all policies of a file or a directory, and skips objects of other kinds. Warns about allowed paths that probably name no file.
+ * Reads the WorkloadPolicies of a file or a directory, and skips objects of other kinds. Warns about cluster policies, and about
+ * allowed paths that probably name no file.
  *
  * @param file `-` for standard input
  * @throws PluginError with every error of the file
@@ -32,8 +34,20 @@ export async function policiesFromFile(
   file: string,
   { note }: Pick<Terminal, 'note'>,
 ): Promise<readonly FilePolicy[]> {
-  const objects = await readManifests([file]);
+  const all = await readManifests([file]);
+  const clusterWide = all.filter(isClusterPolicy);
+  const objects = all.filter((each) => !isClusterPolicy(each));
   const found = objects.filter(isMeantAsPolicy);
+  if (found.length === 0 && clusterWide.length > 0) {
+    throw new PluginError(
+      `${quote(file)} contains no ${WORKLOAD_POLICY_KIND}, and this command does not read a ${CLUSTER_WORKLOAD_POLICY_KIND}`,
+      '"check -f" and "policy diff -f" read it, and "kubectl apply -f" creates it',
+    );
+  }
+  for (const { name } of clusterWide)
+    note(
+      `warning: ${CLUSTER_WORKLOAD_POLICY_KIND} ${quote(name)} is left out; where it applies, an exec must pass it too`,
+    );
   // Without a policy, the error names the kind of the first object.
   const manifests = found.length > 0 ? found : objects.slice(0, 1);
   const parsed = parseResources(manifests, parseWorkloadPolicy, file === '-' ? 'standard input' : file);
@@ -50,6 +64,10 @@ export async function policiesFromFile(
     policy,
     writtenNamespace: manifests[index]?.namespace ?? '',
   }));
+}
+
+function isClusterPolicy({ group, kind }: Manifest): boolean {
+  return group === GROUP && kind === CLUSTER_WORKLOAD_POLICY_KIND;
 }
 
 /** Includes a policy whose kind or API version is mistyped or missing, so that it is reported. */
