@@ -91,8 +91,8 @@ export function inScope(kinds: readonly AttachmentKind[]): readonly AttachmentKi
 function watched(onAttach: () => void): Native {
   return {
     ...native,
-    load(path, options) {
-      const object = native.load(path, options);
+    async loadAsync(path, options) {
+      const object = await native.loadAsync(path, options);
       const programs = Array.from(object.programs, ([name, program]): [string, NativeProgram] => [
         name,
         {

@@ -88,8 +88,10 @@ describe('enforcement outlives its agent', { skip: isOwner ? 'the owner runs no 
     for (let i = 0; i < 3; i++) {
       await kernel.stop({ release: false });
       const objectPath = i % 2 === 0 ? OBJECTS.rebuilt : OBJECTS.enforcer;
+      attempts = 0;
       kernel = await openKernel(undefined, { pinRoot: PIN_ROOT, objectPath, onAttach: deniedNow });
       strictEqual(kernel.enforcer.attachment.adopted, 'replaced');
+      ok(attempts >= 2, 'nothing was tried while the programs changed');
     }
     expectNothingPassed(await running);
   });
