@@ -1,9 +1,5 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import {
-  API_VERSION,
-  CLUSTER_WORKLOAD_POLICY_KIND,
-  WORKLOAD_POLICY_KIND,
-} from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import {
   clusterWorkloadPolicyObject,
   parseClusterWorkloadPolicy,
@@ -23,7 +19,7 @@ import { listClusterPolicies, listOwnPolicies, toExported } from '../cluster/exp
 import { clusterPolicyOf, policyOf } from '../cluster/objects.ts';
 import { diffLines } from '../output/line-diff.ts';
 import { isDataFormat, type OutputFormat, printData } from '../output/print.ts';
-import { isMeantAsPolicy, namespaceOf } from './policy-file.ts';
+import { isClusterPolicy, isMeantAsPolicy, namespaceOf } from './policy-file.ts';
 
 /**
  * `policy diff -f PATH`: compares the specs of the policies in a file or directory with the cluster. It also names the
@@ -36,8 +32,8 @@ export async function diffFiles(
 ): Promise<ExitCode> {
   const manifests = (await readManifests([path])).filter(isMeantAsPolicy);
   if (manifests.length === 0) throw new PluginError(`${quote(path)} contains no policy`);
-  const namespaced = manifests.filter(({ kind }) => kind !== CLUSTER_WORKLOAD_POLICY_KIND);
-  const clusterWide = manifests.filter(({ kind }) => kind === CLUSTER_WORKLOAD_POLICY_KIND);
+  const namespaced = manifests.filter((manifest) => !isClusterPolicy(manifest));
+  const clusterWide = manifests.filter(isClusterPolicy);
   const errors = [
     ...(namespaced.length > 0 ? [parseResources(namespaced, parseWorkloadPolicy, path)] : []),
     ...(clusterWide.length > 0 ? [parseResources(clusterWide, parseClusterName, path)] : []),
@@ -47,7 +43,7 @@ export async function diffFiles(
   const connection = await connect();
   const given = manifests.map((manifest) => {
     const object = manifest.data as KubeObject;
-    if (clusterWide.includes(manifest)) return object;
+    if (isClusterPolicy(manifest)) return object;
     const namespace = namespaceOf({ writtenNamespace: manifest.namespace }, flags, connection);
     return { ...object, metadata: { ...object.metadata, namespace } };
   });

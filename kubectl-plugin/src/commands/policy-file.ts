@@ -66,7 +66,7 @@ export async function policiesFromFile(
   }));
 }
 
-function isClusterPolicy({ group, kind }: Manifest): boolean {
+export function isClusterPolicy({ group, kind }: Manifest): boolean {
   return group === GROUP && kind === CLUSTER_WORKLOAD_POLICY_KIND;
 }
 
