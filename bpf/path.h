@@ -10,7 +10,7 @@
 
 /* Components resolved by plain loads; deeper paths continue with checked reads. */
 #define QUICK_COMPONENTS 16
-#define QUICK_CALLER_COMPONENTS 8
+#define QUICK_CALLER_COMPONENTS 8 /* fewer for a caller's path: the verifier reads each step */
 #define STEPS_PER_CLIMB 16
 #define CLIMBS 144 /* 2,047 components fit into a path; the mounts crossed on the way count too */
 

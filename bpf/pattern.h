@@ -24,7 +24,7 @@
 /* A step passes at least two bytes, except for the first slash. */
 #define SCANS (PATTERN_DIRECTORY_BYTES_MAX / 2 / STEPS_PER_SCAN + 1)
 
-/* A scan that is not finished returns the bytes that it has passed, which are more. */
+/* An unfinished scan returns its offset in the path, which is greater than these values. */
 enum scan {
 	SCAN_NO_MATCH = 0,
 	SCAN_MATCH = 1,
@@ -201,7 +201,8 @@ __attribute__((noinline)) int matches_shapes(__u32 scratch_id, __u32 list, __u32
 }
 
 /*
- * Tries the directories after the first `from` bytes, for STEPS_PER_SCAN steps. Returns an enum scan.
+ * Tries the directories after the first `from` bytes, for STEPS_PER_SCAN steps. Returns an enum scan,
+ * or the offset at which to continue.
  * The verifier reads each step of a loop, but a global function only once.
  */
 __attribute__((noinline)) int scan_directories(__u32 scratch_id, __u32 list, __u32 from)

@@ -10,7 +10,8 @@ const TURN_MS = 4;
 const NEWLINE = 0x0a;
 /**
  * `managedFields` has a key for each item of a set, and parsing so many different keys takes several times as long as the
- * rest of a policy. No string can contain this text, because its quotes would be escaped. The list has no other in it.
+ * rest of a policy. No string can contain this text, because its quotes would be escaped. A list that contains another
+ * list does not match, and is parsed.
  */
 const MANAGED_FIELDS = /,"managedFields":\[[^"[\]]*(?:"[^"\\]*(?:\\.[^"\\]*)*"[^"[\]]*)*\]/;
 

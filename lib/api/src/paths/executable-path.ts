@@ -26,7 +26,7 @@ const DELETED_SUFFIX = ' (deleted)';
 const EXPECTED = 'an absolute path of 2 to 4,095 bytes, as the kernel resolves it';
 /** One or more components, each after a slash, none of them `.` or `..`. */
 const WELL_FORMED = /^(?:\/(?!\.{1,2}(?:\/|$))[^/]+)+$/;
-/** Nearly every path. It breaks none of the rules. */
+/** Matches most paths, and only valid ones. These need no further checks. */
 const ORDINARY = /^(?:\/[\w+-][\w.+-]*)+$/;
 const PLAIN_ASCII = /^[ -[\]-~]*$/;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/u;
