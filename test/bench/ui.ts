@@ -2,7 +2,7 @@ import { release } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import type { Frame } from '../../kubectl-plugin/src/ui/server/protocol.ts';
+import type { Frame } from '../../kubectl-plugin/src/ui/server/views.ts';
 import { startControlPlane } from '../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../harness/control-plane/custom-resources.ts';
 import { createClusterContents, violation, violationStatus } from '../harness/plugin/cluster-contents.ts';

@@ -1,6 +1,5 @@
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Readable } from 'node:stream';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PluginError } from './plugin-error.ts';
 
@@ -46,10 +45,11 @@ async function readPath(file: string, maxBytes: number): Promise<Buffer | undefi
   }
 }
 
-async function readStream(stream: Readable, maxBytes: number): Promise<Buffer | undefined> {
+/** Undefined if the stream has more than `maxBytes`. */
+export async function readStream(stream: AsyncIterable<Buffer>, maxBytes: number) {
   const chunks: Buffer[] = [];
   let size = 0;
-  for await (const chunk of stream as AsyncIterable<Buffer>) {
+  for await (const chunk of stream) {
     size += chunk.length;
     if (size > maxBytes) return undefined;
     chunks.push(chunk);

@@ -10,7 +10,7 @@ import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
 import type { Node, Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
-import { type ClusterFacts, type Finding, itemsOf, type Known, type Problem } from './facts.ts';
+import { type Cause, type ClusterFacts, type Finding, itemsOf, type Known, type Problem } from './facts.ts';
 import { findPullFailures } from './image-checks.ts';
 import { checkExpiry, installCommand, logsOf } from './installation-checks.ts';
 import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
@@ -60,8 +60,6 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
   return findings;
 }
 
-type Cause = Pick<Finding, 'message' | 'repair'>;
-
 function whyNotReady(agent: Pod, samples: readonly Sample[], advice: string): Cause | undefined {
   const role = samples.find(({ name, value }) => name === 'role' && value === 1)?.labels.get('role');
   if (role === 'released') {
@@ -97,12 +95,8 @@ function oversizedPods(samples: readonly Sample[]): Cause | undefined {
   if (count === 0) return undefined;
   const largest = samples
     .filter(({ name }) => name === 'oversized_pod_environment_bytes')
-    .map(({ labels, value }) => ({
-      namespace: labels.get('namespace') ?? '',
-      pod: labels.get('pod') ?? '',
-      bytes: value,
-    }))
-    .toSorted((one, other) => other.bytes - one.bytes);
+    .toSorted((one, other) => other.value - one.value)
+    .map(({ labels }) => ({ namespace: labels.get('namespace') ?? '', pod: labels.get('pod') ?? '' }));
   const names = largest.map(({ namespace, pod }) => `${namespace}/${pod}`);
   const rest = count > names.length ? [`${count - names.length} more`] : [];
   const [first] = largest;
@@ -222,20 +216,14 @@ export function runtimeLines({ nodes, agents, agentMetrics }: ClusterFacts): rea
     const samples = itemsOf(parseMetrics(agent && agentMetrics.get(objectKey(agent))));
     const labels = samples.find(({ name }) => name === 'container_runtime_info')?.labels;
     const runtime = runtimeOf(node);
-    const known = (text: string | undefined): string =>
-      text === undefined || text === '' ? 'not known' : text;
+    const known = (label: string): string => (labels?.get(label) ?? '') || 'not known';
     const identity =
       runtime === undefined ? 'not known' : `${runtime.name} ${runtime.version ?? '(version not known)'}`;
     // A connected agent proves that NRI is on. A disconnected one proves nothing.
     const nri = valueOf(samples, 'nri_connected') === 1 ? 'on' : 'not known';
     const validator = runtime !== undefined && hasValidator(runtime) === false ? 'none' : 'not known';
-    return [
-      identity,
-      `OCI runtime ${known(labels?.get('oci_runtime'))}`,
-      `cgroup driver ${known(labels?.get('cgroup_driver'))}`,
-      `NRI ${nri}`,
-      `validator ${validator}`,
-    ].join(', ');
+    const drivers = `OCI runtime ${known('oci_runtime')}, cgroup driver ${known('cgroup_driver')}`;
+    return `${identity}, ${drivers}, NRI ${nri}, validator ${validator}`;
   });
   return [...Map.groupBy(runtimes, (text) => text)].map(
     ([text, alike]) => `Container runtime of ${counted(alike.length, 'node')}: ${text}`,

@@ -79,6 +79,8 @@ it('reports many workloads that are not enforced for one cause once', async () =
     policy: forAllPods({}, {}),
     mode: undefined,
     state: 'notEnforceable' as const,
+    note: '',
+    isBound: true,
     policies: [],
     enforcement: { state: 'notEnforced', why: 'it runs under gVisor' } as const,
   }));

@@ -7,12 +7,11 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
-import type { JudgedPod, PodProtection } from '../views/pod-protection.ts';
+import type { JudgedPod } from '../views/pod-protection.ts';
 
 export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;
 /** A validating configuration has the same fields, except `reinvocationPolicy`. */
 export type WebhookConfiguration = Stored<V1MutatingWebhookConfiguration>;
-type BoundPod = PodProtection & Pick<JudgedPod, 'state' | 'policies' | 'doubt'>;
 export type Secret = Stored<V1Secret>;
 
 /** The snapshot of the cluster that the checks examine. */
@@ -41,7 +40,7 @@ export interface ClusterFacts {
   readonly unreadablePolicies: ReadonlyMap<string, string>;
   readonly clusterPolicies: Known<readonly KubeObject[]>;
   readonly proposals: Known<readonly KubeObject[]>;
-  readonly pods: Known<readonly BoundPod[]>;
+  readonly pods: Known<readonly JudgedPod[]>;
   /** The pods with a policy label. */
   readonly podObjects: Known<readonly Pod[]>;
   readonly workloads: Known<readonly KnownWorkload[]>;
@@ -66,6 +65,7 @@ export interface Finding {
   readonly repair?: string;
 }
 
+export type Cause = Pick<Finding, 'message' | 'repair'>;
 export type Problem = Pick<Finding, 'severity' | 'message'>;
 
 /** The items of a list; none if it could not be fetched. */

@@ -11,13 +11,7 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS, NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import {
-  findComponents,
-  isReady,
-  MUTATING_WEBHOOKS,
-  nodeOf,
-  PRODUCT_SELECTOR,
-} from '../cluster/components.ts';
+import { findComponents, isReady, MUTATING_WEBHOOKS, PRODUCT_SELECTOR } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
   isMissingKind,
@@ -28,7 +22,12 @@ import {
   PROPOSALS,
   type TypedResource,
 } from '../cluster/objects.ts';
-import { findContainerEvents, parsePolicies, boundPodSelector } from '../views/protection-facts.ts';
+import {
+  boundPodSelector,
+  findContainerEvents,
+  parsePolicies,
+  toAgentFacts,
+} from '../views/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
 import { mapInParallel } from '../base/parallel.ts';
@@ -36,6 +35,7 @@ import type { Event, Pod, Stored } from '../base/kube-types.ts';
 import { podProtections } from '../views/pod-protection.ts';
 import { type ClusterFacts, type CustomResource, itemsOf, type Known, type Secret } from './facts.ts';
 import { portOf, PRIVILEGED_LABEL } from './platform-checks.ts';
+import { readStream } from '../base/input-file.ts';
 
 const CRDS: TypedResource<CustomResource> = {
   group: 'apiextensions.k8s.io',
@@ -85,8 +85,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
   ]);
   const { policies, errors } = parsePolicies(itemsOf(policyObjects));
   const podObjects = await list(PODS, boundPodSelector(policies.values()));
-  const productNamespaces = new Set(itemsOf(agents).map(({ metadata }) => metadata.namespace ?? ''));
-  const agentNodes = agents.ok ? new Set(agents.value.filter(isReady).map(nodeOf)) : undefined;
+  const { agentNodes, productNamespaces } = toAgentFacts(components.ok ? components.value : undefined);
   return {
     nowMs: now.getTime(),
     customResources: mapKnown(crds, (all) => all.filter((crd) => crd.spec?.group === GROUP)),
@@ -100,10 +99,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
     creationFailures,
     privilegedNamespaces,
     webhookFailure,
-    agentMetrics: await metricsOf(
-      client,
-      itemsOf(agents).filter(({ status }) => status?.phase === 'Running'),
-    ),
+    agentMetrics: await metricsOf(client, itemsOf(agents)),
     secrets,
     policies: mapKnown(policyObjects, () => [...policies.values()]),
     unreadablePolicies: new Map([...errors].map(([key, { message }]) => [key, message])),
@@ -139,10 +135,7 @@ async function listCreationFailures(client: ApiClient): Promise<readonly Event[]
 }
 
 /** Creates a proposal in a dry run, which calls the webhook that learning depends on. Returns the error of that call. */
-async function tryWebhook(
-  client: ApiClient,
-  controllers: readonly KubeObject[],
-): Promise<string | undefined> {
+async function tryWebhook(client: ApiClient, controllers: readonly Pod[]): Promise<string | undefined> {
   const controller = controllers.find(isReady);
   if (controller === undefined) return undefined;
   const metadata = { name: 'deploy-runtime-enforcer-doctor' };
@@ -168,31 +161,18 @@ async function tryWebhook(
   }
 }
 
-/** Scrapes the agents through the API server's pod proxy. */
-async function metricsOf(
-  client: ApiClient,
-  agents: readonly Pod[],
-): Promise<ReadonlyMap<string, Known<string>>> {
-  return new Map(
-    await mapInParallel(
-      agents,
-      PARALLEL_NODES,
-      async (agent) => [objectKey(agent), await scrape(client, agent)] as const,
-    ),
-  );
+/** Scrapes the running agents through the API server's pod proxy. */
+async function metricsOf(client: ApiClient, agents: readonly Pod[]): Promise<ClusterFacts['agentMetrics']> {
+  const running = agents.filter(({ status }) => status?.phase === 'Running');
+  const read = async (agent: Pod) => [objectKey(agent), await scrape(client, agent)] as const;
+  return new Map(await mapInParallel(running, PARALLEL_NODES, read));
 }
 
 /** The response is untrusted, so its duration and size are limited. */
 export async function readText(client: ApiClient, path: string, signal: AbortSignal): Promise<string> {
-  const body = await client.stream({ path, signal });
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of body as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > MAX_METRICS_BYTES) throw new Error(`the response exceeds ${MAX_METRICS_BYTES} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString();
+  const content = await readStream(await client.stream({ path, signal }), MAX_METRICS_BYTES);
+  if (content === undefined) throw new Error(`the response exceeds ${MAX_METRICS_BYTES} bytes`);
+  return content.toString();
 }
 
 /** Never throws, so that one failing agent does not hide the others. */

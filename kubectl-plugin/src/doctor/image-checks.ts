@@ -2,6 +2,7 @@ import type { Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { installCommand } from './installation-checks.ts';
+import { groupsOf } from '../base/groups.ts';
 
 export const PUSH_COMMAND = 'npm run images -- --push REGISTRY/PATH';
 /** Where that command writes the values that select its images. */
@@ -32,24 +33,23 @@ export function describePullFailure({ image, message }: PullFailure): string {
 /** Reports each image of the product's pods that cannot be pulled. */
 export function checkImages(facts: ClusterFacts): readonly Finding[] {
   const failures = itemsOf(facts.pendingPods).flatMap(findPullFailures);
-  return [...Map.groupBy(failures, ({ image }) => image).values()].flatMap((group) =>
-    group.slice(0, 1).map((failure): Finding => {
-      const { namespace = '', name } = failure.pod.metadata;
-      const subject =
-        group.length === 1 ? `Pod ${namespace}/${name}` : `${counted(group.length, 'pod')} in ${namespace}`;
-      const base = { check: 'images', severity: 'error', subject } as const;
-      const message = describePullFailure(failure);
-      if (isLocal(failure.image)) {
-        const upgrade = `${installCommand(facts)} --reset-then-reuse-values -f ${PUSHED_VALUES}`;
-        return { ...base, message, repair: `${PUSH_COMMAND} && ${upgrade}` };
-      }
-      return {
-        ...base,
-        message: `${message}; check its name in the chart's values, and set imagePullSecrets if the registry requires a login`,
-        repair: `kubectl describe pod ${name} -n ${namespace}`,
-      };
-    }),
-  );
+  return groupsOf(failures, ({ image }) => image).map((group): Finding => {
+    const [failure] = group;
+    const { namespace = '', name } = failure.pod.metadata;
+    const subject =
+      group.length === 1 ? `Pod ${namespace}/${name}` : `${counted(group.length, 'pod')} in ${namespace}`;
+    const base = { check: 'images', severity: 'error', subject } as const;
+    const message = describePullFailure(failure);
+    if (isLocal(failure.image)) {
+      const upgrade = `${installCommand(facts)} --reset-then-reuse-values -f ${PUSHED_VALUES}`;
+      return { ...base, message, repair: `${PUSH_COMMAND} && ${upgrade}` };
+    }
+    return {
+      ...base,
+      message: `${message}; check its name in the chart's values, and set imagePullSecrets if the registry requires a login`,
+      repair: `kubectl describe pod ${name} -n ${namespace}`,
+    };
+  });
 }
 
 /** Whether the image has a default name of the chart. `localhost:5000/…` names a registry. */

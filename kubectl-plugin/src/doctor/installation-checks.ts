@@ -48,18 +48,16 @@ export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
 export function checkControllers(facts: ClusterFacts): readonly Finding[] {
   const { controllers } = facts;
   if (!controllers.ok) return [];
-  const { value: pods } = controllers;
+  const [pod] = controllers.value;
   const base = { check: 'controller', severity: 'error', subject: 'controller' } as const;
-  if (pods.length === 0)
+  if (pod === undefined)
     return [{ ...base, message: 'no controller pods found', repair: installCommand(facts) }];
-  if (pods.some(isReady)) return [];
-  return pods.slice(0, 1).map((pod) => {
-    const { namespace = '', name } = pod.metadata;
-    // A pod that has not started has no log.
-    const repair =
-      pod.status?.phase === 'Pending' ? `kubectl describe pod ${name} -n ${namespace}` : logsOf(pod);
-    return { ...base, message: 'no controller is ready', repair };
-  });
+  if (controllers.value.some(isReady)) return [];
+  const { namespace = '', name } = pod.metadata;
+  // A pod that has not started has no log.
+  const repair =
+    pod.status?.phase === 'Pending' ? `kubectl describe pod ${name} -n ${namespace}` : logsOf(pod);
+  return [{ ...base, message: 'no controller is ready', repair }];
 }
 
 export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
@@ -92,34 +90,36 @@ export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
 /** Checks the webhook CAs and TLS Secrets for expiry. */
 export function checkCertificates(facts: ClusterFacts): readonly Finding[] {
   const { webhooks, secrets, nowMs } = facts;
-  const certificates: { readonly subject: string; readonly pem: string; readonly repair: string }[] = [];
-  for (const configuration of itemsOf(webhooks)) {
-    for (const webhook of configuration.webhooks ?? []) {
-      const subject = `CA of ${kindOf(configuration)} ${configuration.metadata.name}`;
-      const pem = decoded(webhook.clientConfig.caBundle);
-      certificates.push({ subject, pem, repair: installCommand(facts) });
-    }
-  }
-  for (const secret of itemsOf(secrets)) {
-    const pem = decoded(secret.data?.['tls.crt']);
+  const authorities = itemsOf(webhooks).flatMap((configuration) => {
+    const subject = `CA of ${kindOf(configuration)} ${configuration.metadata.name}`;
+    const bundles = configuration.webhooks?.map(({ clientConfig }) => clientConfig.caBundle);
+    return checkCertificate(bundles?.find(Boolean), nowMs, { subject, repair: installCommand(facts) });
+  });
+  const ofSecrets = itemsOf(secrets).flatMap((secret) => {
     // The controller reconciles these Secrets every 30 seconds. If it does not, it needs a restart.
     const repair = `kubectl rollout restart deployment -n ${secret.metadata.namespace ?? ''} -l ${componentSelector('controller')}`;
-    certificates.push({ subject: `Secret ${objectKey(secret)}`, pem, repair });
-  }
-  const seen = new Set<string>();
-  return certificates.flatMap(({ subject, pem, repair }): readonly Finding[] => {
-    if (pem === '' || seen.has(subject)) return [];
-    seen.add(subject);
-    const base = { check: 'certificates', subject, repair } as const;
-    let endsAtMs: number;
-    try {
-      endsAtMs = new X509Certificate(pem).validToDate.getTime();
-    } catch {
-      return [{ ...base, severity: 'error', message: 'the data is not a certificate' }];
-    }
-    const life = checkExpiry(endsAtMs, nowMs);
-    return life === undefined ? [] : [{ ...base, ...life }];
+    return checkCertificate(secret.data?.['tls.crt'], nowMs, {
+      subject: `Secret ${objectKey(secret)}`,
+      repair,
+    });
   });
+  return [...authorities, ...ofSecrets];
+}
+
+function checkCertificate(
+  base64: string | undefined,
+  nowMs: number,
+  about: Pick<Finding, 'subject' | 'repair'>,
+): Finding[] {
+  if (!base64) return [];
+  let problem: Problem | undefined;
+  try {
+    const { validToDate } = new X509Certificate(Buffer.from(base64, 'base64').toString());
+    problem = checkExpiry(validToDate.getTime(), nowMs);
+  } catch {
+    problem = { severity: 'error', message: 'the data is not a certificate' };
+  }
+  return problem ? [{ check: 'certificates', ...about, ...problem }] : [];
 }
 
 export function logsOf({ metadata }: KubeObject): string {
@@ -130,10 +130,6 @@ export function logsOf({ metadata }: KubeObject): string {
 function kindOf({ webhooks }: WebhookConfiguration): string {
   const isMutating = webhooks?.[0]?.reinvocationPolicy !== undefined;
   return isMutating ? 'MutatingWebhookConfiguration' : 'ValidatingWebhookConfiguration';
-}
-
-function decoded(base64 = ''): string {
-  return Buffer.from(base64, 'base64').toString();
 }
 
 const DAY_MS = 86_400_000;

@@ -1,8 +1,7 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { expect, it } from 'vitest';
-import { createCheckPod } from './node-check-pod.ts';
-import { checkNodes, mergeNodeFindings, parseCheckOutput } from './node-check.ts';
+import { checkNodes, createCheckPod, mergeNodeFindings, parseCheckOutput } from './node-check.ts';
 
 const OUTPUT = `ok       kernel     Kernel 6.12.
 limited  hook       This kernel preempts.

@@ -1,7 +1,9 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
-import { isFinished, type Node, type Pod, type Stored } from '../base/kube-types.ts';
+import type { V1Pod } from '@kubernetes/client-node';
+import { parseNodeRuntime } from '@runtime-enforcer/api/platform/container-runtime';
+import { isFinished, type Model, type Node, type Pod, type Stored } from '../base/kube-types.ts';
 import { isReady } from '../cluster/components.ts';
 import { getObject, PODS } from '../cluster/objects.ts';
 import { type Attempt, poll } from '../base/poll.ts';
@@ -10,7 +12,7 @@ import type { Finding, Severity } from './facts.ts';
 import { mapInParallel } from '../base/parallel.ts';
 import { PARALLEL_NODES, readText } from './gather-facts.ts';
 import { describePullFailure, findPullFailures, PUSH_COMMAND } from './image-checks.ts';
-import { CHECK_DEADLINE_SECONDS, createCheckPod } from './node-check-pod.ts';
+import { groupsOf } from '../base/groups.ts';
 
 /** A new namespace gets its service account within seconds, and admits no pod until then. */
 const ACCOUNT_WAIT_MS = 30_000;
@@ -53,15 +55,11 @@ export async function checkNodes(nodes: readonly Node[], check: NodeCheck): Prom
 /** Reports a finding that several nodes share once. */
 export function mergeNodeFindings(results: readonly NodeResult[]): Finding[] {
   const all = results.flatMap(({ node, findings }) => findings.map((finding) => ({ node, finding })));
-  return [...Map.groupBy(all, ({ finding }) => JSON.stringify(finding)).values()].flatMap((group) => {
-    const names = group
-      .slice(0, SHOWN_NODES)
-      .map(({ node }) => node)
-      .join(', ');
-    const more = group.length > SHOWN_NODES ? ', …' : '';
-    const subject =
-      group.length === 1 ? `node ${names}` : `${counted(group.length, 'node')} (${names}${more})`;
-    return group.slice(0, 1).map(({ finding }) => ({ ...finding, subject }));
+  return groupsOf(all, ({ finding }) => JSON.stringify(finding)).map((group) => {
+    const shown = group.slice(0, SHOWN_NODES).map(({ node }) => node);
+    const names = [...shown, ...(group.length > SHOWN_NODES ? ['…'] : [])].join(', ');
+    const subject = group.length === 1 ? `node ${names}` : `${counted(group.length, 'node')} (${names})`;
+    return { ...group[0].finding, subject };
   });
 }
 
@@ -96,14 +94,11 @@ async function checkNode(node: Node, namespace: string, check: NodeCheck): Promi
       const why = state?.terminated?.message ?? state?.waiting?.message ?? pod?.status?.message;
       return [notChecked(why ?? `its pod did not finish within ${CHECK_DEADLINE_SECONDS} s`)];
     }
-    try {
-      return parseCheckOutput(
-        await readText(client, objectPath({ ...reference, subresource: 'log' }), signal),
-      );
-    } catch (error) {
+    const log = objectPath({ ...reference, subresource: 'log' });
+    return await readText(client, log, signal).then(parseCheckOutput, (error: unknown) => {
       if (!(error instanceof ApiError)) throw error;
       return [notChecked(`cannot read the log of its pod: ${error.serverMessage}`)];
-    }
+    });
   } finally {
     await remove(client, objectPath(reference));
   }
@@ -120,20 +115,15 @@ async function createNamespace(client: ApiClient): Promise<string> {
 }
 
 async function createPod(node: Node, namespace: string, { client, image, signal }: NodeCheck): Promise<Pod> {
-  const request = {
-    method: 'POST',
-    path: collectionPath(PODS, namespace),
-    body: createCheckPod(node, image),
-  } as const;
-  const create = async ({ isLast }: Attempt) => {
-    return await client.request(request).catch((error: unknown) => {
-      if (
-        isLast ||
-        !(error instanceof ApiError && error.serverMessage.includes('looking up service account'))
-      )
-        throw error;
-    });
-  };
+  const body = createCheckPod(node, image);
+  const create = async ({ isLast }: Attempt) =>
+    await client
+      .request({ method: 'POST', path: collectionPath(PODS, namespace), body })
+      .catch((error: unknown) => {
+        const isEarly =
+          error instanceof ApiError && error.serverMessage.includes('looking up service account');
+        if (isLast || !isEarly) throw error;
+      });
   return (await poll(ACCOUNT_WAIT_MS, create, signal)) as Pod;
 }
 
@@ -145,4 +135,61 @@ async function remove(client: ApiClient, path: string): Promise<void> {
 
 function notChecked(why: string): NodeFinding {
   return { check: 'node-check', severity: 'error', message: `not checked: ${why}` };
+}
+
+/** Includes the pull of the image. */
+const CHECK_DEADLINE_SECONDS = 180;
+
+/** A pod that runs `agent check` on a node, with the agent's privileges and read access to the runtime's configuration. */
+export function createCheckPod(node: Node, image: string): Model<V1Pod> {
+  const mounts = [
+    { name: 'nri-socket', mountPath: '/var/run/nri/' },
+    { name: 'bpf', mountPath: '/sys/fs/bpf' },
+    { name: 'runtime-configuration', mountPath: configurationDirectory(node), readOnly: true },
+  ];
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { generateName: 'runtime-enforcer-check-' },
+    spec: {
+      nodeName: node.metadata.name,
+      hostPID: true,
+      restartPolicy: 'Never',
+      activeDeadlineSeconds: CHECK_DEADLINE_SECONDS,
+      terminationGracePeriodSeconds: 0,
+      automountServiceAccountToken: false,
+      tolerations: [{ operator: 'Exists' }],
+      securityContext: {
+        runAsNonRoot: false,
+        appArmorProfile: { type: 'Unconfined' },
+        seLinuxOptions: { type: 'spc_t' },
+        seccompProfile: { type: 'RuntimeDefault' },
+      },
+      containers: [
+        {
+          name: 'check',
+          image,
+          imagePullPolicy: 'IfNotPresent',
+          args: ['check'],
+          securityContext: {
+            privileged: false,
+            allowPrivilegeEscalation: false,
+            readOnlyRootFilesystem: true,
+            capabilities: { add: ['BPF', 'PERFMON', 'SYS_RESOURCE', 'SYS_PTRACE'], drop: ['ALL'] },
+          },
+          volumeMounts: mounts,
+        },
+      ],
+      volumes: mounts.map(({ name, mountPath }) => ({ name, hostPath: { path: mountPath } })),
+    },
+  };
+}
+
+function configurationDirectory({ status }: Node): string {
+  const { containerRuntimeVersion = '', kubeletVersion = '' } = status?.nodeInfo ?? {};
+  if (parseNodeRuntime(containerRuntimeVersion)?.name === 'cri-o') return '/etc/crio';
+  const [distribution] = /(?<=\+)(k3s|rke2)/.exec(kubeletVersion) ?? [];
+  return distribution === undefined
+    ? '/etc/containerd'
+    : `/var/lib/rancher/${distribution}/agent/etc/containerd`;
 }

@@ -3,7 +3,7 @@ import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
 import { labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
-import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
+import { type Cause, type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { installCommand, logsOf } from './installation-checks.ts';
 
 export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
@@ -22,55 +22,46 @@ export function checkWebhookCall(facts: ClusterFacts): readonly Finding[] {
   const message = `the API server cannot call it, so nothing is learned (${failure.value})`;
   if (!NETWORK_FAILURE.test(failure.value))
     return [{ ...base, severity: 'error', message, repair: logsOf(controller) }];
-  return [
-    {
-      ...base,
-      severity: 'error',
-      message:
-        `${message}; the likely cause is a firewall: allow TCP port ${portOf(controller, 'webhook') ?? ''} from the ` +
-        "control plane to the controller's pods, or use the host network if it has no route to pods",
-      repair: `${installCommand(facts)} --reset-then-reuse-values --set controller.hostNetwork=true,controller.webhook.port=9443`,
-    },
-  ];
+  const cause =
+    `the likely cause is a firewall: allow TCP port ${portOf(controller, 'webhook') ?? ''} from the ` +
+    "control plane to the controller's pods, or use the host network if it has no route to pods";
+  const repair = `${installCommand(facts)} --reset-then-reuse-values --set controller.hostNetwork=true,controller.webhook.port=9443`;
+  return [{ ...base, severity: 'error', message: `${message}; ${cause}`, repair }];
 }
 
 /** Finds agent DaemonSets whose pods admission refuses. Helm reports success for them. */
 export function checkRefusedAgents(facts: ClusterFacts): readonly Finding[] {
   const hasAgents = itemsOf(facts.agents).length > 0;
-  return daemonSets(facts, 'app.kubernetes.io/part-of', 'runtime-enforcer').flatMap(
-    (daemonSet): Finding[] => {
-      const { name, namespace = '', uid } = daemonSet.metadata;
-      const { status } = daemonSet;
-      const event = itemsOf(facts.creationFailures)
-        .filter((each) => each.involvedObject.uid === uid)
-        .toSorted((one, other) => compareText(one.lastTimestamp ?? '', other.lastTimestamp ?? ''))
-        .at(-1);
-      // An Event outlives its cause by an hour.
-      const isComplete =
-        hasAgents &&
-        (numberOf(status?.updatedNumberScheduled) ?? 0) >= (numberOf(status?.desiredNumberScheduled) ?? 0);
-      if (event === undefined || isComplete) return [];
-      const base = { severity: 'error', subject: `DaemonSet ${objectKey(daemonSet)}` } as const;
-      const level = /violates PodSecurity "(\w+)/.exec(event.message ?? '')?.[1];
-      if (level === undefined) {
-        const message = `its pods are refused: ${event.message ?? ''}`;
-        const repair = `kubectl describe daemonset ${name} -n ${namespace}`;
-        return hasAgents ? [] : [{ ...base, check: 'agents', message, repair }];
-      }
-      if (itemsOf(facts.privilegedNamespaces).some(({ metadata }) => metadata.name === namespace)) return [];
-      const message = `its pods are refused, because the namespace enforces the Pod Security level ${level}`;
-      // The restart ends the DaemonSet controller's backoff.
-      const repair = `kubectl label namespace ${namespace} ${PRIVILEGED_LABEL} --overwrite && kubectl rollout restart daemonset ${name} -n ${namespace}`;
-      return [{ ...base, check: 'pod-security', message, repair }];
-    },
-  );
+  const own = daemonSets(facts, 'app.kubernetes.io/part-of', 'runtime-enforcer');
+  return own.flatMap((daemonSet): Finding[] => {
+    const { name, namespace = '', uid } = daemonSet.metadata;
+    const { status } = daemonSet;
+    const event = itemsOf(facts.creationFailures)
+      .filter((each) => each.involvedObject.uid === uid)
+      .toSorted((one, other) => compareText(one.lastTimestamp ?? '', other.lastTimestamp ?? ''))
+      .at(-1);
+    // An Event outlives its cause by an hour.
+    const isComplete =
+      hasAgents &&
+      (numberOf(status?.updatedNumberScheduled) ?? 0) >= (numberOf(status?.desiredNumberScheduled) ?? 0);
+    if (event === undefined || isComplete) return [];
+    const base = { severity: 'error', subject: `DaemonSet ${objectKey(daemonSet)}` } as const;
+    const level = /violates PodSecurity "(\w+)/.exec(event.message ?? '')?.[1];
+    if (level === undefined) {
+      const message = `its pods are refused: ${event.message ?? ''}`;
+      const repair = `kubectl describe daemonset ${name} -n ${namespace}`;
+      return hasAgents ? [] : [{ ...base, check: 'agents', message, repair }];
+    }
+    if (itemsOf(facts.privilegedNamespaces).some(({ metadata }) => metadata.name === namespace)) return [];
+    const message = `its pods are refused, because the namespace enforces the Pod Security level ${level}`;
+    // The restart ends the DaemonSet controller's backoff.
+    const repair = `kubectl label namespace ${namespace} ${PRIVILEGED_LABEL} --overwrite && kubectl rollout restart daemonset ${name} -n ${namespace}`;
+    return [{ ...base, check: 'pod-security', message, repair }];
+  });
 }
 
 /** Explains an agent that waits for cert-manager's CSI driver. */
-export function missingDriverCause(
-  facts: ClusterFacts,
-  pod: Pod,
-): Pick<Finding, 'message' | 'repair'> | undefined {
+export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undefined {
   const isOfNode = ({ metadata }: KubeObject): boolean => metadata.name === nodeOf(pod);
   const node = itemsOf(facts.nodes).find(isOfNode);
   const csiNode = itemsOf(facts.csiNodes).find(isOfNode);

@@ -12,9 +12,17 @@ import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { templateOf, templatePolicy } from '../cluster/workloads.ts';
 import { activeCondition, isFinished, labelsOf, ownerOf, type Pod, textsOf } from '../base/kube-types.ts';
-import type { PodProtection } from '../views/pod-protection.ts';
 import { describeCoverage, describeGaps } from '../views/proposal-findings.ts';
-import { type ClusterFacts, type Finding, itemsOf, type KnownWorkload, type Problem } from './facts.ts';
+import {
+  type Cause,
+  type ClusterFacts,
+  type Finding,
+  itemsOf,
+  type KnownWorkload,
+  type Problem,
+} from './facts.ts';
+import type { JudgedPod } from '../views/pod-protection.ts';
+import { groupsOf } from '../base/groups.ts';
 
 /** More workloads with one cause are one finding. */
 const MAX_LISTED_WORKLOADS = 5;
@@ -30,30 +38,29 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
       ? [{ ...pod, why: pod.enforcement.why }]
       : [],
   );
-  return [...Map.groupBy(wrong, ({ why }) => why).values()].flatMap((ofCause) => {
-    const alike = Map.groupBy(ofCause, ({ namespace, workloadKind, workloadName, policyName }) =>
+  return groupsOf(wrong, ({ why }) => why).flatMap((ofCause) => {
+    const alike = groupsOf(ofCause, ({ namespace, workloadKind, workloadName, policyName }) =>
       JSON.stringify([namespace, workloadKind, workloadName, policyName]),
     );
-    const isSummary = alike.size > MAX_LISTED_WORKLOADS;
-    return (isSummary ? [ofCause] : [...alike.values()]).flatMap((group): readonly Finding[] => {
+    const isSummary = alike.length > MAX_LISTED_WORKLOADS;
+    return (isSummary ? [ofCause] : alike).map((group): Finding => {
       const [pod] = group;
-      if (pod === undefined) return [];
       const subject = isSummary
-        ? `${group.length} pods of ${alike.size} workloads, such as ${podsSubject(pod, 1)}`
+        ? `${group.length} pods of ${alike.length} workloads, such as ${podsSubject(pod, 1)}`
         : podsSubject(pod, group.length);
       const which = pod.policies.length > 1 ? 'a policy' : `policy "${pod.policyName}"`;
       const message = `${which} is not enforced: ${pod.why}`;
       const repair = pod.policy
         ? `kubectl describe pod ${pod.podName} -n ${pod.namespace}`
         : repairWithoutPolicy(pod, facts);
-      return [{ check: 'unbound-pods', severity: 'error', subject, message, repair }];
+      return { check: 'unbound-pods', severity: 'error', subject, message, repair };
     });
   });
 }
 
 /** Names a single pod, or the workload of several. */
 function podsSubject(
-  pod: Pick<PodProtection, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>,
+  pod: Pick<JudgedPod, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>,
   count: number,
 ): string {
   const { namespace, podName, workloadKind, workloadName } = pod;
@@ -63,7 +70,7 @@ function podsSubject(
 }
 
 /** Suggests promoting the proposal of the same name, or else removing the binding. */
-function repairWithoutPolicy(pod: PodProtection, { proposals, workloads }: ClusterFacts): string {
+function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFacts): string {
   const { namespace, podName, policyName, workloadKind, workloadName } = pod;
   const isProposed = itemsOf(proposals).some(
     ({ metadata }) => metadata.namespace === namespace && metadata.name === policyName,
@@ -130,27 +137,17 @@ export function checkPolicies({ policies, pods, workloads }: ClusterFacts): read
     const { metadata, spec, status } = policy;
     const { namespace, name } = metadata;
     const subject = `WorkloadPolicy ${namespace}/${name}`;
-    const show = `kubectl runtime-enforcer policy show ${name} -n ${namespace}`;
+    const repair = `kubectl runtime-enforcer policy show ${name} -n ${namespace}`;
     const findings: Finding[] = [];
     const superseded = status?.conditions.find(
       (each) => ['NamespaceDefault', 'AllPods'].includes(each.type) && each.status === 'False',
     );
-    if (superseded !== undefined)
-      findings.push({
-        check: 'policies',
-        severity: 'warning',
-        subject,
-        message: superseded.message,
-        repair: show,
-      });
+    if (superseded)
+      findings.push({ check: 'policies', severity: 'warning', subject, message: superseded.message, repair });
     const bindsItself = spec.binding.autoBind || isImplicit(policy);
     if (used?.has(`${namespace}/${name}`) === false && !bindsItself) {
-      findings.push({
-        check: 'unused-policies',
-        severity: 'note',
-        subject,
-        ...adviseOnUnused(policy, itemsOf(workloads)),
-      });
+      const advice = adviseOnUnused(policy, itemsOf(workloads));
+      findings.push({ check: 'unused-policies', severity: 'note', subject, ...advice });
     }
     return findings;
   });
@@ -160,7 +157,7 @@ export function checkPolicies({ policies, pods, workloads }: ClusterFacts): read
 function adviseOnUnused(
   { metadata: { namespace, name }, spec }: WorkloadPolicy,
   workloads: readonly KnownWorkload[],
-): Pick<Finding, 'message' | 'repair'> {
+): Cause {
   const message = 'no pod or workload uses the policy';
   const target = spec.binding.workload ?? workloadOfProposal(name);
   // Custom workloads and ReplicaSets are not among the facts.
@@ -186,10 +183,7 @@ function adviseOnUnused(
 }
 
 /** Includes templates, because a CronJob or a workload scaled to zero may have no pods. */
-function namedPolicies(
-  pods: readonly PodProtection[],
-  workloads: readonly KnownWorkload[],
-): ReadonlySet<string> {
+function namedPolicies(pods: readonly JudgedPod[], workloads: readonly KnownWorkload[]): ReadonlySet<string> {
   return new Set([
     ...pods.map(({ namespace, policyName }) => `${namespace}/${policyName}`),
     ...workloads.map(
@@ -257,15 +251,13 @@ export function checkRequiredPlugins({ podObjects }: ClusterFacts): readonly Fin
     const place = { namespace, podName, workloadKind, workloadName };
     return problemsOf(pod).map((problem) => ({ place, problem }));
   });
-  const alike = Map.groupBy(problems, ({ place: { namespace, workloadKind, workloadName }, problem }) =>
+  const alike = groupsOf(problems, ({ place: { namespace, workloadKind, workloadName }, problem }) =>
     JSON.stringify([namespace, workloadKind, workloadName, problem.message]),
   );
-  return [...alike.values()].flatMap((group): readonly Finding[] => {
-    const [first] = group;
-    if (first === undefined) return [];
-    const { place, problem } = first;
+  return alike.map((group): Finding => {
+    const [{ place, problem }] = group;
     const repair = `kubectl get pod ${place.podName} -n ${place.namespace} -o jsonpath='{.metadata.annotations}'`;
-    return [{ check: 'required-plugins', ...problem, subject: podsSubject(place, group.length), repair }];
+    return { check: 'required-plugins', ...problem, subject: podsSubject(place, group.length), repair };
   });
 }
 

@@ -10,6 +10,7 @@ import { shortList } from '../output/named.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { logsOf } from './installation-checks.ts';
 import { CHANGE_GRACE_MS, isJoining, isLeaving, isRecent, servedNodes } from './progress.ts';
+import { groupsOf } from '../base/groups.ts';
 
 const SHOWN_NODES = 3;
 
@@ -64,12 +65,8 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
     message: `it has not reported the latest change of ${names}`,
     ...(controller && { repair: logsOf(controller) }),
   };
-  return [
-    ...failed,
-    ...unreadable,
-    ...checkNodes(facts, explained),
-    ...(stale.length > 0 ? [ofController] : []),
-  ];
+  const ofNodes = checkNodes(facts, explained);
+  return [...failed, ...unreadable, ...ofNodes, ...(stale.length > 0 ? [ofController] : [])];
 }
 
 function checkNodes(facts: ClusterFacts, explained: readonly Finding[]): readonly Finding[] {
@@ -84,9 +81,8 @@ function checkNodes(facts: ClusterFacts, explained: readonly Finding[]): readonl
   const lasting = itemsOf(facts.policies)
     .flatMap(issuesOf)
     .filter((issue) => !isOfPolicy(issue) && !isRecent(issue.since, CHANGE_GRACE_MS, facts));
-  const byNode = Map.groupBy(lasting, ({ nodeName }) => nodeName);
-  const firsts = Array.from(byNode.values(), (issues) => issues.slice(0, 1))
-    .flat()
+  const firsts = groupsOf(lasting, ({ nodeName }) => nodeName)
+    .map(([first]) => first)
     .filter(
       (each) => !isExplained(each) && !isLeaving(each.nodeName, facts) && !isJoining(each.nodeName, facts),
     );
@@ -118,11 +114,6 @@ function isOverdue({ metadata }: WorkloadPolicy, { nowMs }: ClusterFacts): boole
 
 function aboutPolicy({ metadata: { namespace, name } }: WorkloadPolicy, message: string): Finding {
   const repair = `kubectl runtime-enforcer policy show ${name} -n ${namespace}`;
-  return {
-    check: 'policies',
-    severity: 'error',
-    subject: `WorkloadPolicy ${namespace}/${name}`,
-    message,
-    repair,
-  };
+  const subject = `WorkloadPolicy ${namespace}/${name}`;
+  return { check: 'policies', severity: 'error', subject, message, repair };
 }

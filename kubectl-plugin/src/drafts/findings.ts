@@ -103,19 +103,14 @@ function judgePath(allowed: ExecutablePath, views: readonly ContainerView[]): Ve
     return { status: 'ok', message: 'is in the image' };
   if (views.some((view) => isOnVolume(view, path))) return ON_VOLUME;
   const target = found.find((file) => file.path !== path)?.path;
-  if (target !== undefined)
-    return {
-      status: 'failed',
-      message: `leads through a symbolic link; the kernel sees ${target}`,
-      candidates: [target],
-    };
+  if (target !== undefined) {
+    const message = `leads through a symbolic link; the kernel sees ${target}`;
+    return { status: 'failed', message, candidates: [target] };
+  }
   const candidates = findNamesakes(path, views);
   const problem = found.length > 0 ? 'is not executable in the image' : 'is not in the image';
-  return {
-    status: 'failed',
-    message: candidates.length > 0 ? `${problem}, which has ${candidates.join(', ')}` : problem,
-    candidates,
-  };
+  const message = candidates.length > 0 ? `${problem}, which has ${candidates.join(', ')}` : problem;
+  return { status: 'failed', message, candidates };
 }
 
 /** The programs of the same name, or else of the same name with another version, such as `python3.13`. */
@@ -136,15 +131,9 @@ function findNamesakes(path: string, views: readonly ContainerView[]): readonly 
 }
 
 function judgePattern(pattern: PathPattern, views: readonly ContainerView[]): Verdict {
-  if (
-    views.some(({ mounts }) =>
-      mounts.some(({ path }) => isAtOrBelow(pattern, path) || reachesInto(pattern, path)),
-    )
-  )
-    return ON_VOLUME;
-  return views.some(({ root }) =>
-    listExecutables(root).some((path) => findPattern([pattern], path) !== undefined),
-  )
+  const mounts = views.flatMap((view) => view.mounts);
+  if (mounts.some(({ path }) => isAtOrBelow(pattern, path) || reachesInto(pattern, path))) return ON_VOLUME;
+  return views.some(({ root }) => listExecutables(root).some((path) => findPattern([pattern], path)))
     ? { status: 'ok', message: 'matches a program of the image' }
     : { status: 'warning', message: 'matches no program of the image' };
 }

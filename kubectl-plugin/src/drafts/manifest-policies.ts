@@ -19,6 +19,7 @@ import { textsOf, unchecked } from '../base/kube-types.ts';
 import { type Manifest, parseManifest } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { mayShareNamespace, titleOf } from './manifest-workloads.ts';
+import { memoize } from '../base/memoize.ts';
 
 /** For a ClusterWorkloadPolicy, the manifest is the cluster policy's and the policy is the one that it manages. */
 export type ManifestPolicy = Manifest & WorkloadPolicy;
@@ -69,18 +70,8 @@ export function findPolicies(manifests: readonly Manifest[]): ManifestPolicies {
       textsOf(unchecked<V1Namespace>(data).metadata?.labels),
     ]),
   );
-  const byNamespace = new Map<string, PoliciesOfNamespace>();
-  return {
-    namespaced,
-    cluster,
-    in(namespace) {
-      const found =
-        byNamespace.get(namespace) ??
-        selectInNamespace({ namespaced, cluster }, namespace, labels.get(namespace));
-      byNamespace.set(namespace, found);
-      return found;
-    },
-  };
+  const select = (name: string) => selectInNamespace({ namespaced, cluster }, name, labels.get(name));
+  return { namespaced, cluster, in: memoize(select) };
 }
 
 function placeOf({ file, locate }: Manifest): string {
@@ -98,11 +89,8 @@ function selectInNamespace(
     const keys = [...Object.keys(matchLabels), ...matchExpressions.map(({ key }) => key)];
     return keys.every((key) => (key === NAMESPACE_NAME_LABEL ? name !== '' : labels !== undefined));
   };
-  const [selected] = selectClusterPolicies(
-    cluster.filter(isDecidable),
-    { name, labels: labels ?? new Map() },
-    [],
-  );
+  const decidable = cluster.filter(isDecidable);
+  const [selected] = selectClusterPolicies(decidable, { name, labels: labels ?? new Map() }, []);
   const source = cluster.find((each) => each === selected);
   const policies = namespaced.filter(({ namespace }) => mayShareNamespace(namespace, name));
   const summary = summarizePolicies(policies);

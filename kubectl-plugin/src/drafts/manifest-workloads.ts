@@ -12,7 +12,8 @@ import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { labelsOf, listOf, type PodTemplate, textOf, unchecked } from '../base/kube-types.ts';
 import type { Manifest } from '../base/manifest-files.ts';
 import { toImageReference } from '../image/reference.ts';
-import type { ContainerSource } from './exec-analysis/container-source.ts';
+import type { ContainerSource } from './exec-analysis/volumes.ts';
+import { memoize } from '../base/memoize.ts';
 
 const CONTAINER_LISTS = ['initContainers', 'containers', 'ephemeralContainers'] as const;
 
@@ -40,25 +41,18 @@ export interface FoundTemplate {
 /** One of Kubernetes' own workloads is found even if it has no containers. */
 export function findWorkloads(manifests: readonly Manifest[]): readonly ManifestWorkload[] {
   const allConfigMaps = manifests.filter(({ kind }) => kind === 'ConfigMap');
-  const configMapsByNamespace = new Map<string, ContainerSource['configMaps']>();
-  return manifests.flatMap((manifest) => {
-    const templates = templatesOf(manifest);
-    if (templates.length === 0) return [];
-    const configMaps =
-      configMapsByNamespace.get(manifest.namespace) ??
-      new Map(
-        allConfigMaps
-          .filter(({ namespace }) => mayShareNamespace(namespace, manifest.namespace))
-          .map(({ name, data }) => [name, unchecked<V1ConfigMap>(data)]),
-      );
-    configMapsByNamespace.set(manifest.namespace, configMaps);
-    return templates.map(({ field, template }) => ({
-      ...manifest,
-      title: templates.length === 1 ? titleOf(manifest) : `${titleOf(manifest)} ${field}`,
-      labels: labelsOf(template),
-      containers: containersOf(template, configMaps),
-    }));
+  const configMapsOf = memoize((wanted: string) => {
+    const near = allConfigMaps.filter(({ namespace }) => mayShareNamespace(namespace, wanted));
+    return new Map(near.map(({ name, data }) => [name, unchecked<V1ConfigMap>(data)]));
   });
+  return manifests.flatMap((manifest) =>
+    templatesOf(manifest).map(({ field, template }, _, all) => ({
+      ...manifest,
+      title: all.length === 1 ? titleOf(manifest) : `${titleOf(manifest)} ${field}`,
+      labels: labelsOf(template),
+      containers: containersOf(template, configMapsOf(manifest.namespace)),
+    })),
+  );
 }
 
 /** The objects without a pod template that may start pods nevertheless. Kubernetes' own kinds do not. */

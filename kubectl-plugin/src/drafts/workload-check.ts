@@ -127,14 +127,13 @@ async function checkWorkload(
 function checkContainer(policy: ManifestPolicy, container: string): Finding {
   const { spec } = policy;
   if (rulesOf(spec, container) !== undefined)
-    return { check: 'container', status: 'ok', container, message: `${nameOf(policy)} has rules for it` };
+    return aboutContainer(container, 'ok', `${nameOf(policy)} has rules for it`);
   const effect = spec.unlistedContainers === 'deny' ? 'every exec is a violation' : 'it is not protected';
-  return {
-    check: 'container',
-    status: 'failed',
-    container,
-    message: `${nameOf(policy)} does not name it, so ${effect}`,
-  };
+  return aboutContainer(container, 'failed', `${nameOf(policy)} does not name it, so ${effect}`);
+}
+
+function aboutContainer(container: string, status: Finding['status'], message: string): Finding {
+  return { check: 'container', status, container, message };
 }
 
 function writtenRulesOf({ spec }: ManifestPolicy, container: string): readonly ContainerRules[] {
@@ -156,17 +155,11 @@ function findBinding(workload: ManifestWorkload, { policies, implicit }: Policie
   const namesakes = policies.filter(({ name }) => name === wanted);
   const named = namesakes.find(({ namespace }) => namespace === workload.namespace) ?? namesakes[0];
   if (label !== '') {
-    if (named === undefined)
-      return {
-        status: 'failed',
-        message: `its label names the policy ${quote(label)}, which the files do not have in its namespace`,
-      };
+    const missing = `its label names the policy ${quote(label)}, which the files do not have in its namespace`;
+    if (named === undefined) return { status: 'failed', message: missing };
+    const elsewhere = `it has no namespace, and policy ${label} applies only in ${named.namespace}; pass --namespace`;
     if (workload.namespace === '' && named.namespace !== '')
-      return {
-        named,
-        status: 'warning',
-        message: `it has no namespace, and policy ${label} applies only in ${named.namespace}; pass --namespace`,
-      };
+      return { named, status: 'warning', message: elsewhere };
     return { named, status: 'ok', message: `its label names policy ${label}` };
   }
   const automatic = workload.labels.has(POLICY_LABEL)
@@ -175,35 +168,20 @@ function findBinding(workload: ManifestWorkload, { policies, implicit }: Policie
   if (automatic)
     return { named: automatic, status: 'ok', message: `policy ${automatic.name} binds it automatically` };
   const { namespaceDefault, namespaceWide, clusterWide } = implicit;
-  if (namespaceDefault)
-    return {
-      bound: namespaceDefault,
-      status: 'ok',
-      message: `${nameOf(namespaceDefault)} is the default of its namespace`,
-    };
-  const bound = namespaceWide ?? clusterWide;
-  if (bound) return { bound, status: 'ok', message: `${nameOf(bound)} applies to all pods of its namespace` };
+  const bound = namespaceDefault ?? namespaceWide ?? clusterWide;
+  const role = namespaceDefault ? 'is the default of' : 'applies to all pods of';
+  if (bound) return { bound, status: 'ok', message: `${nameOf(bound)} ${role} its namespace` };
   if (workload.labels.get(REQUIRE_POLICY_LABEL) === 'exempt')
     return { status: 'skipped', message: 'it is exempt from policies' };
-  return {
-    named,
-    status: 'failed',
-    message: `its pods name no policy; give them the label ${POLICY_LABEL}: ${wanted}`,
-  };
+  const message = `its pods name no policy; give them the label ${POLICY_LABEL}: ${wanted}`;
+  return { named, status: 'failed', message };
 }
 
 function checkPolicy({ spec }: ManifestPolicy, users: Users): readonly Finding[] {
   const check = (container: string, rules: ContainerRules): readonly Finding[] => {
     const analyses = users.get(rules);
     if (analyses === undefined)
-      return [
-        {
-          check: 'container',
-          status: 'warning',
-          container,
-          message: 'no workload of the files uses these rules',
-        },
-      ];
+      return [aboutContainer(container, 'warning', 'no workload of the files uses these rules')];
     if (analyses.every((each) => each !== undefined))
       return checkPaths(rules.executables, container, analyses);
     return [{ check: 'path', status: 'skipped', container, message: 'an image cannot be read' }];

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import * as posix from 'node:path/posix';
 import { Readable } from 'node:stream';
 import { MAX_PATH_BYTES } from '@runtime-enforcer/api/paths/executable-path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -28,10 +27,12 @@ import {
 } from './manifest.ts';
 import type { ScratchFile } from './scratch.ts';
 import { readTar } from './tar-reader.ts';
+import * as posix from 'node:path/posix';
 
 const OCI_INDEX = 'index.json';
 const DOCKER_INDEX = 'manifest.json';
 const MAX_FILES = 100_000;
+const NOT_EXPORT = 'create it with docker save or podman save, not with export';
 
 interface DockerIndexEntry {
   RepoTags: string[];
@@ -123,10 +124,7 @@ async function indexTar(
   try {
     for await (const { header, offset } of readTar(tar)) {
       if (++count > MAX_FILES)
-        throw new PluginError(
-          `the archive has more than ${MAX_FILES} files`,
-          'create it with docker save or podman save, not with export',
-        );
+        throw new PluginError(`the archive has more than ${MAX_FILES} files`, NOT_EXPORT);
       if (header.type === 'directory') continue;
       const path = posix.join('/', header.name);
       if (Math.max(path.length, header.linkname.length) > MAX_PATH_BYTES)
@@ -143,32 +141,26 @@ async function indexTar(
   return (name) => files.get(links.get(posix.join('/', name)) ?? posix.join('/', name));
 }
 
-async function listImages(files: ArchiveFiles): Promise<readonly ArchivedImage[]> {
-  const open = (name: string): Bytes => {
-    const file = files(name);
-    if (file !== undefined) return file();
-    throw new PluginError(
-      `the archive has no file ${quote(name)}`,
-      'save the image again, or select the saved --platform',
-    );
-  };
-  if (files(OCI_INDEX)) return listOciImages(await readJson(open(OCI_INDEX), OCI_INDEX), files, open);
-  if (files(DOCKER_INDEX)) {
-    const index = (await readJson(open(DOCKER_INDEX), DOCKER_INDEX)) as Unchecked<DockerIndexEntry[]>;
-    return listOf(index).map((entry) => toDockerImage(entry, open));
-  }
+function open(files: ArchiveFiles, name: string): Bytes {
+  const file = files(name);
+  if (file !== undefined) return file();
   throw new PluginError(
-    `the archive has neither ${OCI_INDEX} nor ${DOCKER_INDEX}`,
-    'create it with docker save or podman save, not with export',
+    `the archive has no file ${quote(name)}`,
+    'save the image again, or select the saved --platform',
   );
 }
 
-function listOciImages(
-  index: unknown,
-  files: ArchiveFiles,
-  open: (name: string) => Bytes,
-): readonly ArchivedImage[] {
-  const store: ContentStore = (_kind, digest) => open(blobPath(digest));
+async function listImages(files: ArchiveFiles): Promise<readonly ArchivedImage[]> {
+  if (files(OCI_INDEX)) return listOciImages(await readJson(open(files, OCI_INDEX), OCI_INDEX), files);
+  if (files(DOCKER_INDEX)) {
+    const index = (await readJson(open(files, DOCKER_INDEX), DOCKER_INDEX)) as Unchecked<DockerIndexEntry[]>;
+    return listOf(index).map((entry) => toDockerImage(entry, files));
+  }
+  throw new PluginError(`the archive has neither ${OCI_INDEX} nor ${DOCKER_INDEX}`, NOT_EXPORT);
+}
+
+function listOciImages(index: unknown, files: ArchiveFiles): readonly ArchivedImage[] {
+  const store: ContentStore = (_kind, digest) => open(files, blobPath(digest));
   const byName = Map.groupBy(
     listOf(unchecked<ImageDocument>(index).manifests).filter(isImage),
     ({ annotations }) =>
@@ -181,11 +173,8 @@ function listOciImages(
     const digests = manifests.map(({ digest }) => textOf(digest));
     const key = digests.join(' ');
     const names = [...(images.get(key)?.names ?? []), name].filter((each) => each !== '');
-    images.set(key, {
-      names,
-      digests,
-      variants: async () => await storedOf(await listVariants(store, { manifests }), files),
-    });
+    const variants = async () => await storedOf(await listVariants(store, { manifests }), files);
+    images.set(key, { names, digests, variants });
   }
   return [...images.values()];
 }
@@ -216,16 +205,16 @@ async function storedOf(
   return stored.length > 0 ? stored : variants;
 }
 
-function toDockerImage(entry: Unchecked<DockerIndexEntry>, open: (name: string) => Bytes): ArchivedImage {
+function toDockerImage(entry: Unchecked<DockerIndexEntry>, files: ArchiveFiles): ArchivedImage {
   return {
     names: listOf(entry.RepoTags).map(textOf),
     digests: [],
     async variants() {
       const file = textOf(entry.Config);
-      const config = await readJson(open(file), 'the configuration');
+      const config = await readJson(open(files, file), 'the configuration');
       const hash = createHash('sha256');
-      for await (const chunk of open(file)) hash.update(chunk);
-      const layers = listOf(entry.Layers).map((name) => ({ read: () => open(textOf(name)) }));
+      for await (const chunk of open(files, file)) hash.update(chunk);
+      const layers = listOf(entry.Layers).map((name) => ({ read: () => open(files, textOf(name)) }));
       return [toVariant({ id: `sha256:${hash.digest('hex')}`, config: unchecked(config), layers })];
     },
   };

@@ -4,6 +4,7 @@ import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PluginError } from '../base/plugin-error.ts';
 import { splitZstdFrames } from './zstd-frames.ts';
+import { readStream } from '../base/input-file.ts';
 
 export type Bytes = AsyncIterable<Buffer>;
 
@@ -89,14 +90,9 @@ export async function readStart(bytes: Bytes, limit: number): Promise<Buffer> {
 
 /** @throws PluginError */
 export async function readJson(bytes: Bytes, title: string): Promise<unknown> {
-  const chunks: Buffer[] = [];
-  let count = 0;
-  for await (const chunk of bytes) {
-    count += chunk.length;
-    if (count > MAX_DOCUMENT_BYTES) throw new PluginError(`${title} is larger than 16 MiB`);
-    chunks.push(chunk);
-  }
-  return parseJson(Buffer.concat(chunks).toString(), title);
+  const content = await readStream(bytes, MAX_DOCUMENT_BYTES);
+  if (content === undefined) throw new PluginError(`${title} is larger than 16 MiB`);
+  return parseJson(content.toString(), title);
 }
 
 /** The PluginError does not quote the text, which may hold credentials. */

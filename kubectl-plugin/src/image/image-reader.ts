@@ -19,6 +19,7 @@ import { applyLayer, createEmptyTree, type Tree } from './layer.ts';
 import { type ImageVariant, selectVariants } from './manifest.ts';
 import { parseImageReference } from './reference.ts';
 import { createScratchFile, type ScratchFile } from './scratch.ts';
+import { memoize } from '../base/memoize.ts';
 
 /** A mistyped file name must not be sent to a registry. */
 const FILE_NAME = /^[./]|\.(?:tar|tgz|tar\.gz|tar\.zst)$/;
@@ -63,7 +64,6 @@ export async function withImageReader<Result>(
     const unused = new Set(archives.keys());
     const searched = new Set<string>();
     const unpack = createUnpacker(scratch);
-    const images = new Map<string, Promise<Image>>();
     const find = async <Found>(name: string, useImage: UseImage<Found>): Promise<Found> => {
       for (const [path, archived] of archives) {
         const image = findArchived(archived, name);
@@ -83,11 +83,7 @@ export async function withImageReader<Result>(
       return all;
     };
     const result = await use({
-      async read(name) {
-        const image = images.get(name) ?? withName(name, find(name, unpackFirst));
-        images.set(name, image);
-        return await image;
-      },
+      read: memoize(async (name: string) => await withName(name, find(name, unpackFirst))),
       readAll: async (name) => await withName(name, find(name, unpackAll)),
     });
     for (const path of searched.size > 0 ? unused : [])
@@ -145,10 +141,8 @@ async function findInSources<Result>(name: string, search: Search, use: UseImage
     if (source === 'registry') return await findInRegistry(name, search, use);
     if (source === 'file' && (isArchivePath(name) || FILE_NAME.test(name))) {
       const { variants, names } = selectImage(await openArchive(name, scratch));
-      return await use(
-        await variants(),
-        names.find((each) => /[:/]/.test(each)),
-      );
+      const reference = names.find((each) => /[:/]/.test(each));
+      return await use(await variants(), reference);
     }
     if (source !== 'file' && hasEngineImage(source, name)) {
       const { variants } = selectImage(await openArchiveStream(saveEngineImage(source, name), scratch), name);

@@ -175,15 +175,9 @@ async function readMember(
   const textBytes = start.includes(0) ? start.indexOf(0) : start.length;
   const isText =
     format === 'script' ? textBytes < MAX_SCRIPT_BYTES : mayBeScript && textBytes === header.size;
-  if (isText)
-    return {
-      kind: 'file',
-      format,
-      hasExecuteBit,
-      readText: storeText(start.subarray(0, textBytes), scratch),
-      ...marks,
-    };
-  return hasExecuteBit || marks.hasNativeCode ? { kind: 'file', format, hasExecuteBit, ...marks } : DATA_FILE;
+  const file: RegularFile = { kind: 'file', format, hasExecuteBit, ...marks };
+  if (isText) return { ...file, readText: storeText(start.subarray(0, textBytes), scratch) };
+  return hasExecuteBit || marks.hasNativeCode ? file : DATA_FILE;
 }
 
 /** Passes a zip archive on. It does not compress the names of its entries, nor the archives that it nests. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { readInput } from '../base/input-file.ts';
-import { textOf, unchecked } from '../base/kube-types.ts';
+import { recordOf, textOf, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { parseJson } from './byte-stream.ts';
 import { isAtOrBelow } from './file-tree.ts';
@@ -34,11 +34,7 @@ export async function findCredentials(
 ): Promise<Credentials | undefined> {
   for await (const [source, text] of readConfigurations(environment)) {
     if (text.trim() === '') continue;
-    const { auths, credHelpers, credsStore } = unchecked<{
-      auths: object;
-      credHelpers: object;
-      credsStore: string;
-    }>(parseJson(text, source));
+    const { auths, credHelpers, credsStore } = recordOf(parseJson(text, source));
     const helper = textOf(entryFor(credHelpers, wanted)) || textOf(credsStore);
     const found =
       (helper === '' ? undefined : askHelper(helper, wanted.registry, environment)) ??
@@ -53,13 +49,12 @@ async function* readConfigurations(
 ): AsyncGenerator<readonly [source: string, text: string]> {
   const {
     HOME = homedir(),
-    DOCKER_AUTH_CONFIG = '',
     DOCKER_CONFIG,
     REGISTRY_AUTH_FILE,
     XDG_CONFIG_HOME,
     XDG_RUNTIME_DIR,
   } = environment;
-  yield ['DOCKER_AUTH_CONFIG', DOCKER_AUTH_CONFIG];
+  yield ['DOCKER_AUTH_CONFIG', environment['DOCKER_AUTH_CONFIG'] ?? ''];
   const podman = XDG_RUNTIME_DIR
     ? join(XDG_RUNTIME_DIR, 'containers')
     : `/run/containers/${process.getuid?.() ?? 0}`;

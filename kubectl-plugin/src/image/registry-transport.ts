@@ -124,11 +124,8 @@ async function readTlsOptions(
   const files = [join(HOME, '.config/containers'), join(HOME, '.docker'), '/etc/containers', '/etc/docker']
     .map((directory) => join(directory, 'certs.d', registry))
     .flatMap((cwd) => globSync('*', { cwd }).map((name) => join(cwd, name)));
-  const own = await Promise.all(
-    [...authorityFiles, ...files.filter((file) => file.endsWith('.crt'))].map(
-      async (file) => await readInput(file),
-    ),
-  );
+  const authorities = [...authorityFiles, ...files.filter((file) => file.endsWith('.crt'))];
+  const own = await Promise.all(authorities.map(async (file) => await readInput(file)));
   const ca = [...getCACertificates('default'), ...getCACertificates('system'), ...own];
   const client = files.find((file) => file.endsWith('.cert'));
   if (client === undefined) return { ca };

@@ -3,7 +3,6 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { listOf, textOf, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { parseChallenges } from './auth-challenge.ts';
 import { type Bytes, parseDigest, readJson, verify } from './byte-stream.ts';
 import { type ImageVariant, listVariants } from './manifest.ts';
 import { DOCKER_HUB, type ImageReference, toRegistryName } from './reference.ts';
@@ -15,6 +14,7 @@ import {
   type RegistryTransport,
 } from './registry-transport.ts';
 
+const TOKEN_OR_PARAMETER = /([\w!#$%&'*+.^`|~-]+)(?:\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^,\s]*)))?/g;
 const MANIFEST_TYPES = [
   'application/vnd.oci.image.index.v1+json',
   'application/vnd.oci.image.manifest.v1+json',
@@ -124,11 +124,8 @@ function createRepositoryClient(
     const isDigest = name.includes(':');
     const wanted = isDigest ? `${kind.slice(0, -1)} ${name}` : `tag ${quote(name)}`;
     for (let [received, resumes] = [0, 0]; ; resumes++) {
-      const { statusCode, headers, body } = await get(
-        `${kind}/${name}`,
-        wanted,
-        received > 0 ? `bytes=${received}-` : undefined,
-      );
+      const range = received > 0 ? `bytes=${received}-` : undefined;
+      const { statusCode, headers, body } = await get(`${kind}/${name}`, wanted, range);
       // A server may ignore the range. The digest reveals a wrong one.
       let position =
         statusCode === 206 ? Number(/\d+/.exec(String(headers['content-range']))?.[0] ?? received) : 0;
@@ -141,13 +138,9 @@ function createRepositoryClient(
         }
         return;
       } catch (cause) {
+        const message = `the download of ${wanted} is truncated (${describeError(cause)})`;
         // A tag can name another manifest by now.
-        if (!isDigest || resumes === MAX_RESUMES)
-          throw new PluginError(
-            `the download of ${wanted} is truncated (${describeError(cause)})`,
-            'try again',
-            { cause },
-          );
+        if (!isDigest || resumes === MAX_RESUMES) throw new PluginError(message, 'try again', { cause });
       }
       await delay(RESUME_DELAY_MS);
     }
@@ -232,4 +225,21 @@ async function toError(
     `${registry} ${problem} (${detail})`,
     `check the name of the repository, and run: docker login ${registry}`,
   );
+}
+
+/** The challenges of `WWW-Authenticate` headers (RFC 9110, section 11.6.1). Schemes and names are in lower case. */
+function parseChallenges(
+  headers: string | readonly string[] = [],
+): ReadonlyMap<string, ReadonlyMap<string, string>> {
+  const challenges = new Map<string, Map<string, string>>();
+  let parameters = new Map<string, string>();
+  for (const [, name = '', quoted, plain] of [headers].flat().join(',').matchAll(TOKEN_OR_PARAMETER)) {
+    const value = quoted?.replaceAll(/\\(.)/g, '$1') ?? plain;
+    if (value !== undefined) parameters.set(name.toLowerCase(), value);
+    else {
+      parameters = new Map();
+      if (!challenges.has(name.toLowerCase())) challenges.set(name.toLowerCase(), parameters);
+    }
+  }
+  return challenges;
 }

@@ -1,5 +1,5 @@
 import type { ImageFiles } from '../../../test/harness/images/image-files.ts';
-import type { ContainerSource } from '../drafts/exec-analysis/container-source.ts';
+import type { ContainerSource } from '../drafts/exec-analysis/volumes.ts';
 import { createContainerView } from '../drafts/exec-analysis/container-view.ts';
 import { findStarts, type Starts } from '../drafts/exec-analysis/find-starts.ts';
 import { formatGap } from '../drafts/exec-analysis/gap.ts';

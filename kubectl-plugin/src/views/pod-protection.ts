@@ -1,7 +1,6 @@
 import { isProductPod, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { containerFieldPath } from '@runtime-enforcer/api/resources/container-event';
-import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import {
   type ContainerEvent,
@@ -17,8 +16,8 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { statusErrorOf } from '../cluster/objects.ts';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 
-/** A pod with a policy, and its enforcement state. */
-export interface PodProtection {
+/** A pod and its enforcement state. */
+export interface JudgedPod extends PodVerdict {
   readonly namespace: string;
   readonly podName: string;
   readonly nodeName: string;
@@ -27,9 +26,9 @@ export interface PodProtection {
   /** The policy that it names, or else the first that applies. */
   readonly policyName: string;
   readonly policy: WorkloadPolicy | undefined;
-  /** The current mode of its checked containers; `mixed` if they differ. Undefined without a policy. */
-  readonly mode: PolicyMode | 'mixed' | undefined;
   readonly enforcement: Enforcement;
+  /** It names a policy, or one applies to it. */
+  readonly isBound: boolean;
 }
 
 /**
@@ -40,16 +39,7 @@ export type Enforcement =
   | { readonly state: 'enforced' | 'finished' | 'pending' }
   | { readonly state: 'notEnforced'; readonly why: string };
 
-export interface JudgedPod extends PodProtection, PodVerdict {
-  readonly mode: PodVerdict['mode'];
-  /** It names a policy, or one applies to it. */
-  readonly isBound: boolean;
-}
-
-export interface ProtectionFacts {
-  readonly pods: readonly Pod[];
-  /** By `namespace/name`. */
-  readonly policies: ReadonlyMap<string, WorkloadPolicy>;
+export interface AgentFacts {
   /** Nodes with a ready agent; undefined where the agents could not be listed. */
   readonly agentNodes: ReadonlySet<string> | undefined;
   /** Nodes with an agent, ready or not. */
@@ -58,6 +48,12 @@ export interface ProtectionFacts {
   readonly outage?: string | undefined;
   /** The namespaces of the agents. */
   readonly productNamespaces?: ReadonlySet<string> | undefined;
+}
+
+export interface ProtectionFacts extends AgentFacts {
+  readonly pods: readonly Pod[];
+  /** By `namespace/name`. */
+  readonly policies: ReadonlyMap<string, WorkloadPolicy>;
   /** The latest Event for each container; undefined where Events could not be listed. */
   readonly containerEvents?: readonly ContainerEvent[] | undefined;
 }

@@ -35,9 +35,6 @@ export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
     listOf(unchecked<V1Container>(spec).volumeMounts).map((mount) => {
       const volume = volumes.get(mount.name) ?? {};
       const source = volume.configMap ?? volume.secret ?? volume.projected ?? undefined;
-      const isAlwaysReadOnly =
-        Boolean(source ?? volume.downwardAPI ?? volume.image) ||
-        [volume.csi, volume.persistentVolumeClaim, volume.nfs].some((each) => each?.readOnly === true);
       const files = posix.join(storageOf(volume), textOf(mount.subPath), '/');
       return {
         container,
@@ -45,7 +42,7 @@ export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
         path: posix.resolve('/', textOf(mount.mountPath)),
         hasSubPath: textOf(mount.subPath) !== '' || textOf(mount.subPathExpr) !== '',
         content: source === undefined ? 'other' : hasExecuteBit(source) ? 'scripts' : 'data',
-        isWritable: !isAlwaysReadOnly && mount.readOnly !== true,
+        isWritable: !isAlwaysReadOnly(volume) && mount.readOnly !== true,
         hasHostProcesses: /^host\/(?:proc\/(?:1\/.*)?)?$/.test(files),
         files,
       } as const;
@@ -58,6 +55,14 @@ export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
     const hasOtherWriter = writers.some((name) => name !== mount.container);
     return { ...mount, isReadOnly: !writers.includes(mount.container), hasOtherWriter };
   });
+}
+
+export function isAlwaysReadOnly(volume: Unchecked<V1Volume>): boolean {
+  const { configMap, secret, projected, downwardAPI, image, persistentVolumeClaim, csi, nfs } = volume;
+  return (
+    [configMap, secret, projected, downwardAPI, image].some(Boolean) ||
+    [persistentVolumeClaim, csi, nfs].some((each) => each?.readOnly === true)
+  );
 }
 
 /** Names the files of a volume as a path. Two volumes can have the same claim or directory of the host. */

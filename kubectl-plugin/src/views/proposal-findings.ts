@@ -14,6 +14,7 @@ import { editRules, type RuleEdit } from '../rules/rule-edits.ts';
 import type { CommandOptions } from '../cluster/command-context.ts';
 import { formatAge } from '../base/duration.ts';
 import { counted } from '../output/named.ts';
+import { groupsOf } from '../base/groups.ts';
 
 // The findings that `proposal review`, `promote` and `doctor` share. All texts are safe to print.
 
@@ -29,8 +30,7 @@ export const CONCERN_TEXTS = {
 
 /** One line for each reason why some of the paths are dangerous to allow, with a source. */
 export function dangerNotes(paths: readonly string[]): readonly string[] {
-  const byClass = Map.groupBy(new Set(paths), (path) => dangerOf(path)?.class);
-  return [...byClass.values()].flatMap(([first = '', ...others]) => {
+  return groupsOf(new Set(paths), (path) => dangerOf(path)?.class).flatMap(([first, ...others]) => {
     const danger = dangerOf(first);
     const more = others.length === 0 ? '' : `; the same holds for ${listSome(others)}`;
     return danger === undefined

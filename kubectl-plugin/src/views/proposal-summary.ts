@@ -8,16 +8,12 @@ import { statusErrorOf } from '../cluster/objects.ts';
 import { descendantsOf } from './proposal-conditions.ts';
 import { CONCERN_TEXTS, ruleWarnings } from './proposal-findings.ts';
 
-/** The findings of `proposal review` in a few words each. A proposal with any needs a look. */
-export interface ProposalSummary {
-  /** What learning may have missed. */
-  readonly gaps: readonly string[];
-  /** What it may allow too much. */
-  readonly concerns: readonly string[];
-}
-
-/** @param podSpec of its workload, if that is known */
-export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unknown): ProposalSummary {
+/**
+ * The findings of `proposal review` in a few words each. A proposal with any needs a look.
+ *
+ * @param podSpec of its workload, if that is known
+ */
+export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unknown) {
   if (statusErrorOf(proposal) !== undefined) return { gaps: ['unreadable status'], concerns: [] };
   const containers = learningCoverage(proposal, podSpec);
   const gaps = Object.entries({
@@ -42,7 +38,9 @@ export function summarizeProposal(proposal: WorkloadPolicyProposal, podSpec: unk
   );
   const patterns = reviewPatterns(proposal.spec.rulesByContainer, podSpec);
   return {
+    /** What learning may have missed. */
     gaps: gaps.filter(([, isFound]) => isFound).map(([text]) => text),
+    /** What it may allow too much. */
     concerns: [
       ...[...WARNINGS].filter((each) => found.includes(each)).map((each) => CONCERN_TEXTS[each]),
       ...(ruleWarnings(proposal, patterns).length > 0 ? ['broad rule'] : []),

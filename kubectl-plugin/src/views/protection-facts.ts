@@ -11,7 +11,12 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { reportError } from '../base/error-text.ts';
 import { type Event } from '../base/kube-types.ts';
-import { countPodsByPolicy, podProtections, type ProtectionFacts } from './pod-protection.ts';
+import {
+  type AgentFacts,
+  countPodsByPolicy,
+  podProtections,
+  type ProtectionFacts,
+} from './pod-protection.ts';
 import { type Components, findComponents, isReady, nodeOf } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { ignoreForbidden, listObjects, PODS, POLICIES, policyOf, statusErrorOf } from '../cluster/objects.ts';
@@ -29,10 +34,7 @@ export async function fetchProtectionFacts(
     findContainerEvents(client, namespace),
   ]);
   const { policies, errors } = parsePolicies(objects);
-  const unreadable = [
-    ...errors.values(),
-    ...[...policies.values()].flatMap((each) => statusErrorOf(each) ?? []),
-  ];
+  const unreadable = errorsOf([...errors.values(), ...policies.values()]);
   if (agents.outage !== undefined) note(`warning: ${agents.outage}`);
   for (const error of unreadable) note(reportError(error).text);
   return { pods, policies, ...agents, containerEvents, unreadable: unreadable.length };
@@ -65,13 +67,31 @@ export function parsePolicies(objects: readonly KubeObject[]) {
   const policies = new Map<string, WorkloadPolicy>();
   const errors = new Map<string, Error>();
   for (const object of objects) {
-    try {
-      policies.set(objectKey(object), policyOf(object));
-    } catch (error) {
-      errors.set(objectKey(object), toError(error));
-    }
+    const parsed = orError(policyOf)(object);
+    if (isParsed(parsed)) policies.set(objectKey(object), parsed);
+    else errors.set(objectKey(object), parsed);
   }
   return { policies, errors };
+}
+
+/** Makes a parser return its error. */
+export function orError<Value>(parse: (object: KubeObject) => Value): (object: KubeObject) => Value | Error {
+  return (object) => {
+    try {
+      return parse(object);
+    } catch (error) {
+      return toError(error);
+    }
+  };
+}
+
+export function isParsed<Value>(value: Value | Error): value is Value {
+  return !(value instanceof Error);
+}
+
+/** Why objects, or their statuses, cannot be read. */
+export function errorsOf(results: readonly (object | Error)[]): readonly Error[] {
+  return results.flatMap((each) => (each instanceof Error ? each : (statusErrorOf(each) ?? [])));
 }
 
 /** The latest agent Event for each container, oldest first. Undefined if listing Events is forbidden. */
@@ -93,8 +113,6 @@ export async function findContainerEvents(
 export async function findAgents(client: Connection['client']): Promise<AgentFacts> {
   return toAgentFacts(await findComponents(client).catch(ignoreForbidden));
 }
-
-type AgentFacts = Pick<ProtectionFacts, 'agentNodes' | 'productNamespaces' | 'outage' | 'installedNodes'>;
 
 export function toAgentFacts(components: Components | undefined): AgentFacts {
   const { agent: agents, outage, installedNodes } = components ?? {};

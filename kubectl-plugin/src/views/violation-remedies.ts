@@ -54,8 +54,7 @@ export function planRemedies(
     const remedy = findRemedy(policy.spec, violation);
     if (remedy.kind === 'allowed') return [];
     const subject = `${container}: ${executablePath || 'further violations'}`;
-    const obstacle =
-      remedy.kind === 'none' ? `: ${remedy.why}` : findObstacle(policy, violation, remedy.settings);
+    const obstacle = remedy.kind === 'none' ? `: ${remedy.why}` : findObstacle(violation, remedy.settings);
     const known = findAdvice(violation);
     if (known !== undefined) advice.add(`${container}: ${known}`);
     if (obstacle !== undefined) unresolved.add(`${subject}${obstacle}`);
@@ -93,17 +92,11 @@ export function planRemedies(
   }));
   return { changes, unresolved: [...unresolved], advice: [...advice] };
 
-  function findObstacle(
-    { spec }: WorkloadPolicy,
-    violation: RecordedExec,
-    settings: Settings,
-  ): string | undefined {
+  function findObstacle(violation: RecordedExec, settings: Settings): string | undefined {
+    const { spec } = policy;
     const { containerName } = violation;
-    if (
-      target === OTHER_CONTAINERS &&
-      spec.rulesByContainer.has(containerName) &&
-      !followsDefault(policy, containerName)
-    )
+    const hasOwnRules = spec.rulesByContainer.has(containerName) && !followsDefault(policy, containerName);
+    if (target === OTHER_CONTAINERS && hasOwnRules)
       return ": the container has its own rules, which '*' does not reach";
     const consent = consentFor(settings);
     if (consent === 'none' || (consent !== 'unavailable' && consents(consent))) return undefined;

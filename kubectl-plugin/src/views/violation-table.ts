@@ -25,28 +25,15 @@ export function violationColumns(
   shown: { readonly places: boolean; readonly namespaces?: boolean; readonly reasons?: boolean },
 ): readonly Column<ViolationRow>[] {
   const age = (time: string) => formatAge(now.getTime() - Date.parse(time));
+  const only = (isShown: boolean | undefined, column: Column<ViolationRow>) => (isShown ? [column] : []);
+  const joined = (textOf: (each: PolicyViolation) => string | number) => (row: ViolationRow) =>
+    [row, ...(row.others ?? [])].map(textOf).join();
+  const hasAcknowledgers = rows.some(({ acknowledgedBy }) => acknowledgedBy !== undefined);
+  const hasUsers = rows.some(({ record }) => record.matchedUsers !== undefined);
   return [
-    ...(shown.namespaces === true
-      ? [{ title: 'NAMESPACE', cell: (row: ViolationRow) => row.namespace }]
-      : []),
-    ...(shown.places
-      ? [
-          {
-            title: 'POLICY',
-            cell: (row: ViolationRow) =>
-              withOthers(row)
-                .map(({ policy }) => policy)
-                .join(),
-          },
-        ]
-      : []),
-    {
-      title: 'ID',
-      cell: (row) =>
-        withOthers(row)
-          .map(({ record }) => record.id)
-          .join(),
-    },
+    ...only(shown.namespaces, { title: 'NAMESPACE', cell: ({ namespace }) => namespace }),
+    ...only(shown.places, { title: 'POLICY', cell: joined(({ policy }) => policy) }),
+    { title: 'ID', cell: joined(({ record }) => record.id) },
     { title: 'LAST SEEN', cell: ({ record }) => age(record.lastObservedTimestamp) },
     { title: 'FIRST SEEN', wide: true, cell: ({ record }) => age(record.firstObservedTimestamp) },
     { title: 'COUNT', cell: ({ record }) => String(record.occurrences) },
@@ -64,13 +51,9 @@ export function violationColumns(
     { title: 'ORIGIN', wide: true, cell: ({ record }) => record.origin ?? '' },
     { title: 'PARENT', wide: true, cell: ({ record }) => record.parentName ?? '' },
     { title: 'NODE', wide: true, cell: ({ record }) => record.nodeName },
-    ...(shown.reasons === true ? [{ title: 'REASON', cell: ({ reason = '' }: ViolationRow) => reason }] : []),
-    ...(rows.some(({ acknowledgedBy }) => acknowledgedBy !== undefined)
-      ? [{ title: 'ACKNOWLEDGED BY', cell: (row: ViolationRow) => row.acknowledgedBy ?? '-' }]
-      : []),
-    ...(rows.some(({ record }) => record.matchedUsers !== undefined)
-      ? [{ title: 'LIKELY USER', cell: ({ record }: ViolationRow) => record.matchedUsers?.join() ?? '-' }]
-      : []),
+    ...only(shown.reasons, { title: 'REASON', cell: ({ reason = '' }) => reason }),
+    ...only(hasAcknowledgers, { title: 'ACKNOWLEDGED BY', cell: (row) => row.acknowledgedBy ?? '-' }),
+    ...only(hasUsers, { title: 'LIKELY USER', cell: ({ record }) => record.matchedUsers?.join() ?? '-' }),
     ...callerColumns(rows, ({ record }) => record),
     { title: 'EXECUTABLE', cell: ({ record }) => describeExecutable(record) },
     ...argumentColumns(rows, ({ record }) => record),
@@ -102,8 +85,4 @@ export function argumentColumns<Row>(
 /** The path, followed by how the file was loaded unless it is a program. */
 export function describeExecutable({ executablePath, loadedAs = 'Program' }: RecordedExec): string {
   return loadedAs === 'Program' ? executablePath : `${executablePath} (${loadedAs.toLowerCase()})`;
-}
-
-function withOthers(row: ViolationRow): readonly PolicyViolation[] {
-  return [row, ...(row.others ?? [])];
 }

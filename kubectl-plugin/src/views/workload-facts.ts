@@ -8,43 +8,25 @@ import {
   policyOf,
   proposalOf,
   PROPOSALS,
-  statusErrorOf,
 } from '../cluster/objects.ts';
-import { findAgents, findContainerEvents } from './protection-facts.ts';
+import { errorsOf, findAgents, findContainerEvents, isParsed, orError } from './protection-facts.ts';
 import { listWorkloads } from './workload-pods.ts';
 import type { WorkloadFacts } from './workload-rows.ts';
-
-export interface FetchedWorkloads {
-  /** Sorted by name. */
-  readonly namespaces: readonly WorkloadFacts[];
-  /** The resources that the user may not list. */
-  readonly forbidden: readonly string[];
-}
 
 /** Reads one namespace, or all if it is undefined. `note` receives each object or status that cannot be read. */
 export async function fetchWorkloadFacts(
   client: ApiClient,
   namespace: string | undefined,
   note: (line: string) => void,
-): Promise<FetchedWorkloads> {
+) {
   const byNamespace = <T extends { readonly metadata: { readonly namespace: string } }>(
     objects: readonly KubeObject[],
     parse: (object: KubeObject) => T,
-  ) =>
-    Map.groupBy(
-      objects.flatMap((object) => {
-        try {
-          const parsed = parse(object);
-          const error = statusErrorOf(parsed);
-          if (error !== undefined) note(reportError(error).text);
-          return [parsed];
-        } catch (error) {
-          note(reportError(error).text);
-          return [];
-        }
-      }),
-      ({ metadata }) => metadata.namespace,
-    );
+  ) => {
+    const results = objects.map(orError(parse));
+    for (const error of errorsOf(results)) note(reportError(error).text);
+    return Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace);
+  };
   // Parsing overlaps with the wait for the other lists.
   const [policiesIn, proposalsIn, listed, agents, events] = await Promise.all([
     listObjects(client, POLICIES, namespace).then((objects) => byNamespace(objects, policyOf)),
@@ -58,14 +40,17 @@ export async function fetchWorkloadFacts(
   ]);
   const eventsIn = events && Map.groupBy(events, ({ podNamespace }) => podNamespace);
   return {
+    /** The resources that the user may not list. */
     forbidden: [...listed.forbidden, ...(proposalsIn ? [] : [PROPOSALS.plural])],
-    namespaces: [...new Set([...listed.namespaces, ...(proposalsIn?.keys() ?? [])])].sort().map((name) => ({
-      ...listed.of(name),
-      ...agents,
-      name,
-      policies: policiesIn.get(name) ?? [],
-      proposals: proposalsIn?.get(name) ?? [],
-      containerEvents: eventsIn === undefined ? undefined : (eventsIn.get(name) ?? []),
-    })),
+    namespaces: [...new Set([...listed.namespaces, ...(proposalsIn?.keys() ?? [])])]
+      .sort()
+      .map((name): WorkloadFacts => ({
+        ...listed.of(name),
+        ...agents,
+        name,
+        policies: policiesIn.get(name) ?? [],
+        proposals: proposalsIn?.get(name) ?? [],
+        containerEvents: eventsIn === undefined ? undefined : (eventsIn.get(name) ?? []),
+      })),
   };
 }

@@ -20,13 +20,7 @@ import {
 } from './workload-pods.ts';
 
 /** The objects of one namespace. */
-export interface WorkloadFacts
-  extends
-    NamespaceWorkloads,
-    Pick<
-      ProtectionFacts,
-      'agentNodes' | 'productNamespaces' | 'containerEvents' | 'outage' | 'installedNodes'
-    > {
+export interface WorkloadFacts extends NamespaceWorkloads, Omit<ProtectionFacts, 'pods' | 'policies'> {
   readonly name: string;
   readonly policies: readonly WorkloadPolicy[];
   readonly proposals: readonly WorkloadPolicyProposal[];
@@ -106,12 +100,8 @@ export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetail
       isBindable && !policies.some((each) => each.name === candidate) ? candidate : undefined;
     const { state, note } = leastProtected(judged) ?? { state: 'withoutPolicy', note: '' };
     const isUnbound = state === 'withoutPolicy' && note === '';
-    const gap =
-      unboundPolicy === undefined
-        ? policies.length > 0
-          ? 'some pods have no policy'
-          : ''
-        : 'not bound to its policy';
+    const partial = policies.length > 0 ? 'some pods have no policy' : '';
+    const gap = unboundPolicy === undefined ? partial : 'not bound to its policy';
     return {
       namespace: facts.name,
       kind,
@@ -130,11 +120,8 @@ export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetail
 
   const usersOf = new Map<string, WorkloadKey[]>();
   for (const [key, group] of groups) {
-    for (const name of namedPolicies(group)) {
-      const users = usersOf.get(name) ?? [];
-      users.push(key);
-      usersOf.set(name, users);
-    }
+    for (const name of namedPolicies(group))
+      if (usersOf.get(name)?.push(key) === undefined) usersOf.set(name, [key]);
   }
   const implicit = facts.policies.filter(isImplicit);
   const explicit = (name: string | undefined) => {

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { symlink } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { readCommand } from '@runtime-enforcer/agent/commands/command';
-import { createCheckPod } from '@runtime-enforcer/kubectl-plugin/doctor/node-check-pod';
+import { createCheckPod } from '@runtime-enforcer/kubectl-plugin/doctor/node-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { type PluginRunner, createPluginRunner } from '../../harness/plugin/plugin-runner.ts';

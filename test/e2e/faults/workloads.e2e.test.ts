@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { SHORT_KINDS } from '@runtime-enforcer/api/resources/workload';
-import { createCheckPod } from '@runtime-enforcer/kubectl-plugin/doctor/node-check-pod';
+import { createCheckPod } from '@runtime-enforcer/kubectl-plugin/doctor/node-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';

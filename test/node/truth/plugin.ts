@@ -4,7 +4,7 @@ import { createTerminal, type Terminal } from '../../../kubectl-plugin/src/base/
 import { runProgram } from '../../../kubectl-plugin/src/cli/program.ts';
 import { ROOT } from '../../../kubectl-plugin/src/cli/root-command.ts';
 import { connect, type Connection } from '../../../kubectl-plugin/src/cluster/connection.ts';
-import type { View } from '../../../kubectl-plugin/src/ui/server/protocol.ts';
+import type { View } from '../../../kubectl-plugin/src/ui/server/views.ts';
 import type { CommandResult } from '../../harness/plugin/plugin-runner.ts';
 
 /** The plugin's command line, in this process: a run asks thousands of questions. */

@@ -3,13 +3,19 @@ import { type Directory, type FileNode, walk } from '../../image/file-tree.ts';
 import type { Effect, Invocation, Launch } from './effect.ts';
 import { expandGlob, type FoundFile, readFiles, type Scope, searchPath } from './file-search.ts';
 import { SUBCOMMANDS } from './program-names.ts';
+import { memoize } from '../../base/memoize.ts';
 
 const MAX_CONFIGURATION_FILES = 256;
 const COMMAND_SETTING = /^[\s-]*(?:command|cmd|exec\w*|run)\s*[=:]/i;
 const INCLUDE_SETTING = /^\s*(?:include\w*|files)\b/i;
 
 /** For each tree, the programs in directories named `bin` by their names. */
-const binaries = new WeakMap<Directory, ReadonlyMap<string, readonly string[]>>();
+const binariesOf = memoize((root: Directory) => {
+  const programs = walk(root)
+    .filter(([path, node]) => /\/\.?bin\/[^/]+$/.test(path) && (node.kind === 'symlink' || isStartable(node)))
+    .map(([path]) => path);
+  return Map.groupBy(programs, (path) => basename(path));
+}, new WeakMap());
 
 /** Mounted files often have an execute bit although they are data. */
 function isStartable(node: FileNode | undefined): boolean {
@@ -39,7 +45,8 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
     const found = findNamedProgram(invocation, first);
     if (found === undefined) {
       const followsVerb = /^(?:exec|run)$/.test(args[index - 1] ?? '');
-      for (const path of followsVerb ? findByName(invocation.root, argument) : [])
+      // Tools such as `poetry run` and `bundle exec` add a directory of their own to `PATH`.
+      for (const path of followsVerb ? (binariesOf(invocation.root).get(argument) ?? []) : [])
         effects.push({ words: [path, ...rest], certainty: 'guess' });
       continue;
     }
@@ -55,22 +62,6 @@ export function guessFromArguments(invocation: Invocation): readonly Effect[] {
     }
   }
   return effects;
-}
-
-/** Tools such as `poetry run` and `bundle exec` add a directory of their own to `PATH`. */
-function findByName(root: Directory, name: string): readonly string[] {
-  const index =
-    binaries.get(root) ??
-    Map.groupBy(
-      walk(root)
-        .filter(
-          ([path, node]) => /\/\.?bin\/[^/]+$/.test(path) && (node.kind === 'symlink' || isStartable(node)),
-        )
-        .map(([path]) => path),
-      (path) => basename(path),
-    );
-  binaries.set(root, index);
-  return index.get(name) ?? [];
 }
 
 /** As in `psql -U postgres`. */

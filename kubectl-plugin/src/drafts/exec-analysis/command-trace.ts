@@ -21,6 +21,7 @@ import { findMount } from './volumes.ts';
 const LIMITS = { stepsWithRepeats: 50_000, steps: 200_000, depth: 32, nesting: 200 };
 /** A script that drops privileges runs itself once more. */
 const MAX_RECURSION = 2;
+const UNKNOWN_CONTENT = 'it is on a volume whose content is not in the manifests';
 const FIRST_LINE = /^#![ \t]*(\S+)(.*)/;
 const SHELL_SCRIPT = /^#![ \t]*\S*\/(?:env[ \t]+)?[a-z]{0,2}sh\b/;
 
@@ -88,12 +89,8 @@ export class CommandTrace implements Tracer {
   run(): this {
     if ((this.#command[0] ?? '') === '')
       this.failure = { place: this.#origin, message: 'neither the image nor the container has a command' };
-    this.start([this.#command], {
-      variables: this.#view.variables,
-      place: '',
-      isCertain: true,
-      isExact: true,
-    });
+    const { variables } = this.#view;
+    this.start([this.#command], { variables, place: '', isCertain: true, isExact: true });
     if (this.#counts.steps > LIMITS.stepsWithRepeats)
       this.warn('', 'its scripts are too complex to follow completely');
     return this;
@@ -133,12 +130,7 @@ export class CommandTrace implements Tracer {
   readScript({ path, node }: FoundFile): string | undefined {
     const creation = node === undefined ? this.#files.creationOf(path) : undefined;
     if (creation) this.warn(path, `it is created at ${creation.place}, so what it starts is not known`);
-    if (isUnknown(node))
-      this.warn(
-        path,
-        findMount(this.#view.mounts, path)?.whyUnknown ??
-          'it is on a volume whose content is not in the manifests',
-      );
+    if (isUnknown(node)) this.warn(path, findMount(this.#view.mounts, path)?.whyUnknown ?? UNKNOWN_CONTENT);
     if (node?.kind !== 'file') return undefined;
     if (node.readText === undefined) this.warn(path, 'the script was not read, because of its size or name');
     return node.readText?.();

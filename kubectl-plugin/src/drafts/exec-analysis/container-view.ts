@@ -1,10 +1,16 @@
 import { expandReferences, handlerCommandsOf } from '@runtime-enforcer/api/resources/handler-commands';
 import { type Container, listOf, textOf, textsOf } from '../../base/kube-types.ts';
 import type { Image, ImageReader } from '../../image/image-reader.ts';
-import type { ContainerSource } from './container-source.ts';
+import {
+  type ContainerSource,
+  findMount,
+  type Mount,
+  mountVolumes,
+  readVolumeImages,
+  type VolumeImages,
+} from './volumes.ts';
 import type { Scope } from './file-search.ts';
 import { UNKNOWN, OTHER_VARIABLES } from './values.ts';
-import { findMount, type Mount, mountVolumes, readVolumeImages, type VolumeImages } from './volumes.ts';
 
 /** What container runtimes use if the image sets none. */
 const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';

@@ -7,12 +7,16 @@ import { findLaunches } from './launchers.ts';
 import { findPackageScripts, PACKAGE_MANAGERS } from './package-scripts.ts';
 import { COMMAND_RUNNERS, MACHINE_LAUNCHERS, PASSIVE, SUPERVISORS } from './program-names.ts';
 import { findScriptCalls } from './script-calls.ts';
+import { memoize } from '../../base/memoize.ts';
 
 const DEFAULT_CONFIGURATIONS = ['/etc/supervisord.conf', '/etc/supervisor/supervisord.conf'];
 const AWK_STRING = /"((?:[^"\\\n]|\\.)*)"/g;
 const AWK_COMMAND = /\bsystem\s*\(|\|&?\s*getline\b|\bprintf?\b[^;{}\n|]{0,1000}\|(?!\|)/;
 
-const nativeArchives = new WeakMap<Directory, readonly string[]>();
+const nativeArchivesOf = memoize((root: Directory) => {
+  const archives = walk(root).filter(([, node]) => node.kind === 'file' && node.hasNativeCode === true);
+  return Array.from(archives, ([path]) => path).sort();
+}, new WeakMap());
 
 /** What a program starts, by its name and arguments. Undefined if the name is not known. Not for shells. */
 export function findKnownEffects(invocation: Invocation): readonly Effect[] | undefined {
@@ -36,12 +40,8 @@ export function guessEffects(invocation: Invocation): readonly Effect[] {
     const services = values
       .flatMap((directory) => expandGlob(invocation, `${directory}/*/run`))
       .map((path): Launch => ({ words: [path], certainty: 'guess' }));
-    return [
-      ...guesses,
-      ...configured,
-      ...services,
-      ending('it is a supervisor; compare the draft with its configuration'),
-    ];
+    const gap = ending('it is a supervisor; compare the draft with its configuration');
+    return [...guesses, ...configured, ...services, gap];
   }
   if (MACHINE_LAUNCHERS.has(name))
     return [ending('it starts a virtual machine, whose programs are not known')];
@@ -77,23 +77,10 @@ function findAwkCommands(invocation: Invocation): readonly Effect[] {
 
 /** The loaders of bundled libraries, such as JNA's, inspect the system with its programs. */
 function findNativeArchives({ root }: Invocation): readonly Effect[] {
-  const archives =
-    nativeArchives.get(root) ??
-    walk(root)
-      .filter(([, node]) => node.kind === 'file' && node.hasNativeCode === true)
-      .map(([path]) => path)
-      .toArray()
-      .sort();
-  nativeArchives.set(root, archives);
-  const [place, ...others] = archives;
+  const [place, ...others] = nativeArchivesOf(root);
   if (place === undefined) return [];
-  const more =
-    others.length > 0
-      ? ` (also ${others
-          .slice(0, 3)
-          .map((path) => basename(path))
-          .join(', ')})`
-      : '';
+  const names = others.slice(0, 3).map((path) => basename(path));
+  const more = names.length > 0 ? ` (also ${names.join(', ')})` : '';
   const message = `it bundles native libraries${more}; to load them, Java may start jspawnhelper, ldconfig or uname`;
   return [{ place, message, closedBy: 'imageFiles' }];
 }

@@ -113,14 +113,10 @@ function pythonFiles(module: string): readonly string[] {
 /** A file gets at most one gap. An empty path stands for code on the command line. */
 function findEffects({ findCalls }: Language, { path, text }: TextFile): readonly Effect[] {
   const effects: Effect[] = [];
-  let [line, lineStart, hasGap] = [1, 0, false];
+  let [line, lineStart, lineEnd, hasGap] = [1, 0, text.indexOf('\n'), false];
   for (const { offset, words } of findCalls(text)) {
-    for (
-      let end = text.indexOf('\n', lineStart);
-      end >= 0 && end < offset;
-      end = text.indexOf('\n', lineStart)
-    )
-      [line, lineStart] = [line + 1, end + 1];
+    for (; lineEnd >= 0 && lineEnd < offset; lineEnd = text.indexOf('\n', lineStart))
+      [line, lineStart] = [line + 1, lineEnd + 1];
     if (/^\s*(?:#|\/\/)/.test(text.slice(lineStart, Math.min(offset, lineStart + 200)))) continue;
     const place = path === '' ? {} : { place: `${path}:${line}` };
     if (words !== undefined) effects.push({ words, certainty: 'possible', ...place });

@@ -46,13 +46,9 @@ export function changeVariables(
   switch (name) {
     case 'cd':
     case 'pushd': {
-      const paths = toValue(
-        plain.flatMap(([directory = '']) => predictOutput(scope, ['realpath', directory], [])),
-      );
-      variables.set(
-        'PWD',
-        paths.map((path) => path || UNKNOWN),
-      );
+      const paths = plain.flatMap(([directory = '']) => predictOutput(scope, ['realpath', directory], []));
+      const directories = toValue(paths).map((path) => path || UNKNOWN);
+      variables.set('PWD', directories);
       return true;
     }
     case 'set':

@@ -92,10 +92,8 @@ class Shell implements ExpansionScope {
   }
 
   substitute(node: SyntaxNode): Value {
-    const output = valueOf(
-      this.#state.inSubshell(() => this.#visitChildren(node)),
-      OUTPUT,
-    );
+    const inner = this.#state.inSubshell(() => this.#visitChildren(node));
+    const output = valueOf(inner, OUTPUT);
     this.variables.set(OUTPUT, output);
     return output;
   }

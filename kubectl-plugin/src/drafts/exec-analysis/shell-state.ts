@@ -36,10 +36,8 @@ export class ShellState {
       return this.hasEnded ? [] : [this.variables];
     });
     this.hasEnded = results.length === 0;
-    [this.variables, this.isUnconditional] = [
-      this.hasEnded ? variables : mergeVariables(results),
-      isUnconditional,
-    ];
+    this.variables = this.hasEnded ? variables : mergeVariables(results);
+    this.isUnconditional = isUnconditional;
   }
 
   /** Follows commands that cannot change the state. Returns their variables. */

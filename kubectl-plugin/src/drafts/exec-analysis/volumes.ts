@@ -1,6 +1,14 @@
 import { basename, dirname, join } from 'node:path/posix';
 import type { V1ConfigMap, V1ConfigMapProjection, V1Volume, V1VolumeMount } from '@kubernetes/client-node';
-import { listOf, numberOf, textOf, textsOf, type Unchecked } from '../../base/kube-types.ts';
+import {
+  type Container,
+  listOf,
+  numberOf,
+  type PodSpec,
+  textOf,
+  textsOf,
+  type Unchecked,
+} from '../../base/kube-types.ts';
 import { PluginError } from '../../base/plugin-error.ts';
 import {
   createDirectory,
@@ -12,8 +20,8 @@ import {
   resolvePath,
 } from '../../image/file-tree.ts';
 import type { Image, ImageReader } from '../../image/image-reader.ts';
-import type { ContainerSource } from './container-source.ts';
 import { UNKNOWN } from './values.ts';
+import { isAlwaysReadOnly } from '../../views/pod-volumes.ts';
 
 const UNKNOWN_VOLUME: Directory = { kind: 'directory', entries: new Map(), isOpaque: true, isUnknown: true };
 const DEFAULT_MODE = 0o644;
@@ -106,14 +114,6 @@ function volumeOf({ name }: Unchecked<V1VolumeMount>, { podSpec }: ContainerSour
   return listOf(podSpec.volumes).find((each) => each.name === name) ?? {};
 }
 
-function isAlwaysReadOnly(volume: Unchecked<V1Volume>): boolean {
-  const { configMap, secret, projected, downwardAPI, image, persistentVolumeClaim, csi, nfs } = volume;
-  return (
-    [configMap, secret, projected, downwardAPI, image].some(Boolean) ||
-    [persistentVolumeClaim, csi, nfs].some((each) => each?.readOnly === true)
-  );
-}
-
 /** The files of the ConfigMaps that are among the manifests. Any other source makes the rest unknown. */
 function contentOf(
   { configMap, projected }: Unchecked<V1Volume>,
@@ -155,4 +155,11 @@ function addFiles(
       readText: () => text,
     });
   }
+}
+
+/** A container of a manifest, with the objects that it refers to. All of them are untrusted JSON. */
+export interface ContainerSource {
+  readonly container: Container;
+  readonly podSpec: PodSpec;
+  readonly configMaps: ReadonlyMap<string, Unchecked<V1ConfigMap>>;
 }

@@ -1,13 +1,12 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Outcome } from '../server/action-protocol.ts';
-import type { Frame, View } from '../server/protocol.ts';
+import type { Frame, View } from '../server/views.ts';
 import type { Route } from '../server/route.ts';
 import { Actions } from './components/action-button.tsx';
 import { ActionDialog, type Intent } from './components/action-dialog.tsx';
 import { Badge, Heading } from './components/elements.tsx';
-import { useSearchKey } from './keyboard.ts';
 import { useFrame } from './plugin-client.ts';
-import { amendRoute, toHref, useRoute } from './routing.ts';
+import { amendRoute, currentRoute, toHref, useRoute } from './routing.ts';
 import { ClusterPolicy } from './views/cluster-policy.tsx';
 import { Overview } from './views/overview.tsx';
 import { Policies, Policy } from './views/policies.tsx';
@@ -16,6 +15,7 @@ import { Proposals } from './views/proposals.tsx';
 import { Violations } from './views/violations.tsx';
 import { Workload } from './views/workload.tsx';
 
+const TEXT_FIELD = 'input:not([type=checkbox]), dialog';
 const RESULT_MS = 20_000;
 const SECTIONS = [
   ['overview', 'Overview'],
@@ -33,6 +33,7 @@ export function App() {
   const main = useRef<HTMLElement>(null);
   const failure =
     error ?? (frame?.failure && `The connection to the cluster is lost; retrying (${frame.failure}).`);
+  const view = frame?.view ?? { kind: 'loading' };
   const place = JSON.stringify([frame?.view.kind, shown?.namespace, shown?.name]);
   const heading = () => main.current?.querySelector('h1');
 
@@ -76,12 +77,7 @@ export function App() {
         {frame?.notices.map((notice) => (
           <p class="callout gray">{notice}</p>
         ))}
-        <CurrentView
-          key={place}
-          view={frame?.view ?? { kind: 'loading' }}
-          route={route}
-          namespace={shown?.namespace ?? ''}
-        />
+        <CurrentView key={place} view={view} namespace={shown?.namespace ?? ''} />
         <div class="results" role="status">
           {result && (
             <div class="toast green">
@@ -131,8 +127,9 @@ function TopBar({ frame, route, isLive }: { frame: Frame | undefined; route: Rou
 }
 
 /** @param namespace that of the view, which arrives later than its route */
-function CurrentView({ view, route, namespace }: { view: View; route: Route; namespace: string }) {
-  const promotedTo = view.kind === 'missing' && route.view === 'proposal' ? view.promotedTo : undefined;
+function CurrentView({ view, namespace }: { view: View; namespace: string }) {
+  const promotedTo =
+    view.kind === 'missing' && currentRoute().view === 'proposal' ? view.promotedTo : undefined;
   useEffect(() => {
     if (promotedTo) amendRoute({ view: 'policy', ...promotedTo });
   }, [promotedTo]);
@@ -151,13 +148,13 @@ function CurrentView({ view, route, namespace }: { view: View; route: Route; nam
         />
       );
     case 'overview':
-      return <Overview view={view} route={route} namespace={namespace} />;
+      return <Overview view={view} namespace={namespace} />;
     case 'violations':
-      return <Violations view={view} route={route} />;
+      return <Violations view={view} />;
     case 'policies':
       return <Policies view={view} />;
     case 'policy':
-      return <Policy view={view} route={route} />;
+      return <Policy view={view} />;
     case 'cluster':
       return <ClusterPolicy view={view} />;
     case 'workload':
@@ -165,6 +162,36 @@ function CurrentView({ view, route, namespace }: { view: View; route: Route; nam
     case 'proposals':
       return <Proposals view={view} />;
     case 'proposal':
-      return <Proposal view={view} route={route} />;
+      return <Proposal view={view} />;
   }
+}
+
+/**
+ * `/` focuses the search of the view. From a view without one, it goes to the search for violations.
+ *
+ * @param place changes when another view is shown
+ */
+function useSearchKey(place: string): void {
+  const isPending = useRef(false);
+  useLayoutEffect(() => {
+    if (isPending.current) isPending.current = !focusSearch();
+  }, [place]);
+  useEffect(() => {
+    function onKey(event: KeyboardEvent): void {
+      if (event.key !== '/' || event.ctrlKey || event.metaKey) return;
+      if (document.activeElement?.closest(TEXT_FIELD)) return;
+      event.preventDefault();
+      isPending.current = !focusSearch();
+      if (isPending.current) location.assign(toHref({ view: 'violations' }));
+    }
+    addEventListener('keydown', onKey);
+    return () => removeEventListener('keydown', onKey);
+  }, []);
+}
+
+function focusSearch(): boolean {
+  const search = document.querySelector<HTMLInputElement>('input[type=search]');
+  search?.focus();
+  search?.select();
+  return search !== null;
 }

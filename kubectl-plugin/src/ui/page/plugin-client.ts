@@ -1,7 +1,9 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { useEffect, useState } from 'preact/hooks';
-import type { Action, Outcome, Permission, Progress } from '../server/action-protocol.ts';
-import type { Frame, WorkloadList } from '../server/protocol.ts';
+import type { Action } from '../server/actions.ts';
+import type { Outcome, Permission, Progress } from '../server/action-protocol.ts';
+import type { Frame } from '../server/views.ts';
+import type { WorkloadList } from '../server/workload-view.ts';
 import { type Route, toQuery } from '../server/route.ts';
 
 const TOKEN = 'token';
@@ -106,27 +108,19 @@ export function useFrame(route: Route): LiveFrame {
   return live;
 }
 
+/** The fields of an action on which its permission depends. */
+const REVIEWED_FIELDS = ['kind', 'namespace', 'name', 'workload', 'workloads', 'mode', 'policies'];
+
 const permissions = new Map<string, Promise<Permission>>();
 
 /** Why the user may not take an action. If the review fails, the action is offered and its preview decides. */
 export function useDenial(action: Action): string | undefined {
   const [permission, setPermission] = useState<Permission>({});
-  const key = JSON.stringify(action, [
-    'kind',
-    'namespace',
-    'name',
-    'workload',
-    'workloads',
-    'mode',
-    'policies',
-  ]);
+  const key = JSON.stringify(action, REVIEWED_FIELDS);
   useEffect(() => {
     if (!permissions.has(key)) {
-      const review = post<Permission>('permission', { action });
-      permissions.set(
-        key,
-        review.catch(() => ({})),
-      );
+      const review = post<Permission>('permission', { action }).catch(() => ({}));
+      permissions.set(key, review);
       setTimeout(() => permissions.delete(key), PERMISSION_LIFETIME_MS);
     }
     void permissions.get(key)?.then(setPermission);

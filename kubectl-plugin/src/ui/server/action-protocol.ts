@@ -1,7 +1,4 @@
-import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import type { ListName } from '@runtime-enforcer/api/resources/rule-settings';
-
-// The changes that the page asks the plugin for, and their results.
+// The results of the changes that the page asks the plugin for.
 
 export interface Place {
   readonly namespace: string;
@@ -11,39 +8,6 @@ export interface Place {
 export interface WorkloadPlace extends Place {
   readonly kind: string;
 }
-
-export interface PolicyViolations extends Place {
-  readonly ids: readonly number[];
-}
-
-interface Entry extends Place {
-  readonly container: string;
-  readonly executable: string;
-}
-
-interface AllowingPolicy {
-  readonly name: string;
-  /** Other violations of the path can have other callers or commands. */
-  readonly ids: readonly number[];
-  readonly addContainer: boolean;
-  /** The change is an exception in its cluster policy. */
-  readonly isManaged: boolean;
-}
-
-/** A change of the cluster. `name` is that of the proposal or policy. */
-export type Action = Readonly<
-  | (Entry & { kind: 'editProposal'; verb: 'allow' | 'deny'; isPattern: boolean })
-  | (Omit<Entry, 'name'> & { kind: 'allow'; policies: readonly AllowingPolicy[] })
-  | (Entry & { kind: 'removeEntry'; list: ListName })
-  | (Place & { kind: 'promote'; mode: PolicyMode; restrict?: boolean })
-  | (Place & { kind: 'setMode'; mode: PolicyMode })
-  | { kind: 'protectWorkloads'; workloads: readonly WorkloadPlace[]; mode: PolicyMode }
-  | (Place & { kind: 'bind'; workload: string })
-  | { kind: 'acknowledge'; policies: readonly PolicyViolations[]; reason: string }
-  | { kind: 'protectNamespace'; namespace: string; mode: PolicyMode }
-  | { kind: 'unprotectNamespace'; namespace: string }
-  | { kind: 'protectCluster'; name?: string; mode: PolicyMode }
->;
 
 export interface DiffLine {
   readonly change: 'added' | 'removed' | 'same' | 'skipped';

@@ -13,11 +13,11 @@ import {
   oneOf,
   parseWith,
   text,
+  type ValueOf,
   wholeNumber,
 } from '@runtime-enforcer/api/schema/validators';
-import { unchecked } from '../../base/kube-types.ts';
 import { UsageError } from '../../base/plugin-error.ts';
-import type { Action } from './action-protocol.ts';
+import { recordOf } from '../../base/kube-types.ts';
 
 /** The pods of a workload can have different policies of their own. */
 const MAX_POLICIES = 100;
@@ -33,57 +33,46 @@ const rulesName: Check<string> = (input, at, findings) =>
 const workloadKind = text({ max: 63, pattern: /^[A-Za-z]\w*$/, expected: 'the kind of a workload' });
 const ids = list(wholeNumber({ min: 0 }), { max: MAX_VIOLATION_RECORDS });
 
-const CHECKS: Readonly<Record<Action['kind'], Check<Action>>> = {
-  editProposal: object(
-    { kind: oneOf(['editProposal']), ...entry, verb: oneOf(['allow', 'deny']), isPattern: flag },
-    {},
-  ),
-  allow: object(
-    {
-      kind: oneOf(['allow']),
-      namespace: dnsLabel,
-      container: dnsLabel,
-      executable: argument,
-      policies: list(object({ name: objectName(), ids, addContainer: flag, isManaged: flag }, {}), {
-        max: MAX_POLICIES,
-      }),
-    },
-    {},
-  ),
-  removeEntry: object(
-    { kind: oneOf(['removeEntry']), ...entry, container: rulesName, list: oneOf(LIST_NAMES) },
-    {},
-  ),
-  promote: object({ kind: oneOf(['promote']), ...place, mode }, { restrict: flag }),
-  protectWorkloads: object(
-    {
-      kind: oneOf(['protectWorkloads']),
-      workloads: list(object({ ...place, kind: workloadKind }, {}), { max: MAX_SELECTED_ROWS }),
-      mode,
-    },
-    {},
-  ),
-  setMode: object({ kind: oneOf(['setMode']), ...place, mode }, {}),
-  bind: object({ kind: oneOf(['bind']), ...place, workload: argument }, {}),
-  acknowledge: object(
-    {
-      kind: oneOf(['acknowledge']),
-      policies: list(object({ ...place, ids }, {}), { max: MAX_SELECTED_ROWS }),
-      reason: argument,
-    },
-    {},
-  ),
-  protectNamespace: object({ kind: oneOf(['protectNamespace']), namespace: dnsLabel, mode }, {}),
-  unprotectNamespace: object({ kind: oneOf(['unprotectNamespace']), namespace: dnsLabel }, {}),
-  protectCluster: object({ kind: oneOf(['protectCluster']), mode }, { name: objectName() }),
+const allowingPolicy = object(
+  {
+    name: objectName(),
+    /** Other violations of the path can have other callers or commands. */
+    ids,
+    addContainer: flag,
+    /** The change is an exception in its cluster policy. */
+    isManaged: flag,
+  },
+  {},
+);
+const allowing = list(allowingPolicy, { max: MAX_POLICIES });
+const workloads = list(object({ ...place, kind: workloadKind }, {}), { max: MAX_SELECTED_ROWS });
+const violations = list(object({ ...place, ids }, {}), { max: MAX_SELECTED_ROWS });
+
+/** The fields of each kind of action. `name` is that of the proposal or policy. */
+const CHECKS = {
+  editProposal: object({ ...entry, verb: oneOf(['allow', 'deny']), isPattern: flag }, {}),
+  allow: object({ namespace: dnsLabel, container: dnsLabel, executable: argument, policies: allowing }, {}),
+  removeEntry: object({ ...entry, container: rulesName, list: oneOf(LIST_NAMES) }, {}),
+  promote: object({ ...place, mode }, { restrict: flag }),
+  protectWorkloads: object({ workloads, mode }, {}),
+  setMode: object({ ...place, mode }, {}),
+  bind: object({ ...place, workload: argument }, {}),
+  acknowledge: object({ policies: violations, reason: argument }, {}),
+  protectNamespace: object({ namespace: dnsLabel, mode }, {}),
+  unprotectNamespace: object({ namespace: dnsLabel }, {}),
+  protectCluster: object({ mode }, { name: objectName() }),
 };
+type Kind = keyof typeof CHECKS;
+
+/** A change of the cluster. */
+export type Action = { [K in Kind]: { readonly kind: K } & ValueOf<(typeof CHECKS)[K]> }[Kind];
 
 /** Validates an action that the page sent. Throws a UsageError. */
 export function parseAction(json: unknown): Action {
-  const [, check] =
-    Object.entries(CHECKS).find(([kind]) => kind === unchecked<Pick<Action, 'kind'>>(json).kind) ?? [];
+  const { kind, ...fields } = recordOf(json);
+  const [, check] = Object.entries<Check<object>>(CHECKS).find(([each]) => each === kind) ?? [];
   if (check === undefined) throw new UsageError('unknown action');
-  const parsed = parseWith(check, json);
-  if (parsed.ok) return parsed.value;
+  const parsed = parseWith(check, fields);
+  if (parsed.ok) return { kind, ...parsed.value } as Action;
   throw new UsageError(parsed.errors.map(formatFieldError).join('; '));
 }

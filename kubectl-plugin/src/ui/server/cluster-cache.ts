@@ -1,6 +1,5 @@
 import { EventEmitter, once } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
-import { toError } from '@runtime-enforcer/api/base/errors';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -17,9 +16,8 @@ import {
   policyOf,
   proposalOf,
   PROPOSALS,
-  statusErrorOf,
 } from '../../cluster/objects.ts';
-import { toAgentFacts } from '../../views/protection-facts.ts';
+import { errorsOf, isParsed, orError, toAgentFacts } from '../../views/protection-facts.ts';
 import { toWorkloadObject, workloadSelector } from '../../views/workload-pods.ts';
 import { WORKLOADS } from '../../cluster/workloads.ts';
 import { type NamespaceModel, toNamespaceModel } from './namespace-model.ts';
@@ -43,16 +41,8 @@ export interface ClusterSnapshot {
   readonly failure: string | undefined;
 }
 
-export interface ClusterCache {
-  start(): void;
-  stop(): Promise<void>;
-  snapshot(): ClusterSnapshot;
-  /** Resolves when the revision differs from the given one, or when the signal aborts. */
-  changedSince(revision: number, signal: AbortSignal): Promise<void>;
-}
-
 /** Watches one namespace, or all if `scope` is undefined. A change recomputes only the model of its namespace. */
-export function createClusterCache(client: ApiClient, scope: string | undefined): ClusterCache {
+export function createClusterCache(client: ApiClient, scope: string | undefined) {
   const revisions = new EventEmitter().setMaxListeners(0);
   /** Undefined for a namespace that has changed. */
   const models = new Map<string, NamespaceModel | undefined>();
@@ -70,12 +60,9 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
     }, DEBOUNCE_MS).unref();
   }
 
-  const scoped = {
-    client,
-    onChange,
-    transform: (object: KubeObject) => object,
-    ...(scope !== undefined && { namespace: scope }),
-  };
+  const common = { client, transform: (object: KubeObject) => object };
+  const scoped = { ...common, onChange, ...(scope !== undefined && { namespace: scope }) };
+  // If a transform threw, the store would keep the previous version, which the page must not show as current.
   const policies = createResourceWatch({ ...scoped, resource: POLICIES, transform: orError(policyOf) });
   const proposals = createResourceWatch({ ...scoped, resource: PROPOSALS, transform: orError(proposalOf) });
   const pods = createResourceWatch({
@@ -98,13 +85,10 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
       ...(labelSelector !== undefined && { labelSelector }),
     });
   });
-  const clusterWide = { client, transform: (object: KubeObject) => object, onChange: () => onChange() };
-  const components = createResourceWatch({ ...clusterWide, resource: PODS, labelSelector: PRODUCT_SELECTOR });
-  const webhooks = createResourceWatch({
-    ...clusterWide,
-    resource: MUTATING_WEBHOOKS,
-    labelSelector: PRODUCT_SELECTOR,
-  });
+  const clusterWide = { ...common, onChange: () => onChange() };
+  const ofProduct = { ...clusterWide, labelSelector: PRODUCT_SELECTOR };
+  const components = createResourceWatch({ ...ofProduct, resource: PODS });
+  const webhooks = createResourceWatch({ ...ofProduct, resource: MUTATING_WEBHOOKS });
   const clusterPolicies = createResourceWatch({
     ...clusterWide,
     resource: CLUSTER_POLICIES,
@@ -120,9 +104,7 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
       name,
       policies: policies.values(name).filter(isParsed),
       proposals: proposals.values(name).filter(isParsed),
-      unreadable: [...policies.values(name), ...proposals.values(name)].flatMap(
-        (each) => (isParsed(each) ? statusErrorOf(each) : each) ?? [],
-      ),
+      unreadable: errorsOf([...policies.values(name), ...proposals.values(name)]),
       pods: pods.isForbidden() ? undefined : pods.values(name),
       workloads: workloads.flatMap((watch) => watch.values(name)),
       containerEvents: events.isForbidden() ? undefined : toContainerEvents(events.values(name)),
@@ -152,7 +134,7 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
     async stop() {
       await Promise.all(watches.map(async (watch) => await watch.stop()));
     },
-    snapshot() {
+    snapshot(): ClusterSnapshot {
       const namespaces = watches.some((watch) => watch.isLoading()) ? undefined : currentModels();
       return {
         revision,
@@ -163,23 +145,9 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
         failure: watches.map((watch) => watch.failure()).find((each) => each !== undefined),
       };
     },
-    async changedSince(known, signal) {
+    /** Resolves when the revision differs from the given one, or when the signal aborts. */
+    async changedSince(known: number, signal: AbortSignal) {
       if (known === revision) await once(revisions, 'next', { signal }).catch(() => undefined);
     },
   };
-}
-
-/** If a transform throws, the store keeps the previous version, which the page must not show as current. */
-function orError<Value>(parse: (object: KubeObject) => Value): (object: KubeObject) => Value | Error {
-  return (object) => {
-    try {
-      return parse(object);
-    } catch (error) {
-      return toError(error);
-    }
-  };
-}
-
-export function isParsed<Value>(value: Value | Error): value is Value {
-  return !(value instanceof Error);
 }

@@ -6,8 +6,7 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';
 import { counted } from '../../output/named.ts';
 import { toPaged } from './paging.ts';
-import { toRulesView } from './policy-view.ts';
-import type { ClusterPolicyView, ExceptionRow, PolicyRow } from './protocol.ts';
+import { type PolicyRow, toRulesView } from './policy-view.ts';
 
 /** A cluster policy as the page knows it. A user who may not read it still sees its managed policies. */
 export interface FoldedPolicy {
@@ -37,17 +36,14 @@ export function foldManaged(
       counts.every((each) => typeof each === 'number')
         ? counts.reduce((all, each) => all + each, 0)
         : undefined;
+    const isReady = isCopied && failed === 0 && ready === managed.length;
     const row: PolicyRow = {
       namespace: '',
       name,
       managedBy: name,
       role: 'cluster',
       mode: source?.spec.mode ?? managed[0]?.mode ?? 'monitor',
-      rollout: hasFailed
-        ? 'failed'
-        : isCopied && failed === 0 && ready === managed.length
-          ? 'ready'
-          : 'notConfirmed',
+      rollout: hasFailed ? 'failed' : isReady ? 'ready' : 'notConfirmed',
       reach: `in ${isCopied ? ready : 0} of ${counted(managed.length, 'namespace')}`,
       pods: sum(managed.map(({ pods }) => pods)),
       violations: sum(managed.map(({ violations }) => violations)) ?? null,
@@ -57,33 +53,35 @@ export function foldManaged(
 }
 
 /** @param scope the only namespace that is watched; empty for all */
-export function toClusterPolicyView(folded: FoldedPolicy, scope: string, page: number): ClusterPolicyView {
+export function toClusterPolicyView(folded: FoldedPolicy, scope: string, page: number) {
   const { row, source, managed } = folded;
   const issues = source?.status?.namespacesWithIssues ?? [];
   return {
-    kind: 'cluster',
+    kind: 'cluster' as const,
     policy: row,
     warnings: [
       ...issues.map(({ namespace, message }) => `namespace ${namespace}: ${message}`),
       ...(source ? clusterPolicyWarnings(source) : []),
     ],
     lastChange: source && lastChangeOf(source.metadata),
+    /** Undefined if the user may not read cluster policies. */
     rules: source && toRulesView(OTHER_CONTAINERS, withExecutables(undefined, source.spec.executables)),
     exceptions: listExceptions(folded, scope),
     managed: toPaged(managed, page),
   };
 }
 
+/** `hasEffect` is false if the cluster policy does not apply to its namespace. */
+export type ExceptionRow = ReturnType<typeof listExceptions>[number];
+
 /** In the order in which they apply. @param only a namespace; empty for all */
-export function listExceptions({ source, managed }: FoldedPolicy, only: string): readonly ExceptionRow[] {
+export function listExceptions({ source, managed }: FoldedPolicy, only: string) {
   const covered = new Set(managed.map(({ namespace }) => namespace));
   return (source?.spec.exceptions ?? [])
     .filter(({ namespace }) => only === '' || namespace === only)
     .map(({ executables, mode, ...target }) => {
-      const { settings, lists, commands } = toRulesView(
-        '',
-        withExecutables(mode && { mode }, executables ?? {}),
-      );
+      const rules = withExecutables(mode && { mode }, executables ?? {});
+      const { settings, lists, commands } = toRulesView('', rules);
       const changes = [
         ...settings,
         ...lists.flatMap(({ list, entries }) => entries.map((entry) => `${list}: ${entry}`)),

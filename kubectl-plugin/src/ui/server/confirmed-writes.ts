@@ -1,25 +1,38 @@
 import { hash } from 'node:crypto';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
+import {
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  PROMOTE_LABEL,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { clusterWorkloadPolicyObject } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { decidePromotion } from '@runtime-enforcer/api/learning/promotion';
+import {
+  workloadPolicyObject,
+  workloadPolicyProposalObject,
+} from '@runtime-enforcer/api/resources/plain-object';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
+import { diffArrays } from 'diff';
 import { PluginError } from '../../base/plugin-error.ts';
 import type { DiffLine, Outcome } from './action-protocol.ts';
-import { diffOfWrite, isChanged } from './write-diff.ts';
+import { clusterPolicyOf, policyOf, proposalOf } from '../../cluster/objects.ts';
+import { recordOf, textOf, textsOf, uncheckedPolicy } from '../../base/kube-types.ts';
+
+/** Unchanged lines that are shown next to a change. */
+const CONTEXT_LINES = 8;
 
 /** `changes` are the digests from the preview that the user confirmed. */
 export type Step =
   | { readonly kind: 'preview' }
   | { readonly kind: 'apply'; readonly changes: readonly unknown[] };
 
-export interface GuardedClient {
-  readonly client: ApiClient;
-  /** The writes that were requested so far. */
-  readonly writes: () => Pick<Outcome, 'diff' | 'changes'>;
-}
-
 /**
  * In a preview, turns each write into a dry run. Otherwise, refuses each write that the preview did not show. Refuses
  * every request after the signal aborts.
  */
-export function guardWrites(client: ApiClient, step: Step, signal: AbortSignal): GuardedClient {
+export function guardWrites(client: ApiClient, step: Step, signal: AbortSignal) {
   // By digest, because a write is repeated after a conflict.
   const diffs = new Map<string, { readonly path: string; readonly lines: readonly DiffLine[] }>();
   const lastRead = new Map<string, unknown>();
@@ -57,7 +70,8 @@ export function guardWrites(client: ApiClient, step: Step, signal: AbortSignal):
 
   return {
     client: { ...client, request },
-    writes: () => ({
+    /** The writes that were requested so far. */
+    writes: (): Pick<Outcome, 'diff' | 'changes'> => ({
       diff: [...diffs.values()].flatMap(({ path, lines }) =>
         diffs.size === 1
           ? lines
@@ -66,4 +80,60 @@ export function guardWrites(client: ApiClient, step: Step, signal: AbortSignal):
       changes: [...diffs.keys()],
     }),
   };
+}
+
+/**
+ * What a write changes, as lines of YAML. For a promotion, the policy that the controller will create.
+ *
+ * @param before the version of the object that the write replaces
+ */
+function diffOfWrite({ method, body }: ApiRequest, before: unknown): readonly DiffLine[] {
+  if (method === 'PATCH') return compare([], toLines({ spec: uncheckedPolicy(body).spec }));
+  const label = textOf(uncheckedPolicy(body).metadata?.labels?.[PROMOTE_LABEL]);
+  const promotion = decidePromotion({ ...recordOf(body), status: undefined }, label);
+  if (promotion.action === 'create') return compare([], policyLines(promotion.policy));
+  const diff = compare(objectLines(before), objectLines(body));
+  return diff.some(isChanged) ? diff : compare([], annotationLines(before, body));
+}
+
+export function isChanged({ change }: DiffLine): boolean {
+  return change === 'added' || change === 'removed';
+}
+
+/** The annotations that a write sets, such as an acknowledgement. */
+function annotationLines(before: unknown, after: unknown): string[] {
+  const annotationsOf = (json: unknown) => textsOf(uncheckedPolicy(json).metadata?.annotations);
+  const added = [...annotationsOf(after)].filter(([key, value]) => annotationsOf(before).get(key) !== value);
+  return added.length === 0 ? [] : toLines({ metadata: { annotations: Object.fromEntries(added) } });
+}
+
+/** The YAML of a policy's name and spec. */
+function policyLines({ metadata, spec }: WorkloadPolicy): string[] {
+  const { name, namespace } = metadata;
+  return toLines({ ...workloadPolicyObject({ metadata, spec }), metadata: { name, namespace } });
+}
+
+function objectLines(json: unknown): string[] {
+  if (!isKubeObject(json)) return [];
+  if (json.kind === WORKLOAD_POLICY_KIND) return policyLines(policyOf(json));
+  if (json.kind === CLUSTER_WORKLOAD_POLICY_KIND)
+    return toLines(clusterWorkloadPolicyObject(clusterPolicyOf(json)));
+  return toLines({ spec: workloadPolicyProposalObject(proposalOf(json))['spec'] });
+}
+
+function toLines(data: Readonly<Record<string, unknown>>): string[] {
+  return yamlText(data).trimEnd().split('\n');
+}
+
+function compare(before: string[], after: string[]): readonly DiffLine[] {
+  return diffArrays(before, after).flatMap(({ added, removed, value }): DiffLine[] => {
+    const change = added ? 'added' : removed ? 'removed' : 'same';
+    const lines = value.map((text): DiffLine => ({ change, text }));
+    const skipped = lines.length - 2 * CONTEXT_LINES;
+    if (change !== 'same' || skipped < 2) return lines;
+    return lines.toSpliced(CONTEXT_LINES, skipped, {
+      change: 'skipped',
+      text: `… ${skipped} unchanged lines`,
+    });
+  });
 }

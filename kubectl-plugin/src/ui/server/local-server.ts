@@ -55,11 +55,8 @@ export interface LocalServer {
 type Reply = PageFile & { readonly status: number };
 
 /** Serves the page on the loopback interface. Throws a PluginError if the port is unavailable. */
-export async function startLocalServer({
-  port: wanted,
-  files,
-  handlers,
-}: LocalServerOptions): Promise<LocalServer> {
+export async function startLocalServer(options: LocalServerOptions): Promise<LocalServer> {
+  const { port: wanted, files, handlers } = options;
   const token = randomBytes(32).toString('base64url');
   const server = createServer().listen(wanted, HOST);
   await once(server, 'listening').catch((cause: unknown) => {

@@ -1,5 +1,4 @@
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
@@ -7,9 +6,26 @@ import { nodeOf } from '../../cluster/components.ts';
 import { countPodsByPolicy } from '../../views/pod-protection.ts';
 import { judgeInNamespace, type WorkloadFacts } from '../../views/workload-rows.ts';
 import { listWorkloadSteps } from '../../plans/workload-steps.ts';
-import { STATES, type WorkloadRow } from '../../output/workload-row.ts';
-import type { NodeRow, ShownWorkload, StateCounts, ViolationGroup } from './protocol.ts';
+import {
+  type ListedWorkload,
+  STATES,
+  type WorkloadRow,
+  type WorkloadState,
+} from '../../output/workload-row.ts';
 import { groupViolations } from './violation-groups.ts';
+
+export type StateCounts = Readonly<Record<WorkloadState, number>>;
+
+export interface NodeRow {
+  readonly name: string;
+  readonly code: string;
+  readonly message: string;
+}
+
+export interface ShownWorkload extends ListedWorkload {
+  /** The name of the cluster policy that applies to its namespace. */
+  readonly managedBy: string | undefined;
+}
 
 export interface NamespaceContents extends WorkloadFacts {
   /** One error for each policy, proposal or status that cannot be parsed. */
@@ -17,22 +33,13 @@ export interface NamespaceContents extends WorkloadFacts {
 }
 
 /** The objects of a namespace, and what the views derive from them. */
-export interface NamespaceModel extends NamespaceContents {
-  readonly rows: readonly ShownWorkload[];
-  readonly counts: StateCounts;
-  /** The policies that apply without being named, the widest first. */
-  readonly implicit: readonly WorkloadPolicy[];
-  /** Undefined if the user may not see pods. */
-  readonly podCounts: ReadonlyMap<PolicyKey, number> | undefined;
-  readonly violations: readonly ViolationGroup[];
-  readonly nodeProblems: readonly NodeRow[];
-}
+export type NamespaceModel = Readonly<ReturnType<typeof toNamespaceModel>>;
 
-export function toNamespaceModel(contents: NamespaceContents): NamespaceModel {
+export function toNamespaceModel(contents: NamespaceContents) {
   const { policies, pods = [], agentNodes } = contents;
   const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);
   const managedBy = clusterWide && managerOf(clusterWide);
-  const rows = listWorkloadSteps(contents).map((row) => ({ ...row, managedBy }));
+  const rows = listWorkloadSteps(contents).map((row): ShownWorkload => ({ ...row, managedBy }));
   const withoutAgent = pods
     .map(nodeOf)
     .filter((name) => name !== '' && agentNodes?.has(name) === false)
@@ -41,7 +48,9 @@ export function toNamespaceModel(contents: NamespaceContents): NamespaceModel {
     ...contents,
     rows,
     counts: countStates(rows),
+    /** The policies that apply without being named, the widest first. */
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
+    /** Undefined if the user may not see pods. */
     podCounts: contents.pods && countPodsByPolicy(judgeInNamespace(contents, pods)),
     violations: groupViolations(policies),
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
@@ -49,17 +58,15 @@ export function toNamespaceModel(contents: NamespaceContents): NamespaceModel {
 }
 
 export function countStates(rows: readonly WorkloadRow[]): StateCounts {
-  return countBy(
-    STATES,
-    rows.map(({ state }) => state),
-  );
+  return countBy(STATES, rows, ({ state }) => state);
 }
 
-export function countBy<Key extends string>(
+export function countBy<Key extends string, Row>(
   keys: readonly Key[],
-  values: readonly Key[],
-): Record<Key, number> {
-  const counts = keys.map((key) => [key, values.filter((each) => each === key).length]);
+  rows: readonly Row[],
+  keyOf: (row: Row) => Key,
+) {
+  const counts = keys.map((key) => [key, rows.filter((row) => keyOf(row) === key).length]);
   return Object.fromEntries(counts) as Record<Key, number>;
 }
 

@@ -1,6 +1,12 @@
-import type { Paged } from './protocol.ts';
-
 const PAGE_ROWS = 30;
+
+/** One page of a list. */
+export interface Paged<Row> {
+  readonly rows: readonly Row[];
+  readonly total: number;
+  readonly page: number;
+  readonly pages: number;
+}
 
 /** One page of the rows; the last one if `wanted` is beyond it. */
 export function toPaged<Row>(all: readonly Row[], wanted: number, size = PAGE_ROWS): Paged<Row> {

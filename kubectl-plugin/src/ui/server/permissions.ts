@@ -4,7 +4,8 @@ import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { CLUSTER_POLICIES, POLICIES, PROPOSALS } from '../../cluster/objects.ts';
 import { parseWorkload, WORKLOADS } from '../../cluster/workloads.ts';
 import { unchecked } from '../../base/kube-types.ts';
-import type { Action, Permission } from './action-protocol.ts';
+import type { Action } from './actions.ts';
+import type { Permission } from './action-protocol.ts';
 
 interface Write {
   readonly verb: 'create' | 'update' | 'patch' | 'delete';
@@ -50,24 +51,16 @@ function writesOf(action: Action): readonly Write[] {
           : { verb: 'update', resource: POLICIES, name },
       );
     case 'acknowledge':
-      return action.policies.map(({ namespace, name }) => ({
-        verb: 'update',
-        resource: POLICIES,
-        namespace,
-        name,
-      }));
-    case 'protectWorkloads':
+      return action.policies.map((place) => ({ verb: 'update', resource: POLICIES, ...place }));
+    case 'protectWorkloads': {
       // A selection can be large. The preview finds what is missing for the other workloads.
-      return action.workloads.slice(0, 1).flatMap(({ namespace, kind, name }): Write[] =>
-        action.mode === 'protect'
-          ? [{ verb: 'update', resource: POLICIES, namespace }]
-          : WORKLOADS.filter((each) => each.kind === kind).map((resource) => ({
-              verb: 'patch',
-              resource,
-              namespace,
-              name,
-            })),
-      );
+      const [first] = action.workloads;
+      if (first === undefined) return [];
+      if (action.mode === 'protect')
+        return [{ verb: 'update', resource: POLICIES, namespace: first.namespace }];
+      const resource = WORKLOADS.find(({ kind }) => kind === first.kind);
+      return resource ? [{ verb: 'patch', resource, ...first }] : [];
+    }
     case 'removeEntry':
     case 'setMode':
       return [{ verb: 'update', resource: POLICIES, name: action.name }];

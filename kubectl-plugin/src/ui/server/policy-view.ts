@@ -1,8 +1,8 @@
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { managerOf, type PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
 import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
-import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
+import type { ContainerRules, PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { entriesOf, LIST_NAMES, SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
@@ -12,23 +12,34 @@ import { statusErrorOf } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
 import { type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
-import type { ContainerRulesView, PolicyRow, PolicyView } from './protocol.ts';
+import type { Place } from './action-protocol.ts';
 
 const NOT_REPORTED =
   'No node has reported this policy yet. If that lasts, run kubectl runtime-enforcer doctor.';
 
-export function toPolicyView(
-  policy: WorkloadPolicy,
-  model: NamespaceModel,
-  page: number,
-): Omit<PolicyView, 'nextProposal'> {
+/** A cluster policy has no namespace, and the sums of its managed policies. */
+export interface PolicyRow extends Place {
+  readonly mode: PolicyMode;
+  readonly role: PolicyRole;
+  readonly rollout: ReturnType<typeof rolloutOf>;
+  /** Such as `on 2 of 3 nodes`. */
+  readonly reach: string;
+  /** The pods that use it; undefined if the user may not see pods. */
+  readonly pods: number | undefined;
+  /** The name of its ClusterWorkloadPolicy. */
+  readonly managedBy: string | undefined;
+  /** Null if its status cannot be read. */
+  readonly violations: number | null;
+}
+
+export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page: number) {
   const { rows } = model;
   const { metadata, spec, status } = policy;
   const notReady = (status?.conditions ?? []).filter(
     (each) => each.type === 'Ready' && each.status === 'False',
   );
   return {
-    kind: 'policy',
+    kind: 'policy' as const,
     policy: toPolicyRow(policy, model),
     warnings: [...(status ? notReady.map(({ message }) => message) : [NOT_REPORTED]), ...pathWarnings(spec)],
     nodes: [
@@ -47,7 +58,11 @@ export function toPolicyView(
   };
 }
 
-export function toRulesView(container: string, { executables, ...own }: ContainerRules): ContainerRulesView {
+/** The rules of a container as they are written. */
+export type ContainerRulesView = ReturnType<typeof toRulesView>;
+
+/** @param container `*` for the default rules */
+export function toRulesView(container: string, { executables, ...own }: ContainerRules) {
   const settings = [
     ...Object.entries(own),
     ...SWITCH_NAMES.map((name) => [name, executables[name]] as const),
@@ -55,6 +70,7 @@ export function toRulesView(container: string, { executables, ...own }: Containe
   return {
     container,
     title: container === OTHER_CONTAINERS ? 'Default rules' : `Rules of container ${container}`,
+    /** Such as `drift: Deny`. */
     settings: settings.flatMap(([name, value]) =>
       // The parser fills in this default.
       value === undefined || (name === 'otherMountNamespaces' && value === 'deny') ? [] : `${name}: ${value}`,

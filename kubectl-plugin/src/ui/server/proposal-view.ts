@@ -4,15 +4,15 @@ import {
   describeClosed,
   TREE_TITLES,
 } from '@runtime-enforcer/api/learning/condition-texts';
-import {
-  type ContainerConditions,
-  proposeConditions,
-} from '@runtime-enforcer/api/learning/proposed-conditions';
+import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { type ReviewedPattern, reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type {
+  Observation,
+  WorkloadPolicyProposal,
+} from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { volumeGaps } from '../../plans/proposal-draft.ts';
 import {
   CONCERN_TEXTS,
@@ -22,14 +22,25 @@ import {
   ruleWarnings,
 } from '../../views/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
-import type { LearnedContainer, LearnedEntry, ProposalView } from './protocol.ts';
 import { workloadKeyOf } from '../../views/workload-rows.ts';
+import { summarizeProposal } from '../../views/proposal-summary.ts';
+import type { Place } from './action-protocol.ts';
+import { matching, toPaged } from './paging.ts';
+import type { Route } from './route.ts';
+import { memoize } from '../../base/memoize.ts';
+
+export interface LearnedEntry {
+  readonly executable: string;
+  readonly isPattern: boolean;
+  readonly warnings: readonly string[];
+  readonly remarks: readonly string[];
+  readonly evidence?: Observation | undefined;
+}
+
+export type LearnedContainer = ReturnType<typeof toProposalView>['containers'][number];
 
 /** The findings of `proposal review`, by container. */
-export function toProposalView(
-  proposal: WorkloadPolicyProposal,
-  { workloads }: NamespaceModel,
-): Omit<ProposalView, 'next'> {
+export function toProposalView(proposal: WorkloadPolicyProposal, { workloads }: NamespaceModel) {
   const { metadata, spec } = proposal;
   const workload = workloadKeyOf(proposal);
   const podSpec = workloads.find(({ key }) => key === workload)?.template.spec;
@@ -40,7 +51,7 @@ export function toProposalView(
     (each) => each.type === PROMOTION_FAILED_CONDITION && each.status === 'True',
   );
   return {
-    kind: 'proposal',
+    kind: 'proposal' as const,
     proposal: { namespace: metadata.namespace, name: metadata.name },
     warnings: [
       ...(failure ? [`promotion failed: ${failure.message}`] : []),
@@ -49,41 +60,33 @@ export function toProposalView(
     containers: learningCoverage(proposal, podSpec).map((coverage) => {
       const name = coverage.containerName;
       const isOwn = ({ containerName }: { readonly containerName: string }) => containerName === name;
+      const own = conditions.find(isOwn);
+      const tree = (['startUp', 'probes', 'application'] as const).map((part) => ({
+        title: TREE_TITLES[part],
+        programs: own?.tree[part] ?? [],
+      }));
       return {
         name,
         isEditable: spec.rulesByContainer.has(name),
         coverage: describeCoverage(coverage),
         gaps: describeGaps(coverage),
+        /** Apart from the gaps, because the preview of a promotion has them already. */
         volumeGaps: volumeGaps([coverage]).map(
           (gap) =>
             `${gap}: kubectl runtime-enforcer proposal review ${metadata.name} -n ${metadata.namespace} --add-draft`,
         ),
-        ...toConditionsView(conditions.find(isOwn)),
+        /** Empty if no callers were learned. */
+        tree: tree.some(({ programs }) => programs.length > 0) ? tree : [],
+        /** What promotion with conditions closes. Undefined if the container gets none. */
+        closed: own && describeClosed(own),
+        conditionWarnings: own ? conditionWarnings(own) : [],
         ...groupEntries(paths.filter(isOwn), patterns.filter(isOwn)),
       };
     }),
   };
 }
 
-function toConditionsView(
-  conditions: ContainerConditions | undefined,
-): Pick<LearnedContainer, 'tree' | 'closed' | 'conditionWarnings'> {
-  if (conditions === undefined) return { tree: [], closed: undefined, conditionWarnings: [] };
-  const tree = (['startUp', 'probes', 'application'] as const).map((part) => ({
-    title: TREE_TITLES[part],
-    programs: conditions.tree[part],
-  }));
-  return {
-    tree: tree.some(({ programs }) => programs.length > 0) ? tree : [],
-    closed: describeClosed(conditions),
-    conditionWarnings: conditionWarnings(conditions),
-  };
-}
-
-function groupEntries(
-  paths: readonly ReviewedPath[],
-  patterns: readonly ReviewedPattern[],
-): Pick<LearnedContainer, 'entries' | 'groups'> {
+function groupEntries(paths: readonly ReviewedPath[], patterns: readonly ReviewedPattern[]) {
   const suggestions = new Map(
     patterns.flatMap((each) => (each.replaces ?? []).map((path) => [path as string, each])),
   );
@@ -97,7 +100,9 @@ function groupEntries(
   );
   const groups = Map.groupBy(entries, ({ executable }) => suggestions.get(executable));
   return {
+    /** Those that belong to no group. Entries with warnings come first. */
     entries: groups.get(undefined) ?? [],
+    /** Similar paths, and the pattern that can replace them. */
     groups: [...groups].flatMap(([suggestion, similar]) =>
       suggestion === undefined
         ? []
@@ -119,11 +124,71 @@ function toPathEntry({ executablePath, concerns, danger, observation }: Reviewed
 }
 
 function toPatternEntry(reviewed: ReviewedPattern): LearnedEntry {
+  return { executable: reviewed.pattern, isPattern: true, warnings: risksOf(reviewed), remarks: ['pattern'] };
+}
+
+/** Only these views need the reviews, so they are not part of the model. */
+const rowsOf = memoize(listProposals, new WeakMap());
+
+export type ProposalRow = ReturnType<typeof listProposals>[number];
+
+/** Sorted by namespace and name, so that an edit does not change which proposal is the next. */
+export function toProposalsView(models: readonly NamespaceModel[], route: Route) {
+  const found = findProposals(models, route.search);
+  const toReview = found.filter(needsLook);
   return {
-    executable: reviewed.pattern,
-    isPattern: true,
-    warnings: risksOf(reviewed),
-    remarks: ['pattern'],
-    evidence: undefined,
+    kind: 'proposals' as const,
+    proposals: toPaged(route.only === 'review' ? toReview : found, route.page),
+    /** The numbers of proposals that match the search, and of those with concerns. */
+    total: found.length,
+    toReview: toReview.length,
   };
+}
+
+/** The proposal that follows the place of the route in the filtered list. That place need not be in the list. */
+export function findNextProposal(models: readonly NamespaceModel[], route: Route): Place | undefined {
+  const next = findProposals(models, route.search).find(
+    (row) => comparePlaces(row, route) > 0 && (route.only !== 'review' || needsLook(row)),
+  );
+  return next && { namespace: next.namespace, name: next.name };
+}
+
+function findProposals(models: readonly NamespaceModel[], search: string): readonly ProposalRow[] {
+  return matching(models.flatMap(rowsOf), search, ({ namespace, name, workload, concerns }) => [
+    namespace,
+    name,
+    `${workload.kind}/${workload.name}`,
+    ...concerns,
+  ]);
+}
+
+function listProposals(model: NamespaceModel) {
+  const podSpecs = new Map(model.workloads.map(({ key, template }) => [key, template.spec]));
+  const rows = model.proposals.map((proposal) => {
+    const { namespace, name } = proposal.metadata;
+    const key = workloadKeyOf(proposal);
+    const [kind = '', workload = ''] = key.split('/');
+    const { gaps, concerns } = summarizeProposal(proposal, podSpecs.get(key));
+    const lists = [...proposal.spec.rulesByContainer.values()].flatMap(({ executables }) => [
+      executables.allowed,
+      executables.allowedPatterns ?? [],
+    ]);
+    return {
+      namespace,
+      name,
+      workload: { namespace, kind, name: workload },
+      programs: lists.flat().length,
+      /** Why it needs a look. */
+      concerns: [...gaps, ...concerns],
+    };
+  });
+  return rows.sort(comparePlaces);
+}
+
+function needsLook({ concerns }: ProposalRow): boolean {
+  return concerns.length > 0;
+}
+
+function comparePlaces(one: Place, other: Place): number {
+  return compareText(one.namespace, other.namespace) || compareText(one.name, other.name);
 }

@@ -21,26 +21,9 @@ export interface ResourceWatchOptions<Value> {
   readonly onChange: (namespace?: string) => void;
 }
 
-/** The cached objects of one resource. */
-export interface ResourceWatch<Value> {
-  readonly resource: Resource;
-  start(): void;
-  stop(): Promise<void>;
-  /** True until the first list was read or forbidden. */
-  isLoading(): boolean;
-  isForbidden(): boolean;
-  /** Why the cache is out of date. */
-  failure(): string | undefined;
-  values(namespace?: string): Value[];
-}
-
-/** A resource that is forbidden or not served at the start stays empty. Other errors are retried. */
-export function createResourceWatch<Value>({
-  client,
-  transform,
-  onChange,
-  ...selection
-}: ResourceWatchOptions<Value>): ResourceWatch<Value> {
+/** Caches the objects of a resource. One that is forbidden or not served at the start stays empty. Other errors are retried. */
+export function createResourceWatch<Value>(options: ResourceWatchOptions<Value>) {
+  const { client, transform, onChange, ...selection } = options;
   let phase: 'loading' | 'loaded' | 'forbidden' = 'loading';
   let failure: string | undefined;
   const store = createObjectStore({
@@ -85,10 +68,12 @@ export function createResourceWatch<Value>({
       });
     },
     stop: async () => await reflector.stop(),
+    /** True until the first list was read or forbidden. */
     isLoading: () => phase === 'loading',
     isForbidden: () => phase === 'forbidden',
+    /** Why the cache is out of date. */
     failure: () => failure,
-    values: (namespace) =>
+    values: (namespace?: string): Value[] =>
       Array.from(
         namespace === undefined ? store.values() : store.byIndex('namespace', namespace),
         ({ value }) => value,

@@ -4,11 +4,9 @@ import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { describe, expect, it } from 'vitest';
 import { createNamespacePolicy } from '../../plans/namespace-policy.ts';
 import { POLICIES, PROPOSALS } from '../../cluster/objects.ts';
-import { parseAction } from './actions.ts';
-import type { Action } from './action-protocol.ts';
-import type { Step } from './confirmed-writes.ts';
+import { type Action, parseAction } from './actions.ts';
+import { isChanged, type Step } from './confirmed-writes.ts';
 import { runAction } from './run-action.ts';
-import { isChanged } from './write-diff.ts';
 
 const WEB = { namespace: 'shop', name: 'web' };
 const POLICY = objectPath({ resource: POLICIES, ...WEB });

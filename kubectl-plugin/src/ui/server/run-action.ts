@@ -1,5 +1,5 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import colors from 'picocolors';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { reportError } from '../../base/error-text.ts';
 import type { Terminal } from '../../base/terminal.ts';
 import type { Connection } from '../../cluster/connection.ts';
@@ -27,8 +27,14 @@ import {
 } from '../../plans/workload-plan.ts';
 import { findStep } from '../../plans/workload-steps.ts';
 import { parseChange } from '../../rules/setting-text.ts';
-import type { Action, Outcome, WorkloadPlace } from './action-protocol.ts';
+import { type Action, parseAction } from './actions.ts';
+import type { Outcome, Progress, WorkloadPlace } from './action-protocol.ts';
 import { guardWrites, type Step } from './confirmed-writes.ts';
+import { listOf, textOf, unchecked } from '../../base/kube-types.ts';
+import type { LocalServerOptions } from './local-server.ts';
+import { reviewPermission } from './permissions.ts';
+
+import colors from 'picocolors';
 
 export interface ActionTarget {
   readonly client: ApiClient;
@@ -114,6 +120,7 @@ async function makePlan(
   terminal: Terminal,
 ): Promise<PagePlan> {
   const { namespace } = connection;
+  const toRequest = ({ mode }: { mode: PolicyMode }) => ({ mode, converts: false });
   switch (action.kind) {
     case 'removeEntry': {
       const request = requestChanges([parseChange(action.container, `${action.list}-=${action.executable}`)]);
@@ -139,13 +146,10 @@ async function makePlan(
       return await planClusterProtection(
         connection,
         { name: action.name ?? IMAGE_POLICY },
-        { mode: action.mode, converts: false },
+        toRequest(action),
       );
     case 'protectNamespace':
-      return await planNamespaceProtection(connection, [namespace], {
-        mode: action.mode,
-        converts: false,
-      });
+      return await planNamespaceProtection(connection, [namespace], toRequest(action));
     case 'unprotectNamespace':
       return await planNamespaceRelease(connection, [namespace], 'allPods');
   }
@@ -187,4 +191,37 @@ async function planSelection(
     unchanged: found.length - planned.length - leftOut.length,
   };
   return { ...plan, table };
+}
+
+/** The page names a run with an `id`, by which it follows and stops it. */
+const fieldsOf = unchecked<{ action: Action; changes: string[]; id: string }>;
+
+/** The requests with which the page checks, previews and applies actions. */
+export function createActionHandlers(target: ActionTarget): LocalServerOptions['handlers'] {
+  const runs = new Map<string, { line: string; readonly stop: AbortController }>();
+  const actionIn = (body: unknown) => parseAction(fieldsOf(body).action);
+  const runIn = (body: unknown) => runs.get(textOf(fieldsOf(body).id));
+  return {
+    'POST /api/permission': async ({ body }) => await reviewPermission(target.client, actionIn(body)),
+    'POST /api/preview': async ({ body }) => await runAction(target, actionIn(body), { kind: 'preview' }),
+    async 'POST /api/apply'({ body }) {
+      const action = actionIn(body);
+      const { id, changes } = fieldsOf(body);
+      const run = { line: '', stop: new AbortController() };
+      const signal = AbortSignal.any([target.signal, run.stop.signal]);
+      const onOutput = (line: string) => void (run.line = line);
+      runs.set(textOf(id), run);
+      const outcome = await runAction({ ...target, signal, onOutput }, action, {
+        kind: 'apply',
+        changes: listOf(changes),
+      });
+      runs.delete(textOf(id));
+      return outcome;
+    },
+    'POST /api/progress': ({ body }) => Promise.resolve({ line: runIn(body)?.line ?? '' } satisfies Progress),
+    'POST /api/stop'({ body }) {
+      runIn(body)?.stop.abort();
+      return Promise.resolve({});
+    },
+  };
 }

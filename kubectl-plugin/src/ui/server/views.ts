@@ -3,43 +3,50 @@ import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { counted, named } from '../../output/named.ts';
 import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../output/words.ts';
-import { type ClusterSnapshot, isParsed } from './cluster-cache.ts';
+import type { ClusterSnapshot } from './cluster-cache.ts';
+import { isParsed } from '../../views/protection-facts.ts';
 import { foldManaged, listExceptions, toClusterPolicyView } from './cluster-policy-view.ts';
 import { countBy, countStates, distinctNodes, type NamespaceModel } from './namespace-model.ts';
 import { matching, toPaged } from './paging.ts';
-import { toPolicyRow, toPolicyView } from './policy-view.ts';
-import { findNextProposal, toProposalsView } from './proposal-list.ts';
-import { toProposalView } from './proposal-view.ts';
-import type { Frame, OverviewView, PolicyRow, View } from './protocol.ts';
+import { type PolicyRow, toPolicyRow, toPolicyView } from './policy-view.ts';
+import { findNextProposal, toProposalsView, toProposalView } from './proposal-view.ts';
 import type { Route } from './route.ts';
 import { compareGroups } from './violation-groups.ts';
 import { countViolations, reportingOf, toViolationsView } from './violation-view.ts';
 import { findWorkloads, toWorkloadView } from './workload-view.ts';
+import type { Place } from './action-protocol.ts';
 
 /** The violations on the overview. */
 const SUMMARY_ROWS = 8;
 const SHOWN_NODES = 50;
 const SHOWN_ERRORS = 3;
 
-/** Everything that the page shows for a route. Lists are paged, so the size does not grow with the cluster. */
-export function toFrame(
-  snapshot: ClusterSnapshot,
-  route: Route,
-  session: Pick<Frame, 'context' | 'scope'>,
-): Frame {
-  const { revision, failure, namespaces } = snapshot;
-  const isOutside = session.scope !== '' && route.namespace !== '' && route.namespace !== session.scope;
+// The views that the plugin sends to its page. The plugin decides; the page only displays.
 
+/** The body of `GET /api/view`. Pass its `revision` as `after` to wait for the next change. */
+export type Frame = ReturnType<typeof toFrame>;
+export type View = ReturnType<typeof toView>;
+export type ViewOf<Kind extends View['kind']> = Extract<View, { kind: Kind }>;
+
+interface Session {
+  readonly context: string;
+  /** The only namespace that is watched; empty for all. */
+  readonly scope: string;
+}
+
+/** Everything that the page shows for a route. Lists are paged, so the size does not grow with the cluster. */
+export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Session) {
+  const { revision, failure, namespaces = [] } = snapshot;
   return {
     ...session,
     revision,
     failure,
+    /** What the view lacks, such as resources that the user may not read. */
     notices: [...noticesOf(snapshot)],
-    violations: (namespaces ?? []).reduce((sum, { violations }) => sum + countViolations(violations), 0),
-    proposals: (namespaces ?? []).reduce((sum, { proposals }) => sum + proposals.length, 0),
-    view: isOutside
-      ? { kind: 'missing', message: `This page shows only namespace ${session.scope}.` }
-      : toView(snapshot, route, session.scope),
+    /** The number of lines that `violations` prints. */
+    violations: namespaces.reduce((sum, { violations }) => sum + countViolations(violations), 0),
+    proposals: namespaces.reduce((sum, { proposals }) => sum + proposals.length, 0),
+    view: toView(snapshot, route, session.scope),
   };
 }
 
@@ -64,16 +71,23 @@ function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterS
     yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read.`;
 }
 
-function toView(snapshot: ClusterSnapshot, route: Route, scope: string): View {
+function missing(message: string, promotedTo?: Place) {
+  return { kind: 'missing' as const, message, promotedTo };
+}
+
+function toView(snapshot: ClusterSnapshot, route: Route, scope: string) {
   const { namespaces } = snapshot;
-  if (namespaces === undefined) return { kind: 'loading' };
+  if (scope !== '' && route.namespace !== '' && route.namespace !== scope)
+    return missing(`This page shows only namespace ${scope}.`);
+  if (namespaces === undefined) return { kind: 'loading' as const };
   const models = selectNamespaces(snapshot, route);
   const model = models.find(({ name }) => name === route.namespace);
   const fold = (rows: readonly PolicyRow[]) => foldManaged(snapshot.clusterPolicies.filter(isParsed), rows);
-  const missing = (subject: string): View => ({ kind: 'missing', message: `${subject} was not found.` });
+  const notFound = (subject: string) => missing(`${subject} was not found.`);
   switch (route.view) {
     case 'overview':
     case 'namespace': {
+      // For one namespace: the policies that apply without being named, and its exceptions from the cluster policy.
       const common = model?.implicit.map((policy) => toPolicyRow(policy, model)) ?? [];
       const exceptions = fold(common).flatMap((each) =>
         each.managed.length > 0 ? listExceptions(each, route.namespace) : [],
@@ -83,7 +97,7 @@ function toView(snapshot: ClusterSnapshot, route: Route, scope: string): View {
     case 'violations':
       return toViolationsView(models, route);
     case 'workload':
-      return (model && toWorkloadView(model, route)) ?? missing(named('Workload', route));
+      return (model && toWorkloadView(model, route)) ?? notFound(named('Workload', route));
     case 'proposals':
       return toProposalsView(models, route);
     case 'policies': {
@@ -100,22 +114,20 @@ function toView(snapshot: ClusterSnapshot, route: Route, scope: string): View {
         ROLLOUT_NAMES[row.rollout],
       ]);
       const offersCluster = scope === '' && all.every(({ role }) => role !== 'cluster');
-      return { kind: 'policies', offersCluster, policies: toPaged(rows, route.page) };
+      return { kind: 'policies' as const, offersCluster, policies: toPaged(rows, route.page) };
     }
     case 'cluster': {
       const folded = fold(policyRows(models)).find(({ row }) => row.name === route.name);
       return folded
         ? toClusterPolicyView(folded, scope, route.page)
-        : missing(`Cluster policy ${route.name}`);
+        : notFound(`Cluster policy ${route.name}`);
     }
     case 'policy': {
       const policy = model?.policies.find(({ metadata }) => metadata.name === route.name);
-      if (!model || !policy) return missing(named('WorkloadPolicy', route));
+      if (!model || !policy) return notFound(named('WorkloadPolicy', route));
       const view = toPolicyView(policy, model, route.page);
-      return {
-        ...view,
-        nextProposal: view.unbound.length > 0 ? findNextProposal(namespaces, route) : undefined,
-      };
+      // A review continues from a policy that was promoted and is not bound yet.
+      return { ...view, next: view.unbound.length > 0 ? findNextProposal(namespaces, route) : undefined };
     }
     case 'proposal': {
       const proposal = model?.proposals.find(({ metadata }) => metadata.name === route.name);
@@ -125,11 +137,9 @@ function toView(snapshot: ClusterSnapshot, route: Route, scope: string): View {
       const policy = model?.policies.find(
         ({ metadata }) => metadata.labels.get(PROMOTED_FROM_LABEL) === source,
       );
-      return {
-        kind: 'missing',
-        message: `${named('WorkloadPolicyProposal', route)} was ${policy ? 'promoted' : 'not found'}.`,
-        promotedTo: policy && { namespace: route.namespace, name: policy.metadata.name },
-      };
+      const subject = named('WorkloadPolicyProposal', route);
+      if (policy === undefined) return notFound(subject);
+      return missing(`${subject} was promoted.`, { namespace: route.namespace, name: policy.metadata.name });
     }
   }
 }
@@ -138,27 +148,23 @@ function policyRows(models: readonly NamespaceModel[]): readonly PolicyRow[] {
   return models.flatMap((model) => model.policies.map((policy) => toPolicyRow(policy, model)).sort(byName));
 }
 
-function toOverview(
-  models: readonly NamespaceModel[],
-  route: Route,
-): Omit<OverviewView, 'common' | 'exceptions'> {
+function toOverview(models: readonly NamespaceModel[], route: Route) {
   const rows = models.flatMap((model) => model.rows);
-  const stages = rows.filter(({ state }) => state !== 'exempt').map((row) => row.allowList);
+  const eligible = rows.filter(({ state }) => state !== 'exempt');
   const unprotected = ({ rows, counts }: NamespaceModel) => rows.length - counts.protected - counts.exempt;
   const namespaces = models
     .filter(({ rows, policies }) => rows.length + policies.length > 0)
-    .sort((one, other) => unprotected(other) - unprotected(one));
+    .sort((one, other) => unprotected(other) - unprotected(one))
+    .map(({ name, counts }) => ({ name, counts }));
   return {
-    kind: 'overview',
+    kind: 'overview' as const,
     counts: countStates(rows),
+    /** Undefined without a policy of a namespace or the cluster, because the states then show the same. */
     allowLists: models.some(({ implicit }) => implicit.length > 0)
-      ? countBy(ALLOW_LIST_STAGES, stages)
+      ? countBy(ALLOW_LIST_STAGES, eligible, ({ allowList }) => allowList)
       : undefined,
     workloads: toPaged(findWorkloads(models, route), route.page),
-    namespaces: toPaged(
-      namespaces.map(({ name, counts }) => ({ name, counts })),
-      0,
-    ),
+    namespaces: toPaged(namespaces, 0),
     nodes: toPaged(distinctNodes(models.flatMap((model) => model.nodeProblems)).sort(byName), 0, SHOWN_NODES),
     worst: toPaged(models.flatMap((model) => model.violations).sort(compareGroups), 0, SUMMARY_ROWS),
     reporting: reportingOf(models),

@@ -15,86 +15,86 @@ import { WORKLOADS } from '../../cluster/workloads.ts';
 import { consentFor } from '../../views/violation-remedies.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
 import { formatArguments, shellWord } from '../../output/shell-word.ts';
-import type { ViolationGroup } from './protocol.ts';
+import type { Action } from './actions.ts';
+
+/** The violations of one executable in all pods of a workload. */
+export type ViolationGroup = ReturnType<typeof toGroup>;
+type Row = ReturnType<typeof distinctViolations>[number];
 
 /** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. Ranks them. */
 export function groupViolations(policies: readonly WorkloadPolicy[]): readonly ViolationGroup[] {
-  const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) =>
-    JSON.stringify([
+  const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) => {
+    const { containerName, executablePath, action, reason, fileState, origin, caller } = record;
+    const exec = [containerName, executablePath, action, reason, fileState, origin, caller];
+    return JSON.stringify([
       namespace,
       policy,
       workloadOfViolation(record),
-      record.containerName,
-      record.executablePath,
-      record.action,
-      record.reason,
-      record.fileState,
-      record.origin,
-      record.caller,
+      ...exec,
       ...violationVariant(record),
-    ]),
-  );
-  return Array.from(groups, ([key, rows]): ViolationGroup => {
-    const records = rows.map(({ record }) => record);
-    const merged = records.reduce((known, repeat) => mergeViolation(known, repeat));
-    const { containerName: container, executablePath: executable } = merged;
-    // The policy that denied the exec comes first.
-    const all = [...rows, ...rows.flatMap(({ others }) => others)];
-    const objections = Array.from(
-      Map.groupBy(all, ({ source }) => source),
-      ([policy, own]) => ({
-        policy,
-        ids: own.map(({ record }) => record.id),
-        record: own.map(({ record }) => record).reduce((known, repeat) => mergeViolation(known, repeat)),
-      }),
-    );
-    const open = objections.filter(
-      ({ policy, record }) => findRemedy(policy.spec, record).kind !== 'allowed',
-    );
-    const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
-    const namespace = rows[0]?.namespace ?? '';
-    const distinct = (field: 'parentName' | 'podName' | 'nodeName' | 'image' | 'matchedUsers') =>
-      [...new Set(records.flatMap((each) => each[field] ?? []))].sort();
-    return {
-      key,
+    ]);
+  });
+  return Array.from(groups, ([key, rows]) => toGroup(key, rows)).sort(compareGroups);
+}
+
+function sumOf(rows: readonly Pick<Row, 'record'>[]): ViolationRecord {
+  return rows.map(({ record }) => record).reduce((known, repeat) => mergeViolation(known, repeat));
+}
+
+function toGroup(key: string, rows: readonly Row[]) {
+  const merged = sumOf(rows);
+  const { containerName: container, executablePath: executable } = merged;
+  const all = [...rows, ...rows.flatMap(({ others }) => others)];
+  const objections = [...Map.groupBy(all, ({ source }) => source)].map(([policy, own]) => ({
+    policy,
+    ids: own.map(({ record }) => record.id),
+    record: sumOf(own),
+  }));
+  const open = objections.filter(({ policy, record }) => findRemedy(policy.spec, record).kind !== 'allowed');
+  const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
+  const namespace = rows[0]?.namespace ?? '';
+  const distinct = (field: 'parentName' | 'podName' | 'nodeName' | 'image' | 'matchedUsers') =>
+    [...new Set(rows.flatMap(({ record }) => record[field] ?? []))].sort();
+  const allowing = open.map(({ policy, ids }) => ({
+    name: policy.metadata.name,
+    ids,
+    addContainer: rulesOf(policy.spec, container) === undefined,
+    isManaged: managerOf(policy) !== undefined,
+  }));
+  return {
+    key,
+    namespace,
+    /** Each policy that objects; first the one that denied the exec. */
+    policies: objections.map(({ policy, ids }) => ({
       namespace,
-      policies: objections.map(({ policy, ids }) => ({
-        namespace,
-        name: policy.metadata.name,
-        managedBy: managerOf(policy),
-        ids,
-      })),
-      workload: workloadOfViolation(merged),
-      record: merged,
-      size: rows.length,
-      executable: executable || 'further executables',
-      command: merged.arguments && formatArguments(merged),
-      signs: findAlarmSigns(merged),
-      advice: [...new Set(open.flatMap(({ policy, record }) => describeRemedy(record, policy.spec) ?? []))],
-      danger: dangerOf(executable)?.why,
-      users: distinct('matchedUsers'),
-      nodes: distinct('nodeName'),
-      parents: distinct('parentName'),
-      pods: distinct('podName'),
-      images: distinct('image'),
-      allow: {
-        kind: 'allow',
-        namespace,
-        container,
-        executable,
-        policies: open.map(({ policy, ids }) => ({
-          name: policy.metadata.name,
-          ids,
-          addContainer: rulesOf(policy.spec, container) === undefined,
-          isManaged: managerOf(policy) !== undefined,
-        })),
-      },
-      notAllowable:
-        open.length === 0
-          ? `${isConfirmed ? '' : 'Not confirmed by all nodes yet. '}The policy allows it now.`
-          : open.map(({ policy, record }) => findObstacle(policy, record)).find(Boolean),
-    };
-  }).sort(compareGroups);
+      name: policy.metadata.name,
+      managedBy: managerOf(policy),
+      ids,
+    })),
+    workload: workloadOfViolation(merged),
+    record: merged,
+    /** How many lines of `violations` it joins. */
+    size: rows.length,
+    executable: executable || 'further executables',
+    /** The arguments of the latest exec, quoted for a shell, if the policy records them. */
+    command: merged.arguments && formatArguments(merged),
+    signs: findAlarmSigns(merged),
+    /** The causes and remedies, if listing the path is not enough. */
+    advice: [...new Set(open.flatMap(({ policy, record }) => describeRemedy(record, policy.spec) ?? []))],
+    danger: dangerOf(executable)?.why,
+    /** The Kubernetes users whose sessions match. */
+    users: distinct('matchedUsers'),
+    nodes: distinct('nodeName'),
+    parents: distinct('parentName'),
+    pods: distinct('podName'),
+    images: distinct('image'),
+    allow: { kind: 'allow', namespace, container, executable, policies: allowing } satisfies Action,
+    /** Why `allow` would not resolve it. */
+    notAllowable:
+      open.length === 0
+        ? `${isConfirmed ? '' : 'Not confirmed by all nodes yet. '}The policy allows it now.`
+        : open.map(({ policy, record }) => findObstacle(policy, record)).find(Boolean),
+  };
 }
 
 /** The worst comes first. */

@@ -1,10 +1,12 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { ACTION_NAMES, REASON_NAMES } from '../../output/words.ts';
 import type { NamespaceModel } from './namespace-model.ts';
-import { matching, toPaged } from './paging.ts';
-import type { Paged, Reporting, ViolationGroup, ViolationsView } from './protocol.ts';
+import { matching, type Paged, toPaged } from './paging.ts';
+import { compareGroups, type ViolationGroup } from './violation-groups.ts';
 import type { Route } from './route.ts';
-import { compareGroups } from './violation-groups.ts';
+
+/** What an empty list of violations means. */
+export type Reporting = 'complete' | 'noPolicy' | 'unreadable';
 
 type Order = (one: ViolationGroup, other: ViolationGroup) => number;
 
@@ -21,7 +23,7 @@ const ORDERS: Readonly<Record<Route['sort'], Order>> = {
 };
 
 /** The violations of all namespaces, or of the policy that the route names. */
-export function toViolationsView(models: readonly NamespaceModel[], route: Route): ViolationsView {
+export function toViolationsView(models: readonly NamespaceModel[], route: Route) {
   const { name, search, only } = route;
   const all = models
     .flatMap(({ violations }) => violations)
@@ -32,8 +34,9 @@ export function toViolationsView(models: readonly NamespaceModel[], route: Route
   const found = matching(all, search, textsOf);
   const { denied = [], reported = [] } = Object.groupBy(found, ({ record }) => ACTION_NAMES[record.action]);
   return {
-    kind: 'violations',
+    kind: 'violations' as const,
     groups: toViolationPage(only === 'denied' ? denied : only === 'reported' ? reported : found, route),
+    /** The numbers of violations that match the search. */
     denied: countViolations(denied),
     reported: countViolations(reported),
     reporting: reportingOf(models),

@@ -2,9 +2,8 @@ import { groupByWorkload } from '../../views/workload-pods.ts';
 import { judgeInNamespace } from '../../views/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
-import type { NamespaceModel } from './namespace-model.ts';
+import type { NamespaceModel, ShownWorkload } from './namespace-model.ts';
 import { matching, toPaged } from './paging.ts';
-import type { ShownWorkload, WorkloadList, WorkloadView } from './protocol.ts';
 import type { Route } from './route.ts';
 import { toViolationPage } from './violation-view.ts';
 
@@ -27,16 +26,20 @@ export function findWorkloads(
   return (state === '' ? STATES : [state]).flatMap((each) => found.filter((row) => row.state === each));
 }
 
-export function toWorkloadList(models: readonly NamespaceModel[], route: Route): WorkloadList {
+/** The body of `GET /api/workloads`. */
+export type WorkloadList = ReturnType<typeof toWorkloadList>;
+
+export function toWorkloadList(models: readonly NamespaceModel[], route: Route) {
   const rows = findWorkloads(models, route);
   return {
     workloads: rows.map(({ namespace, kind, name }) => ({ namespace, kind, name })),
+    /** The lines of `workloads -o csv`. */
     csv: formatCsv(rows, CSV_COLUMNS, { headers: true }).split('\n'),
   };
 }
 
 /** Undefined if the namespace has no workload with the name of the route. */
-export function toWorkloadView(model: NamespaceModel, route: Route): WorkloadView | undefined {
+export function toWorkloadView(model: NamespaceModel, route: Route) {
   const workload = model.rows.find(({ kind, name }) => `${kind}/${name}` === route.name);
   if (workload === undefined) return undefined;
   const pods = judgeInNamespace(model, groupByWorkload(model).get(route.name)?.pods ?? [])
@@ -44,7 +47,7 @@ export function toWorkloadView(model: NamespaceModel, route: Route): WorkloadVie
     .sort((one, other) => STATES.indexOf(one.state) - STATES.indexOf(other.state));
   const violations = model.violations.filter((group) => group.workload === route.name);
   return {
-    kind: 'workload',
+    kind: 'workload' as const,
     workload,
     violations: toViolationPage(violations, route),
     pods: toPaged(pods, 0),

@@ -1,8 +1,10 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Action, Outcome } from '../../server/action-protocol.ts';
+import type { Action } from '../../server/actions.ts';
+import type { Outcome } from '../../server/action-protocol.ts';
 import { sendAction, stopRun, useProgress } from '../plugin-client.ts';
 import { Preview } from './preview.tsx';
+import { Failure } from './elements.tsx';
 
 const DEBOUNCE_MS = 250;
 
@@ -45,11 +47,8 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
   const isApplying = run !== undefined;
   const isComplete = input === undefined || text !== '';
   const isCurrent = preview?.key === key && preview.failed === failed;
-  const canConfirm =
-    isCurrent &&
-    preview.outcome.error.length === 0 &&
-    preview.outcome.plan?.steps.length !== 0 &&
-    !isApplying;
+  const isValid = isCurrent && preview.outcome.error.length === 0;
+  const canConfirm = isValid && preview.outcome.plan?.steps.length !== 0 && !isApplying;
 
   useLayoutEffect(() => dialog.current?.showModal(), []);
 
@@ -113,11 +112,7 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
             {option.label}
           </label>
         )}
-        {failed && (
-          <p class="callout red lines" role="alert">
-            {[...(failed.plan ? failed.notes : failed.output), ...failed.error].join('\n')}
-          </p>
-        )}
+        {failed && <Failure lines={[...(failed.plan ? failed.notes : failed.output), ...failed.error]} />}
         {isComplete && preview && <Preview outcome={preview.outcome} />}
         <div class="actions decision">
           <span class="muted" role="status">

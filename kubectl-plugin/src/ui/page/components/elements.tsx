@@ -10,23 +10,33 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
+export function Badges({ tone, texts }: { tone: Tone; texts: readonly string[] }) {
+  return texts.map((text) => <Badge tone={tone}>{text}</Badge>);
+}
+
 interface HeadingProps {
   readonly title: string;
   readonly above?: ComponentChildren;
+  /** Follows `above`, as a link. */
+  readonly namespace?: string;
   readonly lead?: ComponentChildren;
   /** The actions of the view. */
   readonly children?: ComponentChildren;
 }
 
 /** The heading of a view, which also names the browser tab. */
-export function Heading({ title, above, lead, children }: HeadingProps) {
+export function Heading({ title, above, namespace, lead, children }: HeadingProps) {
   useEffect(() => {
     document.title = `${title} · Runtime Enforcer`;
   }, [title]);
   return (
     <div class="heading">
       <div>
-        {above && <p class="muted">{above}</p>}
+        {above && (
+          <p class="muted">
+            {above} {namespace && <NamespaceLink namespace={namespace} />}
+          </p>
+        )}
         <h1 tabIndex={-1}>{title}</h1>
         {lead && <p class="muted lead">{lead}</p>}
       </div>
@@ -59,12 +69,14 @@ export function Card({ title, lead, tools, children }: CardProps) {
 }
 
 export function Warnings({ texts }: { texts: readonly string[] }) {
-  return (
-    <>
-      {texts.map((text) => (
-        <p class="callout amber lines">{toSentence(text)}</p>
-      ))}
-    </>
+  return texts.map((text) => <p class="callout amber lines">{toSentence(text)}</p>);
+}
+
+export function Failure({ lines }: { lines: readonly string[] }) {
+  return lines.length === 0 ? null : (
+    <p class="callout red lines" role="alert">
+      {lines.join('\n')}
+    </p>
   );
 }
 

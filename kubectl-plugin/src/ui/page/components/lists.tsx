@@ -1,6 +1,6 @@
 import { type ComponentChildren, Fragment } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Paged } from '../../server/protocol.ts';
+import type { Paged } from '../../server/paging.ts';
 import type { Route } from '../../server/route.ts';
 import { amendRoute, currentRoute } from '../routing.ts';
 import { PageCheckbox, RowCheckbox, type Selector } from './selection.tsx';
@@ -160,14 +160,10 @@ export function Search({ label }: { label: string }) {
   );
 }
 
-/** Buttons that show only a part of a list. Each has a label and a number of rows, and a second click releases it. */
-export function Filters({
-  title,
-  parts,
-}: {
-  title?: string;
-  parts: readonly (readonly [Route['only'], string, number])[];
-}) {
+type Part = readonly [only: Route['only'], label: string, rows: number];
+
+/** Buttons that show only a part of a list. A second click releases one. */
+export function Filters({ title, parts }: { title?: string; parts: readonly Part[] }) {
   return (
     <div class="filters" role="group" aria-label={title ?? 'Filter'}>
       {title && <strong>{title}</strong>}

@@ -1,6 +1,7 @@
+import type { ComponentChildren } from 'preact';
 import { counted } from '../../../output/named.ts';
-import type { DiffLine, Outcome, Plan } from '../../server/action-protocol.ts';
-import { Badge, Warnings, toSentence } from './elements.tsx';
+import type { DiffLine, Outcome, Plan, WorkloadPlace } from '../../server/action-protocol.ts';
+import { Badges, Failure, toSentence, Warnings } from './elements.tsx';
 
 const WARNING = 'warning: ';
 const UNFOLDED_NOTES = 2;
@@ -15,19 +16,13 @@ export function Preview({ outcome }: { outcome: Outcome }) {
     ...(diff.length === 0 ? output : []),
   ];
   const changed = (
-    <pre class="code diff" tabIndex={0} role="group" aria-label="Preview">
-      {diff.map((line) => (
-        <Line {...line} />
-      ))}
+    <pre class="diff" tabIndex={0} role="group" aria-label="Preview">
+      {diff.map(toLine)}
     </pre>
   );
   return (
     <>
-      {error.length > 0 && (
-        <p class="callout red lines" role="alert">
-          {error.join('\n')}
-        </p>
-      )}
+      <Failure lines={error} />
       <Warnings
         texts={notes.filter((note) => note.startsWith(WARNING)).map((note) => note.replace(WARNING, ''))}
       />
@@ -61,40 +56,46 @@ function PlanTables({ plan: { steps, leftOut, unchanged } }: { plan: Plan }) {
         </strong>
         {replaced > 0 && ` This replaces ${counted(replaced, 'pod')}, a few workloads at a time.`}
       </p>
-      {leftOut.length > 0 && (
-        <div role="group" aria-label="Left out">
-          <h3>Left out</h3>
-          <ul class="rows dense plan">
-            {leftOut.map(({ namespace, kind, name, reason }) => (
-              <li>
-                <div>
-                  {namespace}/{name} <small class="inline">{kind}</small>
-                </div>
-                <span class="muted">{reason}</span>
-              </li>
-            ))}
-          </ul>
-        </div>
-      )}
-      {steps.length > 0 && (
-        <div role="group" aria-label="Steps">
-          <h3>Steps</h3>
-          <ul class="rows dense plan">
-            {steps.map(({ namespace, kind, name, actions, remarks }) => (
-              <li>
-                <div>
-                  {namespace}/{name} <small class="inline">{kind}</small>
-                </div>
-                {remarks.map((remark) => (
-                  <Badge tone="amber">{remark}</Badge>
-                ))}
-                <span>{actions.join(', ')}</span>
-              </li>
-            ))}
-          </ul>
-        </div>
-      )}
+      <PlanList
+        title="Left out"
+        rows={leftOut}
+        describe={({ reason }) => <span class="muted">{reason}</span>}
+      />
+      <PlanList
+        title="Steps"
+        rows={steps}
+        describe={({ actions, remarks }) => (
+          <>
+            <Badges tone="amber" texts={remarks} />
+            <span>{actions.join(', ')}</span>
+          </>
+        )}
+      />
     </>
+  );
+}
+
+function PlanList<Row extends WorkloadPlace>(props: {
+  title: string;
+  rows: readonly Row[];
+  describe: (row: Row) => ComponentChildren;
+}) {
+  const { title, rows, describe } = props;
+  if (rows.length === 0) return null;
+  return (
+    <div role="group" aria-label={title}>
+      <h3>{title}</h3>
+      <ul class="rows dense plan">
+        {rows.map((row) => (
+          <li>
+            <div>
+              {row.namespace}/{row.name} <small class="inline">{row.kind}</small>
+            </div>
+            {describe(row)}
+          </li>
+        ))}
+      </ul>
+    </div>
   );
 }
 
@@ -110,7 +111,7 @@ function Notes({ lines }: { lines: readonly string[] }) {
   );
 }
 
-function Line({ change, text }: DiffLine) {
+function toLine({ change, text }: DiffLine) {
   if (change === 'added') return <ins class="green">+ {text}</ins>;
   if (change === 'removed') return <del class="red">− {text}</del>;
   return <span class={change === 'skipped' ? 'muted' : undefined}>{`  ${text}`}</span>;

@@ -1,9 +1,9 @@
 import type { AllowedCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { ListName } from '@runtime-enforcer/api/resources/rule-settings';
 import { shellWord } from '../../../output/shell-word.ts';
-import type { ContainerRulesView, PolicyRow } from '../../server/protocol.ts';
+import type { ContainerRulesView, PolicyRow } from '../../server/policy-view.ts';
 import { ActionButton } from './action-button.tsx';
-import { Badge, Card, Item } from './elements.tsx';
+import { Badge, Badges, Card, Item } from './elements.tsx';
 
 const NARROWS = 'From the next exec on, it is a violation unless another rule allows it. No pod restarts.';
 
@@ -28,9 +28,7 @@ export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: Contain
       title={title}
       lead={
         <span class="subject">
-          {settings.map((setting) => (
-            <Badge tone="gray">{setting}</Badge>
-          ))}
+          <Badges tone="gray" texts={settings} />
         </span>
       }
     >
@@ -61,18 +59,14 @@ export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: Contain
       {commands.length > 0 && (
         <>
           <h3 class="band">Listed commands</h3>
-          <ul class="rows dense">
-            {commands.map((command) => (
-              <Command {...command} />
-            ))}
-          </ul>
+          <ul class="rows dense">{commands.map(toCommandItem)}</ul>
         </>
       )}
     </Card>
   );
 }
 
-function Command({ command, startedBy, moreArguments }: AllowedCommand) {
+function toCommandItem({ command, startedBy, moreArguments }: AllowedCommand) {
   return (
     <li>
       <div class="subject">

@@ -1,8 +1,7 @@
 import { counted } from '../../../output/named.ts';
 import { STATE_NAMES, STATES, type WorkloadState } from '../../../output/workload-row.ts';
-import type { StateCounts } from '../../server/protocol.ts';
-import type { Route } from '../../server/route.ts';
-import { amendRoute } from '../routing.ts';
+import type { StateCounts } from '../../server/namespace-model.ts';
+import { amendRoute, currentRoute } from '../routing.ts';
 import { Badge, capitalize, type Tone } from './elements.tsx';
 
 const LOOKS: Readonly<Record<WorkloadState, { meaning: string; tone: Tone; isRare?: true }>> = {
@@ -50,22 +49,22 @@ export function StateBar({ counts }: { counts: StateCounts }) {
 }
 
 /** The number of workloads in each state. A tile filters the table. */
-export function StateTiles({ counts, route }: { counts: StateCounts; route: Route }) {
+export function StateTiles({ counts }: { counts: StateCounts }) {
+  const { state: chosen } = currentRoute();
+  const shown = STATES.filter((state) => !LOOKS[state].isRare || counts[state] > 0 || chosen === state);
   return (
     <div class="tiles" role="group" aria-label="Filter by state">
-      {STATES.filter((state) => !LOOKS[state].isRare || counts[state] > 0 || route.state === state).map(
-        (state) => (
-          <button
-            key={state}
-            class={`tile ${counts[state] === 0 ? 'gray' : LOOKS[state].tone}`}
-            aria-pressed={route.state === state}
-            onClick={() => amendRoute({ state: route.state === state ? '' : state })}
-          >
-            <span>{capitalize(STATE_NAMES[state])}</span> <strong>{counts[state]}</strong>{' '}
-            <small>{LOOKS[state].meaning}</small>
-          </button>
-        ),
-      )}
+      {shown.map((state) => (
+        <button
+          key={state}
+          class={`tile ${counts[state] === 0 ? 'gray' : LOOKS[state].tone}`}
+          aria-pressed={chosen === state}
+          onClick={() => amendRoute({ state: chosen === state ? '' : state })}
+        >
+          <span>{capitalize(STATE_NAMES[state])}</span> <strong>{counts[state]}</strong>{' '}
+          <small>{LOOKS[state].meaning}</small>
+        </button>
+      ))}
     </div>
   );
 }

@@ -1,5 +1,6 @@
 import { formatAge } from '../../../base/duration.ts';
-import type { Reporting, ViolationGroup } from '../../server/protocol.ts';
+import type { Reporting } from '../../server/violation-view.ts';
+import type { ViolationGroup } from '../../server/violation-groups.ts';
 import { toHref } from '../routing.ts';
 import { Signs, Verdict } from './violation-table.tsx';
 
@@ -20,18 +21,13 @@ export function Timeline({ groups }: { groups: readonly ViolationGroup[] }) {
       {groups.map((group) => {
         const { record, namespace, workload, executable } = group;
         const [firstMs, lastMs] = [ageOf(record.firstObservedTimestamp), ageOf(record.lastObservedTimestamp)];
+        const search = `${workload} ${record.executablePath}`;
         const label = `First ${formatAge(firstMs)} ago, last ${formatAge(lastMs)} ago`;
         return (
           <li key={group.key}>
             <div>
               <p class="subject">
-                <a
-                  href={toHref({
-                    view: 'violations',
-                    namespace,
-                    search: `${workload} ${record.executablePath}`,
-                  })}
-                >
+                <a href={toHref({ view: 'violations', namespace, search })}>
                   <code>{executable}</code>
                 </a>
                 <Signs group={group} />

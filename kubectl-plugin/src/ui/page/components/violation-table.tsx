@@ -4,12 +4,24 @@ import type { AlarmSign } from '@runtime-enforcer/api/status/violation-rank';
 import type { ComponentChildren } from 'preact';
 import { counted } from '../../../output/named.ts';
 import { ACTION_NAMES, REASON_NAMES } from '../../../output/words.ts';
-import type { Paged, ViolationGroup } from '../../server/protocol.ts';
+import type { Paged } from '../../server/paging.ts';
+import type { ViolationGroup } from '../../server/violation-groups.ts';
 import type { Route } from '../../server/route.ts';
 import { ActionButton } from './action-button.tsx';
-import { Ago, Badge, capitalize, Facts, Names, PolicyLink, toSentence, WorkloadLink } from './elements.tsx';
+import {
+  Ago,
+  Badge,
+  Badges,
+  capitalize,
+  Facts,
+  Names,
+  PolicyLink,
+  toSentence,
+  WorkloadLink,
+} from './elements.tsx';
 import { type Disclosure, Table } from './lists.tsx';
 import { SelectionBar, useSelection } from './selection.tsx';
+import { groupsOf } from '../../../base/groups.ts';
 
 const MATCH = 'had a session in this container at that time. This is a match, not proof.';
 const SIGNS: Readonly<Record<AlarmSign, string>> = {
@@ -81,9 +93,7 @@ export function Signs({ group: { signs, record } }: { group: ViolationGroup }) {
   const { reason = 'Unlisted', loadedAs = 'Program' } = record;
   return (
     <>
-      {signs.map((sign) => (
-        <Badge tone="amber">{SIGNS[sign]}</Badge>
-      ))}
+      <Badges tone="amber" texts={signs.map((sign) => SIGNS[sign])} />
       {reason !== 'Unlisted' && reason !== 'Changed' && <Badge tone="gray">{REASON_NAMES[reason]}</Badge>}
       {loadedAs !== 'Program' && <Badge tone="gray">{loadedAs.toLowerCase()}</Badge>}
     </>
@@ -161,13 +171,12 @@ function Details({ group }: { group: ViolationGroup }) {
 
 function Acknowledge(props: { groups: readonly ViolationGroup[]; subject: string; look?: 'primary' }) {
   const { groups, ...button } = props;
-  const byPolicy = Map.groupBy(
-    groups.flatMap(({ policies }) => policies.map(({ namespace, name, ids }) => ({ namespace, name, ids }))),
-    ({ namespace, name }) => `${namespace}/${name}`,
-  );
-  const policies = Array.from(byPolicy.values(), (same) =>
-    same.reduce((all, { ids }) => ({ ...all, ids: [...all.ids, ...ids] })),
-  );
+  const all = groups.flatMap(({ policies }) => policies);
+  const policies = groupsOf(all, ({ namespace, name }) => `${namespace}/${name}`).map((same) => ({
+    namespace: same[0].namespace,
+    name: same[0].name,
+    ids: same.flatMap(({ ids }) => ids),
+  }));
   return (
     <ActionButton
       {...button}

@@ -3,7 +3,9 @@ import { useState } from 'preact/hooks';
 import { counted } from '../../../output/named.ts';
 import { SCOPE_NAMES } from '../../../output/words.ts';
 import type { WorkloadPlace } from '../../server/action-protocol.ts';
-import type { Paged, ShownWorkload, WorkloadList } from '../../server/protocol.ts';
+import type { Paged } from '../../server/paging.ts';
+import type { ShownWorkload } from '../../server/namespace-model.ts';
+import type { WorkloadList } from '../../server/workload-view.ts';
 import { fetchWorkloads } from '../plugin-client.ts';
 import { currentRoute, toHref } from '../routing.ts';
 import { ActionButton } from './action-button.tsx';
@@ -11,6 +13,7 @@ import {
   Badge,
   capitalize,
   Card,
+  Failure,
   NamespaceLink,
   PolicyLink,
   type Tone,
@@ -54,11 +57,7 @@ export function WorkloadCard({ paged }: { paged: Paged<ShownWorkload> }) {
         </div>
       }
     >
-      {error && (
-        <p class="callout red" role="alert">
-          {error}
-        </p>
-      )}
+      {error && <Failure lines={[error]} />}
       <WorkloadTable
         paged={paged}
         selection={selection}

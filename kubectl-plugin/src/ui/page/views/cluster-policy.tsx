@@ -1,11 +1,12 @@
-import type { ClusterPolicyView, ExceptionRow } from '../../server/protocol.ts';
+import type { ExceptionRow } from '../../server/cluster-policy-view.ts';
 import { Badge, Card, Heading, NamespaceLink, Warnings } from '../components/elements.tsx';
 import { Table } from '../components/lists.tsx';
 import { ModeSwitch, POLICY_COLUMNS, PolicyFacts } from '../components/policy-status.tsx';
 import { RulesCard } from '../components/rules.tsx';
 import { toHref } from '../routing.ts';
+import type { ViewOf } from '../../server/views.ts';
 
-export function ClusterPolicy({ view }: { view: ClusterPolicyView }) {
+export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
   const { policy, rules } = view;
   return (
     <>

@@ -1,26 +1,16 @@
 import { ALLOW_LIST_STAGES } from '../../../output/words.ts';
-import type { OverviewView } from '../../server/protocol.ts';
-import type { Route } from '../../server/route.ts';
-import { CommonPolicy, Offer } from '../components/common-policies.tsx';
+import { CommonPolicy, NodeList, Offer } from '../components/policy-status.tsx';
 import { capitalize, Card, Heading, NamespaceLink } from '../components/elements.tsx';
 import { Filters, More } from '../components/lists.tsx';
-import { NodeList } from '../components/policy-status.tsx';
 import { describeCounts, StateBar, StateTiles, totalOf } from '../components/states.tsx';
 import { NoViolations, Timeline } from '../components/timeline.tsx';
 import { WorkloadCard } from '../components/workloads.tsx';
 import { toHref } from '../routing.ts';
 import { Exceptions } from './cluster-policy.tsx';
+import type { ViewOf } from '../../server/views.ts';
 
 /** @param namespace empty for all */
-export function Overview({
-  view,
-  route,
-  namespace,
-}: {
-  view: OverviewView;
-  route: Route;
-  namespace: string;
-}) {
+export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namespace: string }) {
   const { counts, allowLists, namespaces, common, exceptions, nodes, worst } = view;
   const stages = ALLOW_LIST_STAGES.filter((each) => each !== 'mixed' || allowLists?.mixed !== 0);
   return (
@@ -73,7 +63,7 @@ export function Overview({
           )}
         </div>
         <div class="stack">
-          <StateTiles counts={counts} route={route} />
+          <StateTiles counts={counts} />
           {allowLists && (
             <Filters
               title="Own allow-list"

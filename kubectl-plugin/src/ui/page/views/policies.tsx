@@ -1,10 +1,8 @@
 import { counted } from '../../../output/named.ts';
 import { SCOPE_NAMES } from '../../../output/words.ts';
 import type { WorkloadRow } from '../../../output/workload-row.ts';
-import type { PoliciesView, PolicyView } from '../../server/protocol.ts';
-import type { Route } from '../../server/route.ts';
 import { ActionButton } from '../components/action-button.tsx';
-import { Offer } from '../components/common-policies.tsx';
+import { ModeSwitch, NodeList, Offer, POLICY_COLUMNS, PolicyFacts } from '../components/policy-status.tsx';
 import {
   Ago,
   Badge,
@@ -16,12 +14,12 @@ import {
   Warnings,
 } from '../components/elements.tsx';
 import { Search, Table } from '../components/lists.tsx';
-import { ModeSwitch, NodeList, POLICY_COLUMNS, PolicyFacts } from '../components/policy-status.tsx';
 import { RulesCard } from '../components/rules.tsx';
 import { WorkloadTable } from '../components/workloads.tsx';
 import { NextProposal } from './proposals.tsx';
+import type { ViewOf } from '../../server/views.ts';
 
-export function Policies({ view }: { view: PoliciesView }) {
+export function Policies({ view }: { view: ViewOf<'policies'> }) {
   return (
     <>
       <Heading title="Policies">
@@ -45,22 +43,26 @@ export function Policies({ view }: { view: PoliciesView }) {
   );
 }
 
-export function Policy({ view, route }: { view: PolicyView; route: Route }) {
+export function Policy({ view }: { view: ViewOf<'policy'> }) {
   const { policy, denied, nodes, acknowledged } = view;
   return (
     <>
       <Heading
         title={policy.managedBy ? `${policy.managedBy} in ${policy.namespace}` : policy.name}
         above={
-          <>
-            {policy.managedBy ? 'Cluster policy' : 'Policy'} {policy.managedBy && <PolicyLink {...policy} />}{' '}
-            in <NamespaceLink namespace={policy.namespace} />
-          </>
+          policy.managedBy ? (
+            <>
+              Cluster policy <PolicyLink {...policy} /> in
+            </>
+          ) : (
+            'Policy in'
+          )
         }
+        namespace={policy.namespace}
         lead={<PolicyFacts {...view} />}
       >
         {policy.managedBy === undefined && <ModeSwitch {...policy} />}
-        <NextProposal next={view.nextProposal} route={route} />
+        <NextProposal next={view.next} />
       </Heading>
       {view.unbound.map((workload) => (
         <Unbound workload={workload} policy={policy.name} />

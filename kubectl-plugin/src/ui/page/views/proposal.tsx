@@ -1,25 +1,27 @@
+import type { ProgramNode } from '@runtime-enforcer/api/learning/program-tree';
 import { counted } from '../../../output/named.ts';
-import type { Action, Place } from '../../server/action-protocol.ts';
-import type { LearnedContainer, LearnedEntry, ProposalView } from '../../server/protocol.ts';
-import type { Route } from '../../server/route.ts';
+import type { Action } from '../../server/actions.ts';
+import type { Place } from '../../server/action-protocol.ts';
+import type { LearnedContainer, LearnedEntry } from '../../server/proposal-view.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import {
   Ago,
   Badge,
+  Badges,
   Card,
   Facts,
   Heading,
   Names,
-  NamespaceLink,
-  Warnings,
   toSentence,
+  Warnings,
 } from '../components/elements.tsx';
-import { ProgramTree } from '../components/program-tree.tsx';
 import { NextProposal } from './proposals.tsx';
+import type { ViewOf } from '../../server/views.ts';
+import { shellWord } from '../../../output/shell-word.ts';
 
 type Edit = Extract<Action, { kind: 'editProposal' }>;
 
-export function Proposal({ view, route }: { view: ProposalView; route: Route }) {
+export function Proposal({ view }: { view: ViewOf<'proposal'> }) {
   const { proposal, warnings, containers } = view;
   const all = containers.flatMap(({ entries, groups }) => [
     ...entries,
@@ -48,11 +50,8 @@ export function Proposal({ view, route }: { view: ProposalView; route: Route }) 
     <>
       <Heading
         title={proposal.name}
-        above={
-          <>
-            Proposal in <NamespaceLink namespace={proposal.namespace} />
-          </>
-        }
+        above="Proposal in"
+        namespace={proposal.namespace}
         lead={`${counted(all.length, 'program')}, ${flagged.length || 'none'} with warnings. What you keep becomes the allow-list.`}
       >
         <ActionButton
@@ -68,7 +67,7 @@ export function Proposal({ view, route }: { view: ProposalView; route: Route }) 
           action={{ kind: 'promote', ...proposal, mode: 'protect' }}
           explanation="After you bind the workload, other programs are denied, also those that learning missed."
         />
-        <NextProposal next={view.next} route={route} />
+        <NextProposal next={view.next} />
       </Heading>
       <Warnings texts={warnings} />
       {containers.map((container) => (
@@ -115,9 +114,7 @@ function Container({ proposal, container }: { proposal: Place; container: Learne
                 {similar.length === 1 ? 'A path that may change' : `${similar.length} similar paths`}
               </strong>{' '}
               <code>{pattern}</code>
-              {risks.map((risk) => (
-                <Badge tone="amber">{risk}</Badge>
-              ))}
+              <Badges tone="amber" texts={risks} />
             </p>
             <ActionButton label="Use pattern" {...patternIntent(edit, pattern)} />
           </div>
@@ -136,12 +133,8 @@ function Entries({ entries, edit }: { entries: readonly LearnedEntry[]; edit: Ed
           <div>
             <p class="subject">
               <code>{executable}</code>
-              {warnings.map((warning) => (
-                <Badge tone="amber">{warning}</Badge>
-              ))}
-              {remarks.map((remark) => (
-                <Badge tone="gray">{remark}</Badge>
-              ))}
+              <Badges tone="amber" texts={warnings} />
+              <Badges tone="gray" texts={remarks} />
             </p>
             {evidence && (
               <Facts
@@ -182,4 +175,48 @@ function patternIntent(edit: Edit, initial: string) {
     explanation:
       'Write * for the part of a name that changes, or end with /** for a whole directory. The pattern replaces the paths that it matches.',
   } as const;
+}
+
+/** Who starts what in a container, and what conditions would restrict. */
+function ProgramTree({ container: { tree, closed } }: { container: LearnedContainer }) {
+  if (tree.length === 0) return null;
+  return (
+    <div class="tree">
+      {tree.map(({ title, programs }) => (
+        <div role="group" aria-label={title}>
+          <h3>{title}</h3>
+          {programs.length === 0 ? (
+            <p class="muted">Nothing was seen.</p>
+          ) : (
+            <Programs programs={programs} showsRestricted={closed !== undefined} />
+          )}
+        </div>
+      ))}
+      {closed !== undefined && <p class="muted">With --restrict, {closed}.</p>}
+    </div>
+  );
+}
+
+function Programs(props: { programs: readonly ProgramNode[]; showsRestricted: boolean }) {
+  const { programs, showsRestricted } = props;
+  return (
+    <ul>
+      {programs.map(({ executablePath, restricted, interpreter, keepsRunning, commands, children }) => (
+        <li>
+          <p class="subject">
+            <code>{executablePath}</code>
+            {restricted && showsRestricted && <Badge tone="violet">restricted</Badge>}
+            {interpreter && <Badge tone="gray">interpreter</Badge>}
+            {keepsRunning && <Badge tone="gray">keeps running</Badge>}
+          </p>
+          {commands.map((command) => (
+            <p class="muted">
+              <code>{command.map(shellWord).join(' ')}</code>
+            </p>
+          ))}
+          {children.length > 0 && <Programs programs={children} showsRestricted={showsRestricted} />}
+        </li>
+      ))}
+    </ul>
+  );
 }

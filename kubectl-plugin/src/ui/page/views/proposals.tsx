@@ -1,13 +1,13 @@
 import type { Place } from '../../server/action-protocol.ts';
-import type { ProposalRow, ProposalsView } from '../../server/protocol.ts';
-import type { Route } from '../../server/route.ts';
-import { Badge, Heading, NamespaceLink, WorkloadLink } from '../components/elements.tsx';
+import type { ProposalRow } from '../../server/proposal-view.ts';
+import { Badges, Heading, NamespaceLink, WorkloadLink } from '../components/elements.tsx';
 import { Filters, Search, Table } from '../components/lists.tsx';
 import { SelectionBar, useSelection } from '../components/selection.tsx';
 import { describeWorkload, ProtectWorkloads } from '../components/workloads.tsx';
 import { currentRoute, toHref } from '../routing.ts';
+import type { ViewOf } from '../../server/views.ts';
 
-export function Proposals({ view: { proposals, total, toReview } }: { view: ProposalsView }) {
+export function Proposals({ view: { proposals, total, toReview } }: { view: ViewOf<'proposals'> }) {
   const selection = useSelection<ProposalRow>(({ workload }) => describeWorkload(workload));
   return (
     <>
@@ -35,7 +35,7 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: Prop
             </>
           }
           columns={{
-            Proposal: (row) => <a href={toProposalHref(row, currentRoute())}>{row.name}</a>,
+            Proposal: (row) => <a href={toProposalHref(row)}>{row.name}</a>,
             Namespace: NamespaceLink,
             Workload: ({ workload: { namespace, kind, name } }) => (
               <WorkloadLink namespace={namespace} workload={`${kind}/${name}`}>
@@ -45,9 +45,7 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: Prop
             Programs: ({ programs }) => programs,
             'Look at': ({ concerns }) => (
               <p class="subject">
-                {concerns.map((concern) => (
-                  <Badge tone="amber">{concern}</Badge>
-                ))}
+                <Badges tone="amber" texts={concerns} />
                 {concerns.length === 0 && <span class="muted">Nothing</span>}
               </p>
             ),
@@ -62,15 +60,16 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: Prop
 }
 
 /** Continues a review with the next proposal of the list. */
-export function NextProposal({ next, route }: { next: Place | undefined; route: Route }) {
+export function NextProposal({ next }: { next: Place | undefined }) {
   return next === undefined ? null : (
-    <a class="button" href={toProposalHref(next, route)}>
+    <a class="button" href={toProposalHref(next)}>
       Next proposal
     </a>
   );
 }
 
 /** Keeps the filters of the list, which determine the next proposal. */
-function toProposalHref({ namespace, name }: Place, { only, search }: Route): string {
+function toProposalHref({ namespace, name }: Place): string {
+  const { only, search } = currentRoute();
   return toHref({ view: 'proposal', namespace, name, only, search });
 }

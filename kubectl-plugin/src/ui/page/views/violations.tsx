@@ -1,13 +1,13 @@
 import { counted } from '../../../output/named.ts';
-import type { ViolationsView } from '../../server/protocol.ts';
-import type { Route } from '../../server/route.ts';
 import { Heading } from '../components/elements.tsx';
 import { Filters, Search } from '../components/lists.tsx';
 import { NoViolations } from '../components/timeline.tsx';
 import { ViolationTable } from '../components/violation-table.tsx';
-import { toHref } from '../routing.ts';
+import { currentRoute, toHref } from '../routing.ts';
+import type { ViewOf } from '../../server/views.ts';
 
-export function Violations({ view, route }: { view: ViolationsView; route: Route }) {
+export function Violations({ view }: { view: ViewOf<'violations'> }) {
+  const route = currentRoute();
   const { groups, denied, reported, reporting } = view;
   const scope = [route.name && ` of ${route.name}`, route.namespace && ` in ${route.namespace}`].join('');
   return (

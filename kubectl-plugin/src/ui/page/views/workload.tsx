@@ -1,12 +1,12 @@
-import type { WorkloadView } from '../../server/protocol.ts';
-import { Card, Heading, Item, NamespaceLink, toSentence } from '../components/elements.tsx';
+import { Card, Heading, Item, toSentence } from '../components/elements.tsx';
 import { More } from '../components/lists.tsx';
 import { State } from '../components/states.tsx';
 import { NoViolations } from '../components/timeline.tsx';
 import { ViolationTable } from '../components/violation-table.tsx';
 import { AllowList, CommonPolicies, ProtectWorkloads } from '../components/workloads.tsx';
+import type { ViewOf } from '../../server/views.ts';
 
-export function Workload({ view: { workload, violations, pods } }: { view: WorkloadView }) {
+export function Workload({ view: { workload, violations, pods } }: { view: ViewOf<'workload'> }) {
   const { namespace, kind, name, state, note, policies } = workload;
   const reporting = policies.length > 0 ? 'complete' : 'noPolicy';
   const hasStep = !['none', 'protect'].includes(workload.allowList);
@@ -14,11 +14,8 @@ export function Workload({ view: { workload, violations, pods } }: { view: Workl
     <>
       <Heading
         title={name}
-        above={
-          <>
-            {kind} in <NamespaceLink namespace={namespace} />
-          </>
-        }
+        above={`${kind} in`}
+        namespace={namespace}
         lead={
           <>
             <State state={state} /> {toSentence(note)}
