@@ -33,11 +33,10 @@ import {
 } from '../cluster/objects.ts';
 import { containerNames, parseWorkload } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { describeDebugAccess } from '../views/debug-advice.ts';
+import { allowCommand, describeDebugAccess } from '../views/violation-remedies.ts';
 import { uncheckedReason } from '../views/pod-protection.ts';
 import { mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
-import { allowCommand } from '../views/violation-remedies.ts';
 import { groupByWorkload, listWorkloads, toWorkloadObject } from '../views/workload-pods.ts';
 
 /** Files that a violation names, and no list can. */

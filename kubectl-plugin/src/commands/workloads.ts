@@ -3,7 +3,7 @@ import { EXIT_OK } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
-import { fetchWorkloadFacts } from '../views/workload-facts.ts';
+import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 import { listWorkloadSteps } from '../plans/workload-steps.ts';
 import { formatCsv } from '../output/csv.ts';
 import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';

@@ -1,5 +1,4 @@
 import { checkAgentMetrics, checkAgents, checkRuntimes } from './agent-checks.ts';
-import { checkClusterPolicies } from './cluster-policy-checks.ts';
 import type { ClusterFacts, Finding, Severity } from './facts.ts';
 import { checkImages, PUSH_COMMAND, PUSHED_VALUES } from './image-checks.ts';
 import {
@@ -9,20 +8,10 @@ import {
   checkCustomResources,
 } from './installation-checks.ts';
 import { checkWebhookCall } from './platform-checks.ts';
-import {
-  checkPods,
-  checkPolicies,
-  checkProposals,
-  checkReadable,
-  checkRequiredPlugins,
-  checkWorkloadLabels,
-  checkLearning,
-} from './resource-checks.ts';
 import { checkRollouts } from './rollout-checks.ts';
+import { checkResources } from './resource-checks.ts';
 
-type Check = (facts: ClusterFacts) => readonly Finding[];
-
-const INSTALLATION_CHECKS: readonly Check[] = [
+const INSTALLATION_CHECKS = [
   checkCustomResources,
   checkImages,
   checkControllers,
@@ -31,18 +20,6 @@ const INSTALLATION_CHECKS: readonly Check[] = [
   checkCertificates,
   checkAgents,
   checkAgentMetrics,
-];
-
-const CHECKS: readonly Check[] = [
-  checkRuntimes,
-  checkWorkloadLabels,
-  checkPods,
-  checkRequiredPlugins,
-  checkReadable,
-  checkClusterPolicies,
-  checkPolicies,
-  checkProposals,
-  checkLearning,
 ];
 
 /** Facts that RBAC may hide from the user. */
@@ -82,7 +59,7 @@ export function diagnose(facts: ClusterFacts): readonly Finding[] {
   const installation = isAbsent(facts)
     ? [NOT_INSTALLED]
     : INSTALLATION_CHECKS.flatMap((check) => check(facts));
-  const others = CHECKS.flatMap((check) => check(facts));
+  const others = [...checkRuntimes(facts), ...checkResources(facts)];
   return [...installation, ...checkRollouts(facts, installation), ...others, ...blind].toSorted(bySeverity);
 }
 

@@ -77,3 +77,12 @@ export function itemsOf<T>(fact: Known<readonly T[]>): readonly T[] {
 export type Known<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly why: string };
+
+/** `NAME -n NAMESPACE`, for a command. */
+export function targetOf({
+  metadata,
+}: {
+  readonly metadata: Pick<KubeObject['metadata'], 'name' | 'namespace'>;
+}): string {
+  return `${metadata.name} -n ${metadata.namespace ?? ''}`;
+}

@@ -54,10 +54,8 @@ const WEBHOOK_TIMEOUT_MS = 40_000;
 
 /** Fetches all facts and records API errors in them. Throws on connection and authentication errors. */
 export async function gatherFacts({ client }: Connection, now: Date): Promise<ClusterFacts> {
-  const list = async <T extends KubeObject = Stored>(
-    resource: TypedResource<T>,
-    selector?: string,
-  ): Promise<Known<readonly T[]>> => await known(listObjects(client, resource, undefined, selector));
+  const list = async <T extends KubeObject = Stored>(resource: TypedResource<T>, selector?: string) =>
+    await known(listObjects(client, resource, undefined, selector));
   const [components, crds, mutating, validating, admissionPolicies, nodes, secrets] = await Promise.all([
     known(findComponents(client)),
     list(CRDS),

@@ -15,34 +15,34 @@ import {
   type Finding,
   itemsOf,
   type Problem,
+  targetOf,
   type WebhookConfiguration,
 } from './facts.ts';
+
+const WEBHOOK_KINDS = ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration'] as const;
 
 /** Checks that the CRDs are established and serve this API version. */
 export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
   const { customResources } = facts;
   if (!customResources.ok) return [];
   // A release without allPods has no cluster policies either.
-  const hasAllPods = customResources.value.some(
-    ({ spec }) =>
-      spec?.versions[0]?.schema?.openAPIV3Schema?.properties?.['spec']?.properties?.['binding']?.properties?.[
-        'allPods'
-      ] !== undefined,
-  );
+  const hasAllPods = customResources.value.some(({ spec }) => {
+    const ofSpec = spec?.versions[0]?.schema?.openAPIV3Schema?.properties?.['spec'];
+    return ofSpec?.properties?.['binding']?.properties?.['allPods'] !== undefined;
+  });
   const plurals = [WORKLOAD_POLICY_PLURAL, WORKLOAD_POLICY_PROPOSAL_PLURAL];
-  return [...plurals, ...(hasAllPods ? [CLUSTER_WORKLOAD_POLICY_PLURAL] : [])].flatMap(
-    (plural): readonly Finding[] => {
-      const crd = customResources.value.find((each) => each.spec?.names.plural === plural);
-      const repair = installCommand(facts);
-      const base = { check: 'custom-resources', severity: 'error', subject: plural, repair } as const;
-      if (crd === undefined) return [{ ...base, message: 'the custom resource is not installed' }];
-      const isServed = crd.spec?.versions.some(({ name, served }) => name === VERSION && served);
-      if (!isServed) return [{ ...base, message: `version ${VERSION} is not served` }];
-      if (activeCondition(crd, 'Established') !== undefined) return [];
-      const message = 'the CustomResourceDefinition is not established';
-      return [{ ...base, message, repair: `kubectl describe crd ${crd.metadata.name}` }];
-    },
-  );
+  if (hasAllPods) plurals.push(CLUSTER_WORKLOAD_POLICY_PLURAL);
+  return plurals.flatMap((plural): readonly Finding[] => {
+    const crd = customResources.value.find((each) => each.spec?.names.plural === plural);
+    const repair = installCommand(facts);
+    const base = { check: 'custom-resources', severity: 'error', subject: plural, repair } as const;
+    if (crd === undefined) return [{ ...base, message: 'the custom resource is not installed' }];
+    const isServed = crd.spec?.versions.some(({ name, served }) => name === VERSION && served);
+    if (!isServed) return [{ ...base, message: `version ${VERSION} is not served` }];
+    if (activeCondition(crd, 'Established') !== undefined) return [];
+    const message = 'the CustomResourceDefinition is not established';
+    return [{ ...base, message, repair: `kubectl describe crd ${crd.metadata.name}` }];
+  });
 }
 
 export function checkControllers(facts: ClusterFacts): readonly Finding[] {
@@ -53,10 +53,8 @@ export function checkControllers(facts: ClusterFacts): readonly Finding[] {
   if (pod === undefined)
     return [{ ...base, message: 'no controller pods found', repair: installCommand(facts) }];
   if (controllers.value.some(isReady)) return [];
-  const { namespace = '', name } = pod.metadata;
   // A pod that has not started has no log.
-  const repair =
-    pod.status?.phase === 'Pending' ? `kubectl describe pod ${name} -n ${namespace}` : logsOf(pod);
+  const repair = pod.status?.phase === 'Pending' ? `kubectl describe pod ${targetOf(pod)}` : logsOf(pod);
   return [{ ...base, message: 'no controller is ready', repair }];
 }
 
@@ -64,19 +62,15 @@ export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
   const { webhooks, admissionPolicies } = facts;
   const findings: Finding[] = [];
   const base = { severity: 'warning', repair: installCommand(facts) } as const;
-  if (webhooks.ok) {
-    for (const kind of ['MutatingWebhookConfiguration', 'ValidatingWebhookConfiguration']) {
-      const configurations = webhooks.value.filter((each) => kindOf(each) === kind);
-      if (configurations.length === 0) {
-        findings.push({ ...base, check: 'webhooks', subject: kind, message: 'not installed' });
-      }
-      for (const configuration of configurations) {
-        const name = `${kind} ${configuration.metadata.name}`;
-        for (const webhook of configuration.webhooks ?? []) {
-          if (webhook.clientConfig.caBundle) continue;
-          const message = `${webhook.name} has no CA: the API server cannot call it`;
-          findings.push({ ...base, severity: 'error', check: 'webhooks', subject: name, message });
-        }
+  for (const kind of webhooks.ok ? WEBHOOK_KINDS : []) {
+    const configurations = itemsOf(webhooks).filter((each) => kindOf(each) === kind);
+    if (configurations.length === 0)
+      findings.push({ ...base, check: 'webhooks', subject: kind, message: 'not installed' });
+    for (const { metadata, webhooks: hooks = [] } of configurations) {
+      const subject = `${kind} ${metadata.name}`;
+      for (const { name } of hooks.filter(({ clientConfig }) => !clientConfig.caBundle)) {
+        const message = `${name} has no CA: the API server cannot call it`;
+        findings.push({ ...base, severity: 'error', check: 'webhooks', subject, message });
       }
     }
   }

@@ -3,7 +3,7 @@ import { findMissingDriver } from '@runtime-enforcer/api/platform/csi-driver';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
 import { labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
-import { type Cause, type ClusterFacts, type Finding, itemsOf } from './facts.ts';
+import { type Cause, type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
 import { installCommand, logsOf } from './installation-checks.ts';
 
 export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
@@ -70,12 +70,10 @@ export function missingDriverCause(facts: ClusterFacts, pod: Pod): Cause | undef
   const { message, isTainted } = missing;
   const [driver] = daemonSets(facts, 'app.kubernetes.io/name', 'cert-manager-csi-driver');
   if (driver === undefined) return { message, repair: 'kubectl get csidrivers' };
-  const target = `daemonset ${driver.metadata.name} -n ${driver.metadata.namespace ?? ''}`;
+  const target = `daemonset ${targetOf(driver)}`;
   const patch = JSON.stringify({ spec: { template: { spec: { tolerations: [{ operator: 'Exists' }] } } } });
-  return {
-    message,
-    repair: isTainted ? `kubectl patch ${target} -p '${patch}'` : `kubectl describe ${target}`,
-  };
+  const repair = isTainted ? `kubectl patch ${target} -p '${patch}'` : `kubectl describe ${target}`;
+  return { message, repair };
 }
 
 function daemonSets({ workloads }: ClusterFacts, label: string, value: string): readonly Workload[] {

@@ -20,15 +20,24 @@ import {
   itemsOf,
   type KnownWorkload,
   type Problem,
+  targetOf,
 } from './facts.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
 import { groupsOf } from '../base/groups.ts';
+import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 
 /** More workloads with one cause are one finding. */
 const MAX_LISTED_WORKLOADS = 5;
 
+/** Checks the policies and proposals, and the pods and workloads that use them. */
+export function checkResources(facts: ClusterFacts): readonly Finding[] {
+  const ofPods = [checkWorkloadLabels, checkPods, checkRequiredPlugins];
+  const ofPolicies = [checkReadable, checkClusterPolicies, checkPolicies, checkProposals, checkLearning];
+  return [...ofPods, ...ofPolicies].flatMap((check) => check(facts));
+}
+
 /** Finds pods whose policies are not enforced for a cause of their own. Other checks report nodes and policies. */
-export function checkPods(facts: ClusterFacts): readonly Finding[] {
+function checkPods(facts: ClusterFacts): readonly Finding[] {
   const { pods, unreadablePolicies } = facts;
   // `checkReadable` reports policies that cannot be parsed.
   const wrong = itemsOf(pods).flatMap((pod) =>
@@ -58,11 +67,10 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
   });
 }
 
+type PodName = Pick<JudgedPod, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>;
+
 /** Names a single pod, or the workload of several. */
-function podsSubject(
-  pod: Pick<JudgedPod, 'namespace' | 'podName' | 'workloadKind' | 'workloadName'>,
-  count: number,
-): string {
+function podsSubject(pod: PodName, count: number): string {
   const { namespace, podName, workloadKind, workloadName } = pod;
   return count === 1
     ? `Pod ${namespace}/${podName}`
@@ -91,7 +99,7 @@ function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFa
 }
 
 /** Reports stored policies that this version cannot parse. */
-export function checkReadable({ unreadablePolicies }: ClusterFacts): readonly Finding[] {
+function checkReadable({ unreadablePolicies }: ClusterFacts): readonly Finding[] {
   return [...unreadablePolicies].map(([key, message]) => {
     const [namespace = '', name = ''] = key.split('/');
     const repair = `kubectl edit workloadpolicy ${name} -n ${namespace}`;
@@ -100,7 +108,7 @@ export function checkReadable({ unreadablePolicies }: ClusterFacts): readonly Fi
 }
 
 /** Finds policy labels on a workload or Job template. Only the pod template's label has an effect. */
-export function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
+function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
   return itemsOf(workloads).flatMap(({ resource, object }): readonly Finding[] => {
     const [label] = [object, object.spec?.jobTemplate ?? {}].flatMap(
       (each) => labelsOf(each).get(POLICY_LABEL) ?? [],
@@ -111,17 +119,14 @@ export function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Findi
     const { namespace = '', name } = object.metadata;
     const message = `the label ${POLICY_LABEL} has no effect on the workload; set it on the pod template`;
     const workload = `${resource.singular}/${name}`;
-    return [
-      {
-        check: 'misplaced-labels',
-        severity: 'error',
-        subject: `${resource.kind} ${namespace}/${name}`,
-        message: isJob ? `${message} and recreate the Job` : message,
-        repair: isJob
-          ? `kubectl get ${workload} -n ${namespace} -o yaml`
-          : `kubectl runtime-enforcer bind ${workload} ${label} -n ${namespace}`,
-      },
-    ];
+    const subject = `${resource.kind} ${objectKey(object)}`;
+    const cause = isJob
+      ? {
+          message: `${message} and recreate the Job`,
+          repair: `kubectl get ${workload} -n ${namespace} -o yaml`,
+        }
+      : { message, repair: `kubectl runtime-enforcer bind ${workload} ${label} -n ${namespace}` };
+    return [{ check: 'misplaced-labels', severity: 'error', subject, ...cause }];
   });
 }
 
@@ -131,23 +136,25 @@ function isActiveAndUnowned(job: KubeObject): boolean {
 }
 
 /** Finds superseded and unused policies. */
-export function checkPolicies({ policies, pods, workloads }: ClusterFacts): readonly Finding[] {
+function checkPolicies({ policies, pods, workloads }: ClusterFacts): readonly Finding[] {
   const used = pods.ok && workloads.ok ? namedPolicies(pods.value, workloads.value) : undefined;
   return itemsOf(policies).flatMap((policy): readonly Finding[] => {
     const { metadata, spec, status } = policy;
-    const { namespace, name } = metadata;
-    const subject = `WorkloadPolicy ${namespace}/${name}`;
-    const repair = `kubectl runtime-enforcer policy show ${name} -n ${namespace}`;
     const findings: Finding[] = [];
     const superseded = status?.conditions.find(
       (each) => ['NamespaceDefault', 'AllPods'].includes(each.type) && each.status === 'False',
     );
-    if (superseded)
-      findings.push({ check: 'policies', severity: 'warning', subject, message: superseded.message, repair });
+    if (superseded) findings.push({ ...aboutPolicy(policy, superseded.message), severity: 'warning' });
+    const key = `${metadata.namespace}/${metadata.name}`;
     const bindsItself = spec.binding.autoBind || isImplicit(policy);
-    if (used?.has(`${namespace}/${name}`) === false && !bindsItself) {
+    if (used?.has(key) === false && !bindsItself) {
       const advice = adviseOnUnused(policy, itemsOf(workloads));
-      findings.push({ check: 'unused-policies', severity: 'note', subject, ...advice });
+      findings.push({
+        check: 'unused-policies',
+        severity: 'note',
+        subject: `WorkloadPolicy ${key}`,
+        ...advice,
+      });
     }
     return findings;
   });
@@ -194,20 +201,19 @@ function namedPolicies(pods: readonly JudgedPod[], workloads: readonly KnownWork
 }
 
 /** Proposals that the controller cannot promote. */
-export function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
+function checkProposals({ proposals }: ClusterFacts): readonly Finding[] {
   return itemsOf(proposals).flatMap((proposal): readonly Finding[] => {
     const failed = activeCondition(proposal, PROMOTION_FAILED_CONDITION);
     if (failed === undefined) return [];
-    const { namespace = '', name } = proposal.metadata;
     const subject = `WorkloadPolicyProposal ${objectKey(proposal)}`;
     const message = `promotion failed: ${failed.message}`;
-    const repair = `kubectl describe workloadpolicyproposal ${name} -n ${namespace}`;
+    const repair = `kubectl describe workloadpolicyproposal ${targetOf(proposal)}`;
     return [{ check: 'promotions', severity: 'error', subject, message, repair }];
   });
 }
 
 /** Containers of which learning missed something. These are notes, because nothing is enforced yet. */
-export function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding[] {
+function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding[] {
   const podSpecs = new Map(
     itemsOf(workloads).map(({ resource, object }) => [
       object.metadata.uid,
@@ -244,7 +250,7 @@ export function checkLearning({ proposals, workloads }: ClusterFacts): readonly 
 const AGENT_PLUGIN = 'runtime-enforcer-agent';
 
 /** Finds pods whose required-plugins annotations are invalid or cover only some containers. */
-export function checkRequiredPlugins({ podObjects }: ClusterFacts): readonly Finding[] {
+function checkRequiredPlugins({ podObjects }: ClusterFacts): readonly Finding[] {
   const problems = itemsOf(podObjects).flatMap((pod) => {
     const { name: podName, namespace = '' } = pod.metadata;
     const { kind: workloadKind, name: workloadName } = workloadFromPod(podName, labelsOf(pod));

@@ -8,10 +8,11 @@ import { PluginError } from '../base/plugin-error.ts';
 import { listExecutables } from '../image/executables.ts';
 import { resolvePath } from '../image/file-tree.ts';
 import type { ImageReader } from '../image/image-reader.ts';
-import { type ContainerView, isOnVolume, readContainerView } from './exec-analysis/container-view.ts';
+import { type ContainerView, createContainerView, isOnVolume } from './exec-analysis/container-view.ts';
 import { findStarts, type Start, type Starts } from './exec-analysis/find-starts.ts';
 import { formatGap, type Gap } from './exec-analysis/gap.ts';
 import { containersOf, type WorkloadContainer } from './manifest-workloads.ts';
+import { readVolumeImages } from './exec-analysis/volumes.ts';
 
 /** Istio's injector replaces this image. */
 const PLACEHOLDER_IMAGE = 'auto';
@@ -38,11 +39,11 @@ export async function analyzeContainer(reader: ImageReader, source: WorkloadCont
   const remedy =
     'if admission sets the image, pass a running pod instead: kubectl get pod NAME -o yaml | kubectl runtime-enforcer … -f -';
   if (source.image === '') throw new PluginError('it has no image', remedy);
-  const view = await readContainerView(reader, source).catch((cause: unknown) => {
+  const image = await reader.read(source.image).catch((cause: unknown) => {
     if (source.image !== PLACEHOLDER_IMAGE) throw cause;
     throw new PluginError(`its image ${quote(source.image)} is a placeholder`, remedy, { cause });
   });
-  return analyze(view);
+  return analyze(createContainerView(image, source, await readVolumeImages(reader, source)));
 }
 
 export function analyze(view: ContainerView): Analysis {

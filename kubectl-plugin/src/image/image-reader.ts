@@ -49,7 +49,8 @@ export interface ImageReader {
   readAll(name: string): Promise<readonly Image[]>;
 }
 
-type UseImage<Result> = (variants: readonly ImageVariant[], reference: string | undefined) => Promise<Result>;
+type UseImage = (variants: readonly ImageVariant[], reference: string | undefined) => Promise<Images>;
+type Images = readonly [Image, ...Image[]];
 
 /** The scripts of the images are readable until `use` ends. Images and their common base layers are read once. */
 export async function withImageReader<Result>(
@@ -64,7 +65,13 @@ export async function withImageReader<Result>(
     const unused = new Set(archives.keys());
     const searched = new Set<string>();
     const unpack = createUnpacker(scratch);
-    const find = async <Found>(name: string, useImage: UseImage<Found>): Promise<Found> => {
+    const find = async (name: string, extent: 'first' | 'all'): Promise<Images> => {
+      const useImage: UseImage = async (variants, reference) => {
+        const [first, ...others] = selectVariants(variants, options.platforms);
+        const images: [Image, ...Image[]] = [await unpack(first, reference)];
+        for (const variant of extent === 'all' ? others : []) images.push(await unpack(variant, reference));
+        return images;
+      };
       for (const [path, archived] of archives) {
         const image = findArchived(archived, name);
         if (image === undefined) continue;
@@ -74,17 +81,9 @@ export async function withImageReader<Result>(
       searched.add(name);
       return await findInSources(name, { options, scratch, warn }, useImage);
     };
-    const unpackFirst: UseImage<Image> = async (variants, reference) =>
-      await unpack(selectVariants(variants, options.platforms)[0], reference);
-    const unpackAll: UseImage<Image[]> = async (variants, reference) => {
-      const all: Image[] = [];
-      for (const variant of selectVariants(variants, options.platforms))
-        all.push(await unpack(variant, reference));
-      return all;
-    };
     const result = await use({
-      read: memoize(async (name: string) => await withName(name, find(name, unpackFirst))),
-      readAll: async (name) => await withName(name, find(name, unpackAll)),
+      read: memoize(async (name: string) => (await withName(name, find(name, 'first')))[0]),
+      readAll: async (name) => await withName(name, find(name, 'all')),
     });
     for (const path of searched.size > 0 ? unused : [])
       warn(`no image was read from ${path}; to use it for an image of another name, pass IMAGE=${path}`);
@@ -135,7 +134,7 @@ interface Search {
   readonly warn: (message: string) => void;
 }
 
-async function findInSources<Result>(name: string, search: Search, use: UseImage<Result>): Promise<Result> {
+async function findInSources(name: string, search: Search, use: UseImage): Promise<Images> {
   const { options, scratch } = search;
   for (const source of options.sources) {
     if (source === 'registry') return await findInRegistry(name, search, use);
@@ -152,11 +151,7 @@ async function findInSources<Result>(name: string, search: Search, use: UseImage
   throw new PluginError(`not found in the sources ${options.sources.join(', ')}`, 'see --image-src');
 }
 
-async function findInRegistry<Result>(
-  name: string,
-  { options, warn }: Search,
-  use: UseImage<Result>,
-): Promise<Result> {
+async function findInRegistry(name: string, { options, warn }: Search, use: UseImage): Promise<Images> {
   const reference = parseImageReference(name);
   const { withRegistryImage } = await import('./registry.ts');
   const useVariants = async (variants: readonly ImageVariant[]) => await use(variants, name);

@@ -45,6 +45,8 @@ const DATA_FILE: RegularFile = { kind: 'file', format: 'unknown', hasExecuteBit:
 
 type Counts = Record<keyof typeof LIMITS, number>;
 type Count = (what: keyof Counts, amount?: number) => void;
+/** Moves a text out of memory, and returns the function that reads it. */
+type StoreText = (text: Buffer) => () => string;
 
 /** The file system of some layers, and what they have used of the limits. */
 export interface Tree {
@@ -80,12 +82,10 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
     if (what === 'members' && counts.members === MANY_MEMBERS)
       setFlagsFromString('--semi-space-growth-factor=1');
   };
-  const texts: ScratchFile = {
-    ...scratch,
-    append(bytes) {
-      count('textBytes', bytes.length);
-      return scratch.append(bytes);
-    },
+  const store: StoreText = (text) => {
+    count('textBytes', text.length);
+    const [offset, length] = [scratch.append(text), text.length];
+    return () => scratch.read(offset, length).toString();
   };
   let sourceError: unknown;
   const source = (async function* () {
@@ -99,7 +99,7 @@ export async function applyLayer(lower: Tree, layer: Layer, scratch: ScratchFile
   try {
     const tar = decompress(source);
     const checked = blob.digest === diffId ? tar : verify(tar, `the content of ${title}`, { digest: diffId });
-    return { root: overlay(lower.root, await readLayerTree(checked, lower.root, texts, count)), counts };
+    return { root: overlay(lower.root, await readLayerTree(checked, lower.root, store, count)), counts };
   } catch (error) {
     if (error instanceof LimitError) {
       await source.return();
@@ -119,7 +119,7 @@ class LimitError extends PluginError {}
 async function readLayerTree(
   tar: Bytes,
   lower: Directory,
-  scratch: ScratchFile,
+  store: StoreText,
   count: Count,
 ): Promise<Directory> {
   const root = createDirectory();
@@ -134,7 +134,7 @@ async function readLayerTree(
     count('members');
     count('nameBytes', member.header.name.length + target.length);
     if (Math.max(path.length, target.length) > MAX_PATH_BYTES) throw new Error(`${quote(path)} is too long`);
-    const file = await readMember(path, member, scratch);
+    const file = await readMember(path, member, store);
     if (path === '/') continue;
     const name = basename(path);
     const parent = ensureDirectory(root, dirname(path), countDirectory);
@@ -156,11 +156,8 @@ async function readLayerTree(
   return root;
 }
 
-async function readMember(
-  path: string,
-  { header, content }: TarMember,
-  scratch: ScratchFile,
-): Promise<RegularFile> {
+async function readMember(path: string, member: TarMember, store: StoreText): Promise<RegularFile> {
+  const { header, content } = member;
   const isRegular = header.type === 'file';
   const hasExecuteBit = isRegular && (header.mode & EXECUTE_BITS) !== 0;
   const mayBeScript =
@@ -176,7 +173,7 @@ async function readMember(
   const isText =
     format === 'script' ? textBytes < MAX_SCRIPT_BYTES : mayBeScript && textBytes === header.size;
   const file: RegularFile = { kind: 'file', format, hasExecuteBit, ...marks };
-  if (isText) return { ...file, readText: storeText(start.subarray(0, textBytes), scratch) };
+  if (isText) return { ...file, readText: store(start.subarray(0, textBytes)) };
   return hasExecuteBit || marks.hasNativeCode ? file : DATA_FILE;
 }
 
@@ -189,11 +186,6 @@ async function* findNativeEntry(archive: Bytes, onFound: () => void): AsyncGener
     }
     yield chunk;
   }
-}
-
-function storeText(text: Buffer, scratch: ScratchFile): () => string {
-  const [offset, length] = [scratch.append(text), text.length];
-  return () => scratch.read(offset, length).toString();
 }
 
 function formatOf(path: string, start: Buffer): FileFormat {

@@ -21,7 +21,7 @@ import { containerNames, parseWorkload, templatePolicy } from '../cluster/worklo
 import { counted, named, shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type Column, formatTable } from '../output/table.ts';
-import { fetchWorkloadFacts } from '../views/workload-facts.ts';
+import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 import { describeWorkloads, type WorkloadDetails } from '../views/workload-rows.ts';
 import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { type Batch, CONTINUE, type Plan, PLUGIN, type Step as PlanStep, toWarnings } from './plan.ts';

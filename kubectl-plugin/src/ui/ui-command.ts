@@ -13,8 +13,7 @@ import { createClusterCache } from './server/cluster-cache.ts';
 import { startLocalServer } from './server/local-server.ts';
 import { loadPageFiles } from './server/page-files.ts';
 import { parseRoute } from './server/route.ts';
-import { selectNamespaces, toFrame } from './server/views.ts';
-import { toWorkloadList } from './server/workload-view.ts';
+import { toFrame, toWorkloadList } from './server/views.ts';
 
 /** How long a request waits for a change. All tabs of a browser share six connections, so none may keep one. */
 const POLL_MS = 2_000;
@@ -50,10 +49,7 @@ export async function serveUi(
         );
         return toFrame(cache.snapshot(), parseRoute(query), session);
       },
-      'GET /api/workloads'({ query }) {
-        const route = parseRoute(query);
-        return Promise.resolve(toWorkloadList(selectNamespaces(cache.snapshot(), route), route));
-      },
+      'GET /api/workloads': ({ query }) => toWorkloadList(cache.snapshot(), parseRoute(query)),
       ...createActionHandlers({ client, signal }),
     },
   });

@@ -10,9 +10,8 @@ import type { ContainerConditions } from '@runtime-enforcer/api/learning/propose
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { recordOf } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { proposalOf } from '../cluster/objects.ts';
+import { proposalOf, withSpec } from '../cluster/objects.ts';
 import { named } from '../output/named.ts';
 
 /** The lines that show who runs what in a container, and what `--restrict` would make of it. Empty without callers. */
@@ -82,8 +81,5 @@ export function withConditions(
     );
   }
   const rulesByContainer = Object.fromEntries(restriction.proposal.spec.rulesByContainer);
-  return {
-    object: { ...object, spec: { ...recordOf(object['spec']), rulesByContainer } },
-    notes: restriction.notes,
-  };
+  return { object: withSpec(object, { rulesByContainer }), notes: restriction.notes };
 }

@@ -9,6 +9,7 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS } from '@runtime-enforcer/kube/resource-path';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { reportError } from '../base/error-text.ts';
 import { type Event } from '../base/kube-types.ts';
 import {
@@ -19,7 +20,18 @@ import {
 } from './pod-protection.ts';
 import { type Components, findComponents, isReady, nodeOf } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { ignoreForbidden, listObjects, PODS, POLICIES, policyOf, statusErrorOf } from '../cluster/objects.ts';
+import {
+  ignoreForbidden,
+  listObjects,
+  PODS,
+  POLICIES,
+  policyOf,
+  proposalOf,
+  PROPOSALS,
+  statusErrorOf,
+} from '../cluster/objects.ts';
+import { listWorkloads } from './workload-pods.ts';
+import type { WorkloadFacts } from './workload-rows.ts';
 
 /** Fetches pods, policies, agents and Events. `note` receives an outage, and the `unreadable` policies and statuses. */
 export async function fetchProtectionFacts(
@@ -121,5 +133,47 @@ export function toAgentFacts(components: Components | undefined): AgentFacts {
     productNamespaces: agents && new Set(agents.map(({ metadata }) => metadata.namespace ?? '')),
     outage,
     installedNodes,
+  };
+}
+
+/** Reads one namespace, or all if it is undefined. `note` receives each object or status that cannot be read. */
+export async function fetchWorkloadFacts(
+  client: ApiClient,
+  namespace: string | undefined,
+  note: (line: string) => void,
+) {
+  const byNamespace = <T extends { readonly metadata: { readonly namespace: string } }>(
+    objects: readonly KubeObject[],
+    parse: (object: KubeObject) => T,
+  ) => {
+    const results = objects.map(orError(parse));
+    for (const error of errorsOf(results)) note(reportError(error).text);
+    return Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace);
+  };
+  // Parsing overlaps with the wait for the other lists.
+  const [policiesIn, proposalsIn, listed, agents, events] = await Promise.all([
+    listObjects(client, POLICIES, namespace).then((objects) => byNamespace(objects, policyOf)),
+    listObjects(client, PROPOSALS, namespace).then(
+      (objects) => byNamespace(objects, proposalOf),
+      ignoreForbidden,
+    ),
+    listWorkloads(client, namespace),
+    findAgents(client),
+    findContainerEvents(client, namespace),
+  ]);
+  const eventsIn = events && Map.groupBy(events, ({ podNamespace }) => podNamespace);
+  return {
+    /** The resources that the user may not list. */
+    forbidden: [...listed.forbidden, ...(proposalsIn ? [] : [PROPOSALS.plural])],
+    namespaces: [...new Set([...listed.namespaces, ...(proposalsIn?.keys() ?? [])])]
+      .sort()
+      .map((name): WorkloadFacts => ({
+        ...listed.of(name),
+        ...agents,
+        name,
+        policies: policiesIn.get(name) ?? [],
+        proposals: proposalsIn?.get(name) ?? [],
+        containerEvents: eventsIn === undefined ? undefined : (eventsIn.get(name) ?? []),
+      })),
   };
 }

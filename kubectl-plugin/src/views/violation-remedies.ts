@@ -10,6 +10,11 @@ import { SWITCH_NAMES, type Settings } from '@runtime-enforcer/api/resources/rul
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import {
+  DEBUG_CONTAINER,
+  DEBUG_SETTINGS,
+  type DebugAccess,
+} from '@runtime-enforcer/api/policy/debug-container';
 import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
@@ -214,4 +219,27 @@ function fromViolationsCommand(
     ...(records.some(({ containerName }) => !rulesOf(spec, containerName)) ? ['--add-container'] : []),
   ];
   return `kubectl runtime-enforcer policy allow ${metadata.name} ${flags.join(' ')} -n ${metadata.namespace}`;
+}
+
+/** How to get a shell beside a container in which `kubectl exec` is denied. The lines are not escaped. */
+export function describeDebugAccess(
+  access: DebugAccess,
+  target: { readonly namespace: string; readonly podName: string; readonly container: string },
+): string[] {
+  if (access.kind === 'closed')
+    return [
+      `kubectl debug cannot replace kubectl exec here: policy ${access.policy} denies busybox's shell in every container.`,
+    ];
+  const { namespace, podName, container } = target;
+  const words = [podName, '-n', namespace, '--image=busybox', `--target=${container}`];
+  if (access.kind === 'named') words.push(`--container=${DEBUG_CONTAINER}`);
+  const needed = access.kind === 'named' ? access.policies : [];
+  return [
+    'Instead of kubectl exec, use a debug container. That needs permission to patch pods/ephemeralcontainers:',
+    ...needed.map((policy) => `  ${remedyCommand(policy, DEBUG_CONTAINER, DEBUG_SETTINGS)} --wait`),
+    `  kubectl debug -it ${words.map(shellWord).join(' ')}`,
+    ...(access.kind === 'named'
+      ? [`Each pod can use the name ${DEBUG_CONTAINER} once. A container of that name may run anything.`]
+      : []),
+  ];
 }

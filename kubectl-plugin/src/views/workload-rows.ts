@@ -89,35 +89,6 @@ export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetail
     judgeInNamespace(facts, [...groups.keys()].flatMap(podsOf)).map((each) => [each.podName, each]),
   );
 
-  function toRow(key: WorkloadKey): WorkloadRow {
-    const [kind = '', ...name] = key.split('/');
-    const { pods = [], template } = groups.get(key) ?? {};
-    const judged = podsOf(key).flatMap(({ metadata }) => judgedByName.get(metadata.name) ?? []);
-    const policies = policiesOf(judged);
-    const isBindable = template !== undefined && !template.metadata.labels?.[POLICY_LABEL];
-    const candidate = madeFor.get(key);
-    const unboundPolicy =
-      isBindable && !policies.some((each) => each.name === candidate) ? candidate : undefined;
-    const { state, note } = leastProtected(judged) ?? { state: 'withoutPolicy', note: '' };
-    const isUnbound = state === 'withoutPolicy' && note === '';
-    const partial = policies.length > 0 ? 'some pods have no policy' : '';
-    const gap = unboundPolicy === undefined ? partial : 'not bound to its policy';
-    return {
-      namespace: facts.name,
-      kind,
-      name: name.join('/'),
-      state: isUnbound && proposals.has(key) ? 'learning' : state,
-      note: facts.pods === undefined ? 'not verified: you may not see its pods' : isUnbound ? gap : note,
-      pods: pods.length,
-      policies,
-      proposal: proposals.get(key)?.metadata.name,
-      unboundPolicy,
-      allowList:
-        policies.find((use) => use.role === 'named' && explicit(use.name))?.mode ??
-        (explicit(candidate) ? 'unbound' : proposals.has(key) ? 'learning' : 'none'),
-    };
-  }
-
   const usersOf = new Map<string, WorkloadKey[]>();
   for (const [key, group] of groups) {
     for (const name of namedPolicies(group))
@@ -130,19 +101,46 @@ export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetail
   };
 
   function toDetails(key: WorkloadKey): WorkloadDetails {
-    const row = toRow(key);
+    const [kind = '', ...name] = key.split('/');
     const group = groups.get(key);
-    const own = explicit(group && namedPolicies(group)[0]);
+    const { pods = [], template, object } = group ?? {};
+    const judged = podsOf(key).flatMap(({ metadata }) => judgedByName.get(metadata.name) ?? []);
+    const policies = policiesOf(judged);
+    const proposal = proposals.get(key);
+    const isBindable = template !== undefined && !template.metadata.labels?.[POLICY_LABEL];
+    const candidate = madeFor.get(key);
+    const unboundPolicy =
+      isBindable && !policies.some((each) => each.name === candidate) ? candidate : undefined;
+    const { state, note } = leastProtected(judged) ?? { state: 'withoutPolicy', note: '' };
+    const isUnbound = state === 'withoutPolicy' && note === '';
+    const partial = policies.length > 0 ? 'some pods have no policy' : '';
+    const gap = unboundPolicy === undefined ? partial : 'not bound to its policy';
+    const row: WorkloadRow = {
+      namespace: facts.name,
+      kind,
+      name: name.join('/'),
+      state: isUnbound && proposal ? 'learning' : state,
+      note: facts.pods === undefined ? 'not verified: you may not see its pods' : isUnbound ? gap : note,
+      pods: pods.length,
+      policies,
+      proposal: proposal?.metadata.name,
+      unboundPolicy,
+      allowList:
+        policies.find((use) => use.role === 'named' && explicit(use.name))?.mode ??
+        (explicit(candidate) ? 'unbound' : proposal ? 'learning' : 'none'),
+    };
+    const named = group ? namedPolicies(group) : [];
+    const own = explicit(named[0]);
     return {
       row,
-      pods: group?.pods ?? [],
-      object: group?.object,
-      proposal: proposals.get(key),
-      policies: row.policies.flatMap(({ name }) => byName.get(name) ?? []),
+      pods,
+      object,
+      proposal,
+      policies: policies.flatMap((use) => byName.get(use.name) ?? []),
       own,
-      intended: explicit(madeFor.get(key)),
+      intended: explicit(candidate),
       ownUsers: usersOf.get(own?.metadata.name ?? '') ?? [],
-      namesMissingPolicy: group !== undefined && namedPolicies(group).some((name) => !byName.has(name)),
+      namesMissingPolicy: named.some((each) => !byName.has(each)),
       implicit,
     };
   }

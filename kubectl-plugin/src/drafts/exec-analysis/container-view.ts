@@ -1,14 +1,7 @@
 import { expandReferences, handlerCommandsOf } from '@runtime-enforcer/api/resources/handler-commands';
 import { type Container, listOf, textOf, textsOf } from '../../base/kube-types.ts';
-import type { Image, ImageReader } from '../../image/image-reader.ts';
-import {
-  type ContainerSource,
-  findMount,
-  type Mount,
-  mountVolumes,
-  readVolumeImages,
-  type VolumeImages,
-} from './volumes.ts';
+import type { Image } from '../../image/image-reader.ts';
+import { type ContainerSource, findMount, type Mount, mountVolumes, type VolumeImages } from './volumes.ts';
 import type { Scope } from './file-search.ts';
 import { UNKNOWN, OTHER_VARIABLES } from './values.ts';
 
@@ -24,14 +17,6 @@ export interface ContainerView extends Scope {
 }
 
 const IMAGE_ALONE: ContainerSource = { container: {}, podSpec: {}, configMaps: new Map() };
-
-/** Like {@link createContainerView}, and reads the images. Throws a PluginError if the container's cannot be read. */
-export async function readContainerView(
-  reader: ImageReader,
-  source: ContainerSource & { readonly image: string },
-): Promise<ContainerView> {
-  return createContainerView(await reader.read(source.image), source, await readVolumeImages(reader, source));
-}
 
 /** Applies volumes, environment, command and arguments as the kubelet does. */
 export function createContainerView(

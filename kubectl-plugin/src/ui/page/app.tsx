@@ -1,28 +1,20 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Outcome } from '../server/action-protocol.ts';
+import type { Outcome } from '../server/actions.ts';
 import type { Frame, View } from '../server/views.ts';
 import type { Route } from '../server/route.ts';
 import { Actions } from './components/action-button.tsx';
 import { ActionDialog, type Intent } from './components/action-dialog.tsx';
-import { Badge, Heading } from './components/elements.tsx';
+import { Badge, Heading, type Tone } from './components/elements.tsx';
 import { useFrame } from './plugin-client.ts';
 import { amendRoute, currentRoute, toHref, useRoute } from './routing.ts';
-import { ClusterPolicy } from './views/cluster-policy.tsx';
+import { ClusterPolicy, Policies, Policy } from './views/policies.tsx';
 import { Overview } from './views/overview.tsx';
-import { Policies, Policy } from './views/policies.tsx';
-import { Proposal } from './views/proposal.tsx';
-import { Proposals } from './views/proposals.tsx';
+import { Proposal, Proposals } from './views/proposal.tsx';
 import { Violations } from './views/violations.tsx';
 import { Workload } from './views/workload.tsx';
 
 const TEXT_FIELD = 'input:not([type=checkbox]), dialog';
 const RESULT_MS = 20_000;
-const SECTIONS = [
-  ['overview', 'Overview'],
-  ['violations', 'Violations'],
-  ['proposals', 'Proposals'],
-  ['policies', 'Policies'],
-] as const;
 
 export function App() {
   const route = useRoute();
@@ -97,21 +89,21 @@ export function App() {
 }
 
 function TopBar({ frame, route, isLive }: { frame: Frame | undefined; route: Route; isLive: boolean }) {
+  const sections: { view: Route['view']; title: string; count?: number | undefined; tone?: Tone }[] = [
+    { view: 'overview', title: 'Overview' },
+    { view: 'violations', title: 'Violations', count: frame?.violations, tone: 'red' },
+    { view: 'proposals', title: 'Proposals', count: frame?.proposals, tone: 'violet' },
+    { view: 'policies', title: 'Policies' },
+  ];
   return (
     <header class="top">
       <span class="brand">
         <img src="/icon.svg" alt="" width={26} height={26} /> Runtime Enforcer
       </span>
       <nav aria-label="Main">
-        {SECTIONS.map(([view, title]) => (
+        {sections.map(({ view, title, count = 0, tone = 'gray' }) => (
           <a href={toHref({ view })} aria-current={route.view === view ? 'page' : undefined}>
-            {title}{' '}
-            {view === 'violations' && frame && frame.violations > 0 && (
-              <Badge tone="red">{frame.violations}</Badge>
-            )}
-            {view === 'proposals' && frame && frame.proposals > 0 && (
-              <Badge tone="violet">{frame.proposals}</Badge>
-            )}
+            {title} {count > 0 && <Badge tone={tone}>{count}</Badge>}
           </a>
         ))}
       </nav>
@@ -136,17 +128,10 @@ function CurrentView({ view, namespace }: { view: View; namespace: string }) {
   switch (view.kind) {
     case 'loading':
       return <Heading title="Waiting for data…" />;
-    case 'missing':
-      return (
-        <Heading
-          title={view.promotedTo ? 'Promoted' : 'Not found'}
-          lead={
-            <>
-              {view.message} <a href={toHref({ view: 'overview' })}>Go to the overview</a>
-            </>
-          }
-        />
-      );
+    case 'missing': {
+      const link = <a href={toHref({ view: 'overview' })}>Go to the overview</a>;
+      return <Heading title={view.promotedTo ? 'Promoted' : 'Not found'} lead={[view.message, ' ', link]} />;
+    }
     case 'overview':
       return <Overview view={view} namespace={namespace} />;
     case 'violations':

@@ -1,9 +1,7 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { useEffect, useState } from 'preact/hooks';
-import type { Action } from '../server/actions.ts';
-import type { Outcome, Permission, Progress } from '../server/action-protocol.ts';
-import type { Frame } from '../server/views.ts';
-import type { WorkloadList } from '../server/workload-view.ts';
+import type { Action, Outcome, Permission, Progress } from '../server/actions.ts';
+import type { Frame, WorkloadList } from '../server/views.ts';
 import { type Route, toQuery } from '../server/route.ts';
 
 const TOKEN = 'token';

@@ -73,7 +73,6 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
   const events = createResourceWatch({
     ...scoped,
     resource: EVENTS,
-    transform: (object) => object as Event,
     fieldSelector: `source=${AGENT_COMPONENT}`,
   });
   const workloads = WORKLOADS.map((resource) => {
@@ -107,7 +106,7 @@ export function createClusterCache(client: ApiClient, scope: string | undefined)
       unreadable: errorsOf([...policies.values(name), ...proposals.values(name)]),
       pods: pods.isForbidden() ? undefined : pods.values(name),
       workloads: workloads.flatMap((watch) => watch.values(name)),
-      containerEvents: events.isForbidden() ? undefined : toContainerEvents(events.values(name)),
+      containerEvents: events.isForbidden() ? undefined : toContainerEvents(events.values(name) as Event[]),
       ...agents,
       productNamespaces: agents.productNamespaces ?? own.productNamespaces,
     });

@@ -1,8 +1,7 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { clusterPolicyOf } from '../../cluster/objects.ts';
-import { foldManaged, listExceptions } from './cluster-policy-view.ts';
-import type { PolicyRow } from './policy-view.ts';
+import { foldManaged, listExceptions, type PolicyRow } from './policy-view.ts';
 
 const source = (spec: object, status: object = { observedGeneration: 2 }) =>
   clusterPolicyOf({

@@ -16,7 +16,7 @@ import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { diffArrays } from 'diff';
 import { PluginError } from '../../base/plugin-error.ts';
-import type { DiffLine, Outcome } from './action-protocol.ts';
+import type { DiffLine, Outcome } from './actions.ts';
 import { clusterPolicyOf, policyOf, proposalOf } from '../../cluster/objects.ts';
 import { recordOf, textOf, textsOf, uncheckedPolicy } from '../../base/kube-types.ts';
 

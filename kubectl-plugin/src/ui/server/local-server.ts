@@ -39,10 +39,8 @@ export interface LocalServerOptions {
   readonly port: number;
   /** By path. Served without the token, so they must hold no data. */
   readonly files: Readonly<Record<string, PageFile>>;
-  /** By method and path, such as `GET /api/view`. They return JSON data. */
-  readonly handlers: Readonly<
-    Record<string, (request: { query: string; body: unknown }) => Promise<unknown>>
-  >;
+  /** By method and path, such as `GET /api/view`. They return JSON data, or a promise of it. */
+  readonly handlers: Readonly<Record<string, (request: { query: string; body: unknown }) => unknown>>;
 }
 
 export interface LocalServer {
@@ -77,10 +75,8 @@ export async function startLocalServer(options: LocalServerOptions): Promise<Loc
     if (!isSameSecret(authorization, `Bearer ${token}`)) return refusal(401, 'missing or invalid token');
     const handler = handlers[`${method} ${pathname}`];
     if (handler === undefined) return refusal(404, 'not found');
-    const data = await handler({
-      query: search,
-      body: method === 'POST' ? await readBody(request) : undefined,
-    });
+    const body = method === 'POST' ? await readBody(request) : undefined;
+    const data = await handler({ query: search, body });
     return { status: 200, type: 'application/json', text: JSON.stringify(data, toPrintable) };
   }
 

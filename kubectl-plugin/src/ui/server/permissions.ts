@@ -4,8 +4,7 @@ import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { CLUSTER_POLICIES, POLICIES, PROPOSALS } from '../../cluster/objects.ts';
 import { parseWorkload, WORKLOADS } from '../../cluster/workloads.ts';
 import { unchecked } from '../../base/kube-types.ts';
-import type { Action } from './actions.ts';
-import type { Permission } from './action-protocol.ts';
+import type { Action, Permission } from './actions.ts';
 
 interface Write {
   readonly verb: 'create' | 'update' | 'patch' | 'delete';

@@ -1,18 +1,24 @@
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { clusterPolicyWarnings, pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { managerOf, type PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
 import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
-import type { ContainerRules, PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import {
+  type ContainerRules,
+  type PolicyMode,
+  withExecutables,
+} from '@runtime-enforcer/api/resources/container-rules';
 import { entriesOf, LIST_NAMES, SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
 import { isReported, rolloutOf } from '@runtime-enforcer/api/status/confirmation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
 import { type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
-import type { Place } from './action-protocol.ts';
+import type { Place } from './actions.ts';
 
 const NOT_REPORTED =
   'No node has reported this policy yet. If that lasts, run kubectl runtime-enforcer doctor.';
@@ -35,13 +41,11 @@ export interface PolicyRow extends Place {
 export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page: number) {
   const { rows } = model;
   const { metadata, spec, status } = policy;
-  const notReady = (status?.conditions ?? []).filter(
-    (each) => each.type === 'Ready' && each.status === 'False',
-  );
+  const notReady = status?.conditions.filter((each) => each.type === 'Ready' && each.status === 'False');
   return {
     kind: 'policy' as const,
     policy: toPolicyRow(policy, model),
-    warnings: [...(status ? notReady.map(({ message }) => message) : [NOT_REPORTED]), ...pathWarnings(spec)],
+    warnings: [...(notReady?.map(({ message }) => message) ?? [NOT_REPORTED]), ...pathWarnings(spec)],
     nodes: [
       ...reportedProblems(policy),
       ...(status?.nodesTransitioning ?? []).map((each) => toNodeRow(each.nodeName, each)),
@@ -62,7 +66,7 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
 export type ContainerRulesView = ReturnType<typeof toRulesView>;
 
 /** @param container `*` for the default rules */
-export function toRulesView(container: string, { executables, ...own }: ContainerRules) {
+function toRulesView(container: string, { executables, ...own }: ContainerRules) {
   const settings = [
     ...Object.entries(own),
     ...SWITCH_NAMES.map((name) => [name, executables[name]] as const),
@@ -102,4 +106,87 @@ export function toPolicyRow(policy: WorkloadPolicy, { podCounts, outage }: Names
     managedBy,
     violations: statusErrorOf(policy) === undefined ? (status?.violations.length ?? 0) : null,
   };
+}
+
+/** A cluster policy as the page knows it. A user who may not read it still sees its managed policies. */
+export interface FoldedPolicy {
+  readonly row: PolicyRow;
+  readonly source: ClusterWorkloadPolicy | undefined;
+  readonly managed: readonly PolicyRow[];
+}
+
+/** One entry for each cluster policy, sorted by name, with the managed policies among `rows`. */
+export function foldManaged(
+  sources: readonly ClusterWorkloadPolicy[],
+  rows: readonly PolicyRow[],
+): readonly FoldedPolicy[] {
+  const names = new Set([
+    ...sources.map(({ metadata }) => metadata.name),
+    ...rows.flatMap((row) => row.managedBy ?? []),
+  ]);
+  return [...names].sort().map((name) => {
+    const source = sources.find(({ metadata }) => metadata.name === name);
+    const managed = rows.filter(({ managedBy }) => managedBy === name);
+    const ready = managed.filter(({ rollout }) => rollout === 'ready').length;
+    // Its managed policies are ready with the previous rules until the controller has copied a change.
+    const isCopied = source?.status?.observedGeneration === source?.metadata.generation;
+    const failed = source?.status?.failedNamespaces ?? 0;
+    const hasFailed = managed.some(({ rollout }) => rollout === 'failed');
+    const sum = (counts: readonly (number | null | undefined)[]) =>
+      counts.every((each) => typeof each === 'number')
+        ? counts.reduce((all, each) => all + each, 0)
+        : undefined;
+    const isReady = isCopied && failed === 0 && ready === managed.length;
+    const row: PolicyRow = {
+      namespace: '',
+      name,
+      managedBy: name,
+      role: 'cluster',
+      mode: source?.spec.mode ?? managed[0]?.mode ?? 'monitor',
+      rollout: hasFailed ? 'failed' : isReady ? 'ready' : 'notConfirmed',
+      reach: `in ${isCopied ? ready : 0} of ${counted(managed.length, 'namespace')}`,
+      pods: sum(managed.map(({ pods }) => pods)),
+      violations: sum(managed.map(({ violations }) => violations)) ?? null,
+    };
+    return { row, source, managed };
+  });
+}
+
+/** @param scope the only namespace that is watched; empty for all */
+export function toClusterPolicyView(folded: FoldedPolicy, scope: string, page: number) {
+  const { row, source, managed } = folded;
+  const issues = source?.status?.namespacesWithIssues ?? [];
+  return {
+    kind: 'cluster' as const,
+    policy: row,
+    warnings: [
+      ...issues.map(({ namespace, message }) => `namespace ${namespace}: ${message}`),
+      ...(source ? clusterPolicyWarnings(source) : []),
+    ],
+    lastChange: source && lastChangeOf(source.metadata),
+    /** Undefined if the user may not read cluster policies. */
+    rules: source && toRulesView(OTHER_CONTAINERS, withExecutables(undefined, source.spec.executables)),
+    exceptions: listExceptions(folded, scope),
+    managed: toPaged(managed, page),
+  };
+}
+
+/** `hasEffect` is false if the cluster policy does not apply to its namespace. */
+export type ExceptionRow = ReturnType<typeof listExceptions>[number];
+
+/** In the order in which they apply. @param only a namespace; empty for all */
+export function listExceptions({ source, managed }: FoldedPolicy, only: string) {
+  const covered = new Set(managed.map(({ namespace }) => namespace));
+  return (source?.spec.exceptions ?? [])
+    .filter(({ namespace }) => only === '' || namespace === only)
+    .map(({ executables, mode, ...target }) => {
+      const rules = withExecutables(mode && { mode }, executables ?? {});
+      const { settings, lists, commands } = toRulesView('', rules);
+      const changes = [
+        ...settings,
+        ...lists.flatMap(({ list, entries }) => entries.map((entry) => `${list}: ${entry}`)),
+        ...commands.map((command) => `allowedCommands: ${formatCommand(command)}`),
+      ];
+      return { ...target, changes, hasEffect: covered.has(target.namespace) };
+    });
 }

@@ -24,7 +24,7 @@ import {
 import type { NamespaceModel } from './namespace-model.ts';
 import { workloadKeyOf } from '../../views/workload-rows.ts';
 import { summarizeProposal } from '../../views/proposal-summary.ts';
-import type { Place } from './action-protocol.ts';
+import type { Place } from './actions.ts';
 import { matching, toPaged } from './paging.ts';
 import type { Route } from './route.ts';
 import { memoize } from '../../base/memoize.ts';

@@ -27,8 +27,7 @@ import {
 } from '../../plans/workload-plan.ts';
 import { findStep } from '../../plans/workload-steps.ts';
 import { parseChange } from '../../rules/setting-text.ts';
-import { type Action, parseAction } from './actions.ts';
-import type { Outcome, Progress, WorkloadPlace } from './action-protocol.ts';
+import { type Action, type Outcome, parseAction, type Progress, type WorkloadPlace } from './actions.ts';
 import { guardWrites, type Step } from './confirmed-writes.ts';
 import { listOf, textOf, unchecked } from '../../base/kube-types.ts';
 import type { LocalServerOptions } from './local-server.ts';
@@ -36,7 +35,7 @@ import { reviewPermission } from './permissions.ts';
 
 import colors from 'picocolors';
 
-export interface ActionTarget {
+interface ActionTarget {
   readonly client: ApiClient;
   /** Stops the action before its next request. */
   readonly signal: AbortSignal;
@@ -218,10 +217,10 @@ export function createActionHandlers(target: ActionTarget): LocalServerOptions['
       runs.delete(textOf(id));
       return outcome;
     },
-    'POST /api/progress': ({ body }) => Promise.resolve({ line: runIn(body)?.line ?? '' } satisfies Progress),
+    'POST /api/progress': ({ body }): Progress => ({ line: runIn(body)?.line ?? '' }),
     'POST /api/stop'({ body }) {
       runIn(body)?.stop.abort();
-      return Promise.resolve({});
+      return {};
     },
   };
 }

@@ -5,16 +5,31 @@ import { counted, named } from '../../output/named.ts';
 import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../output/words.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
 import { isParsed } from '../../views/protection-facts.ts';
-import { foldManaged, listExceptions, toClusterPolicyView } from './cluster-policy-view.ts';
-import { countBy, countStates, distinctNodes, type NamespaceModel } from './namespace-model.ts';
+import {
+  foldManaged,
+  listExceptions,
+  type PolicyRow,
+  toClusterPolicyView,
+  toPolicyRow,
+  toPolicyView,
+} from './policy-view.ts';
+import {
+  countBy,
+  countStates,
+  distinctNodes,
+  type NamespaceModel,
+  type ShownWorkload,
+} from './namespace-model.ts';
 import { matching, toPaged } from './paging.ts';
-import { type PolicyRow, toPolicyRow, toPolicyView } from './policy-view.ts';
 import { findNextProposal, toProposalsView, toProposalView } from './proposal-view.ts';
 import type { Route } from './route.ts';
 import { compareGroups } from './violation-groups.ts';
-import { countViolations, reportingOf, toViolationsView } from './violation-view.ts';
-import { findWorkloads, toWorkloadView } from './workload-view.ts';
-import type { Place } from './action-protocol.ts';
+import { countViolations, reportingOf, toViolationPage, toViolationsView } from './violation-view.ts';
+import type { Place } from './actions.ts';
+import { groupByWorkload } from '../../views/workload-pods.ts';
+import { judgeInNamespace } from '../../views/workload-rows.ts';
+import { formatCsv } from '../../output/csv.ts';
+import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
 
 /** The violations on the overview. */
 const SUMMARY_ROWS = 8;
@@ -51,10 +66,7 @@ export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Sessio
 }
 
 /** The namespace that a route names, or else all. */
-export function selectNamespaces(
-  { namespaces = [] }: ClusterSnapshot,
-  route: Route,
-): readonly NamespaceModel[] {
+function selectNamespaces({ namespaces = [] }: ClusterSnapshot, route: Route): readonly NamespaceModel[] {
   return namespaces.filter(({ name }) => route.namespace === '' || name === route.namespace);
 }
 
@@ -173,4 +185,51 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
 
 function byName(one: { readonly name: string }, other: { readonly name: string }): number {
   return compareText(one.name, other.name);
+}
+
+/** The workloads that the filters of a route let through. The least protected come first. */
+function findWorkloads(
+  models: readonly NamespaceModel[],
+  { search, state, only }: Route,
+): readonly ShownWorkload[] {
+  const found = matching(
+    models.flatMap(({ rows }) => rows),
+    search,
+    ({ namespace, kind, name, policies, managedBy = '' }) => [
+      namespace,
+      kind,
+      name,
+      managedBy,
+      ...policies.map((each) => each.name),
+    ],
+  ).filter((row) => only === '' || (row.state !== 'exempt' && row.allowList === only));
+  return (state === '' ? STATES : [state]).flatMap((each) => found.filter((row) => row.state === each));
+}
+
+/** The body of `GET /api/workloads`. */
+export type WorkloadList = ReturnType<typeof toWorkloadList>;
+
+export function toWorkloadList(snapshot: ClusterSnapshot, route: Route) {
+  const rows = findWorkloads(selectNamespaces(snapshot, route), route);
+  return {
+    workloads: rows.map(({ namespace, kind, name }) => ({ namespace, kind, name })),
+    /** The lines of `workloads -o csv`. */
+    csv: formatCsv(rows, CSV_COLUMNS, { headers: true }).split('\n'),
+  };
+}
+
+/** Undefined if the namespace has no workload with the name of the route. */
+function toWorkloadView(model: NamespaceModel, route: Route) {
+  const workload = model.rows.find(({ kind, name }) => `${kind}/${name}` === route.name);
+  if (workload === undefined) return undefined;
+  const pods = judgeInNamespace(model, groupByWorkload(model).get(route.name)?.pods ?? [])
+    .map(({ podName, nodeName, state, note }) => ({ name: podName, node: nodeName, state, note }))
+    .sort((one, other) => STATES.indexOf(one.state) - STATES.indexOf(other.state));
+  const violations = model.violations.filter((group) => group.workload === route.name);
+  return {
+    kind: 'workload' as const,
+    workload,
+    violations: toViolationPage(violations, route),
+    pods: toPaged(pods, 0),
+  };
 }

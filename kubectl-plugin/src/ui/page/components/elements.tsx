@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useId } from 'preact/hooks';
 import { formatAge } from '../../../base/duration.ts';
-import type { Place } from '../../server/action-protocol.ts';
+import type { Place } from '../../server/actions.ts';
 import { toHref } from '../routing.ts';
 
 export type Tone = 'red' | 'amber' | 'blue' | 'violet' | 'green' | 'gray';

@@ -1,10 +1,11 @@
+import type { ComponentChildren } from 'preact';
 import { counted } from '../../../output/named.ts';
 import { ROLLOUT_NAMES, SCOPE_NAMES } from '../../../output/words.ts';
 import type { NodeRow } from '../../server/namespace-model.ts';
 import type { PolicyRow } from '../../server/policy-view.ts';
 import { toHref } from '../routing.ts';
 import { ActionButton } from './action-button.tsx';
-import { Ago, Badge, capitalize, Item, PolicyLink, type Tone, toSentence } from './elements.tsx';
+import { Ago, Badge, capitalize, Card, Item, PolicyLink, type Tone, toSentence } from './elements.tsx';
 import type { ViewOf } from '../../server/views.ts';
 
 const TONES: Readonly<Record<PolicyRow['rollout'], Tone>> = {
@@ -13,11 +14,11 @@ const TONES: Readonly<Record<PolicyRow['rollout'], Tone>> = {
   failed: 'red',
 };
 
-export function Mode({ mode }: Pick<PolicyRow, 'mode'>) {
+function Mode({ mode }: Pick<PolicyRow, 'mode'>) {
   return <Badge tone={mode === 'protect' ? 'green' : 'blue'}>{capitalize(mode)} mode</Badge>;
 }
 
-export function Rollout({ rollout, reach }: Pick<PolicyRow, 'rollout' | 'reach'>) {
+function Rollout({ rollout, reach }: Pick<PolicyRow, 'rollout' | 'reach'>) {
   return (
     <>
       <Badge tone={TONES[rollout]}>{capitalize(ROLLOUT_NAMES[rollout])}</Badge>{' '}
@@ -55,17 +56,27 @@ export const POLICY_COLUMNS = {
 };
 
 /** The nodes that are not ready. An agent that is missing or restarts has not failed. */
-export function NodeList({ nodes }: { nodes: readonly NodeRow[] }) {
+export function NodeProblems({
+  nodes,
+  children,
+}: {
+  nodes: readonly NodeRow[];
+  children?: ComponentChildren;
+}) {
+  if (nodes.length === 0) return null;
   return (
-    <ul class="rows">
-      {nodes.map(({ name, code, message }) => (
-        <Item title={<strong>{name}</strong>} note={toSentence(message)}>
-          {code !== 'Degraded' && (
-            <Rollout rollout={code === 'Failed' ? 'failed' : 'notConfirmed'} reach="" />
-          )}
-        </Item>
-      ))}
-    </ul>
+    <Card title="Nodes with problems">
+      <ul class="rows">
+        {nodes.map(({ name, code, message }) => (
+          <Item title={<strong>{name}</strong>} note={toSentence(message)}>
+            {code !== 'Degraded' && (
+              <Rollout rollout={code === 'Failed' ? 'failed' : 'notConfirmed'} reach="" />
+            )}
+          </Item>
+        ))}
+      </ul>
+      {children}
+    </Card>
   );
 }
 

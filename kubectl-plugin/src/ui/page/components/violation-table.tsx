@@ -1,7 +1,6 @@
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { AlarmSign } from '@runtime-enforcer/api/status/violation-rank';
-import type { ComponentChildren } from 'preact';
 import { counted } from '../../../output/named.ts';
 import { ACTION_NAMES, REASON_NAMES } from '../../../output/words.ts';
 import type { Paged } from '../../server/paging.ts';
@@ -22,6 +21,8 @@ import {
 import { type Disclosure, Table } from './lists.tsx';
 import { SelectionBar, useSelection } from './selection.tsx';
 import { groupsOf } from '../../../base/groups.ts';
+import type { Reporting } from '../../server/violation-view.ts';
+import { toHref } from '../routing.ts';
 
 const MATCH = 'had a session in this container at that time. This is a match, not proof.';
 const SIGNS: Readonly<Record<AlarmSign, string>> = {
@@ -41,7 +42,7 @@ const ORDERS: Readonly<Record<string, Route['sort']>> = {
 };
 
 /** One line for each violation. A line opens to its details and actions. */
-export function ViolationTable({ paged, empty }: { paged: Paged<ViolationGroup>; empty: ComponentChildren }) {
+export function ViolationTable({ paged, reporting }: { paged: Paged<ViolationGroup>; reporting: Reporting }) {
   const selection = useSelection<ViolationGroup>(
     ({ executable, namespace, workload }) => `${executable} of ${workload} in ${namespace}`,
     ({ key }) => key,
@@ -52,7 +53,7 @@ export function ViolationTable({ paged, empty }: { paged: Paged<ViolationGroup>;
       <Table<ViolationGroup>
         class="violations"
         paged={paged}
-        empty={empty}
+        empty={<NoViolations reporting={reporting} />}
         keyOf={({ key }) => key}
         orders={ORDERS}
         selection={selection}
@@ -205,4 +206,15 @@ function Acknowledge(props: { groups: readonly ViolationGroup[]; subject: string
 /** `alice +2` */
 function firstOf([first = '', ...others]: readonly string[]): string {
   return others.length === 0 ? first : `${first} +${others.length}`;
+}
+
+export function NoViolations({ reporting }: { reporting: Reporting }) {
+  if (reporting === 'unreadable') return <>Not all violations could be read. See the notice above.</>;
+  if (reporting === 'noPolicy')
+    return (
+      <>
+        Without a policy, nothing is reported. <a href={toHref({ view: 'policies' })}>Add one</a>
+      </>
+    );
+  return <>No active violations. New ones can take 30 s to appear.</>;
 }

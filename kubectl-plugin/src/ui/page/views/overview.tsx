@@ -1,13 +1,20 @@
 import { ALLOW_LIST_STAGES } from '../../../output/words.ts';
-import { CommonPolicy, NodeList, Offer } from '../components/policy-status.tsx';
+import { CommonPolicy, NodeProblems, Offer } from '../components/policy-status.tsx';
 import { capitalize, Card, Heading, NamespaceLink } from '../components/elements.tsx';
 import { Filters, More } from '../components/lists.tsx';
 import { describeCounts, StateBar, StateTiles, totalOf } from '../components/states.tsx';
-import { NoViolations, Timeline } from '../components/timeline.tsx';
+import { NoViolations, Signs, Verdict } from '../components/violation-table.tsx';
 import { WorkloadCard } from '../components/workloads.tsx';
 import { toHref } from '../routing.ts';
-import { Exceptions } from './cluster-policy.tsx';
+import { Exceptions } from './policies.tsx';
 import type { ViewOf } from '../../server/views.ts';
+import { formatAge } from '../../../base/duration.ts';
+import type { ViolationGroup } from '../../server/violation-groups.ts';
+
+const MINUTE_MS = 60_000;
+/** Lengths of the axis whose quarters are round times. */
+const SPANS_MS = [4, 20, 60, 4 * 60, 12 * 60, 24 * 60].map((minutes) => minutes * MINUTE_MS);
+const FOUR_DAYS_MS = 4 * 24 * 60 * MINUTE_MS;
 
 /** @param namespace empty for all */
 export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namespace: string }) {
@@ -27,12 +34,9 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
       {exceptions.length > 0 && <Exceptions rows={exceptions} />}
       <div class="overview">
         <div class="stack">
-          {nodes.total > 0 && (
-            <Card title="Nodes with problems">
-              <NodeList nodes={nodes.rows} />
-              <More paged={nodes} />
-            </Card>
-          )}
+          <NodeProblems nodes={nodes.rows}>
+            <More paged={nodes} />
+          </NodeProblems>
           <Card title="Worst violations" lead="Bars span the first and the last occurrence">
             {worst.total === 0 ? (
               <p class="empty">
@@ -74,5 +78,54 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
         </div>
       </div>
     </>
+  );
+}
+
+/** One bar per violation, from its first occurrence to its last. */
+function Timeline({ groups }: { groups: readonly ViolationGroup[] }) {
+  const ageOf = (time: string) => Math.max(0, Date.now() - Date.parse(time));
+  const oldestMs = Math.max(...groups.map(({ record }) => ageOf(record.firstObservedTimestamp)));
+  const spanMs =
+    SPANS_MS.find((each) => each >= oldestMs) ?? Math.ceil(oldestMs / FOUR_DAYS_MS) * FOUR_DAYS_MS;
+  const share = (ms: number) => `${(100 * ms) / spanMs}%`;
+  return (
+    <ul class="timeline">
+      {groups.map((group) => {
+        const { record, namespace, workload, executable } = group;
+        const [firstMs, lastMs] = [ageOf(record.firstObservedTimestamp), ageOf(record.lastObservedTimestamp)];
+        const search = `${workload} ${record.executablePath}`;
+        const label = `First ${formatAge(firstMs)} ago, last ${formatAge(lastMs)} ago`;
+        return (
+          <li key={group.key}>
+            <div>
+              <p class="subject">
+                <a href={toHref({ view: 'violations', namespace, search })}>
+                  <code>{executable}</code>
+                </a>
+                <Signs group={group} />
+              </p>
+              <small>
+                {workload} in {namespace}
+              </small>
+            </div>
+            <Verdict action={record.action} count={record.occurrences} />
+            <div class="track" role="img" aria-label={label} title={label}>
+              <span
+                class={record.action === 'protect' ? 'red' : 'blue'}
+                style={{ right: share(lastMs), width: share(firstMs - lastMs) }}
+              />
+            </div>
+          </li>
+        );
+      })}
+      <li aria-hidden="true">
+        <div class="axis">
+          {[1, 0.75, 0.5, 0.25].map((part) => (
+            <span>{formatAge(part * spanMs)} ago</span>
+          ))}
+          <span>now</span>
+        </div>
+      </li>
+    </ul>
   );
 }

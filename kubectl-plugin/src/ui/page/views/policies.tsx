@@ -2,7 +2,13 @@ import { counted } from '../../../output/named.ts';
 import { SCOPE_NAMES } from '../../../output/words.ts';
 import type { WorkloadRow } from '../../../output/workload-row.ts';
 import { ActionButton } from '../components/action-button.tsx';
-import { ModeSwitch, NodeList, Offer, POLICY_COLUMNS, PolicyFacts } from '../components/policy-status.tsx';
+import {
+  ModeSwitch,
+  NodeProblems,
+  Offer,
+  POLICY_COLUMNS,
+  PolicyFacts,
+} from '../components/policy-status.tsx';
 import {
   Ago,
   Badge,
@@ -16,8 +22,10 @@ import {
 import { Search, Table } from '../components/lists.tsx';
 import { RulesCard } from '../components/rules.tsx';
 import { WorkloadTable } from '../components/workloads.tsx';
-import { NextProposal } from './proposals.tsx';
+import { NextProposal } from './proposal.tsx';
 import type { ViewOf } from '../../server/views.ts';
+import type { ExceptionRow } from '../../server/policy-view.ts';
+import { toHref } from '../routing.ts';
 
 export function Policies({ view }: { view: ViewOf<'policies'> }) {
   return (
@@ -85,11 +93,7 @@ export function Policy({ view }: { view: ViewOf<'policy'> }) {
           ))}
         </div>
         <div class="stack">
-          {nodes.length > 0 && (
-            <Card title="Nodes with problems">
-              <NodeList nodes={nodes} />
-            </Card>
-          )}
+          <NodeProblems nodes={nodes} />
           <Card
             title={policy.mode === 'protect' ? 'Denied at the next start' : 'Protect mode would deny'}
             lead="Programs that were started or found running"
@@ -148,5 +152,73 @@ function Unbound({ workload: { namespace, kind, name }, policy }: { workload: Wo
         explanation="The pod template gets the label of the policy."
       />
     </div>
+  );
+}
+
+export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
+  const { policy, rules } = view;
+  return (
+    <>
+      <Heading title={policy.name} above="Cluster policy" lead={<PolicyFacts {...view} />}>
+        {rules && <ModeSwitch {...policy} />}
+      </Heading>
+      <Warnings texts={view.warnings} />
+      {rules ? (
+        <div class="columns">
+          <Exceptions rows={view.exceptions} />
+          <RulesCard policy={policy} rules={{ ...rules, title: 'Rules of every container' }} />
+        </div>
+      ) : (
+        <p class="callout gray">
+          The cluster policy cannot be read, so its exceptions are not shown. Open a namespace for the rules
+          that apply there.
+        </p>
+      )}
+      <Card title="Namespaces" lead="Open one for its rules with the exceptions applied, and for its nodes">
+        <Table
+          paged={view.managed}
+          keyOf={({ namespace, name }) => `${namespace}/${name}`}
+          empty="It applies to no namespace that this page shows."
+          columns={{
+            Namespace: ({ namespace, name }) => (
+              <a href={toHref({ view: 'policy', namespace, name })}>{namespace}</a>
+            ),
+            ...POLICY_COLUMNS,
+          }}
+        />
+      </Card>
+    </>
+  );
+}
+
+export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
+  return (
+    <Card
+      title="Exceptions"
+      lead="Each changes the cluster policy for one namespace, or for its containers of one name"
+    >
+      <Table
+        paged={{ rows, total: rows.length, page: 0, pages: 1 }}
+        keyOf={(row) => String(rows.indexOf(row))}
+        empty="None. Allowing a violation of the cluster policy adds one."
+        columns={{
+          Namespace: ({ namespace, hasEffect }) => (
+            <>
+              <NamespaceLink namespace={namespace} />{' '}
+              {!hasEffect && <Badge tone="amber">No effect: not covered</Badge>}
+            </>
+          ),
+          Container: ({ container }) => container ?? <span class="muted">All</span>,
+          Change: ({ changes }) => (
+            <div class="links">
+              {changes.map((change) => (
+                <code>{change}</code>
+              ))}
+            </div>
+          ),
+          Reason: ({ reason }) => reason ?? <span class="muted">None given</span>,
+        }}
+      />
+    </Card>
   );
 }

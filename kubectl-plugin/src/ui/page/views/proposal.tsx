@@ -1,8 +1,7 @@
 import type { ProgramNode } from '@runtime-enforcer/api/learning/program-tree';
 import { counted } from '../../../output/named.ts';
-import type { Action } from '../../server/actions.ts';
-import type { Place } from '../../server/action-protocol.ts';
-import type { LearnedContainer, LearnedEntry } from '../../server/proposal-view.ts';
+import type { Action, Place } from '../../server/actions.ts';
+import type { LearnedContainer, LearnedEntry, ProposalRow } from '../../server/proposal-view.ts';
 import { ActionButton } from '../components/action-button.tsx';
 import {
   Ago,
@@ -12,12 +11,17 @@ import {
   Facts,
   Heading,
   Names,
+  NamespaceLink,
   toSentence,
   Warnings,
+  WorkloadLink,
 } from '../components/elements.tsx';
-import { NextProposal } from './proposals.tsx';
 import type { ViewOf } from '../../server/views.ts';
 import { shellWord } from '../../../output/shell-word.ts';
+import { Filters, Search, Table } from '../components/lists.tsx';
+import { SelectionBar, useSelection } from '../components/selection.tsx';
+import { describeWorkload, ProtectWorkloads } from '../components/workloads.tsx';
+import { currentRoute, toHref } from '../routing.ts';
 
 type Edit = Extract<Action, { kind: 'editProposal' }>;
 
@@ -219,4 +223,71 @@ function Programs(props: { programs: readonly ProgramNode[]; showsRestricted: bo
       ))}
     </ul>
   );
+}
+
+export function Proposals({ view: { proposals, total, toReview } }: { view: ViewOf<'proposals'> }) {
+  const selection = useSelection<ProposalRow>(({ workload }) => describeWorkload(workload));
+  return (
+    <>
+      <Heading
+        title="Proposals"
+        lead="Review those that need a look. Select the others, and protect them together."
+      >
+        <Search label="Find a proposal" />
+        <Filters
+          parts={[
+            ['', 'All', total],
+            ['review', 'Need a look', toReview],
+          ]}
+        />
+      </Heading>
+      <div class="card">
+        <Table
+          paged={proposals}
+          selection={selection}
+          keyOf={({ namespace, name }) => `${namespace}/${name}`}
+          empty={
+            <>
+              No proposal awaits review. Agents learn from pods without a policy of their own; if none
+              appears, run <code>kubectl runtime-enforcer doctor</code>.
+            </>
+          }
+          columns={{
+            Proposal: (row) => <a href={toProposalHref(row)}>{row.name}</a>,
+            Namespace: NamespaceLink,
+            Workload: ({ workload: { namespace, kind, name } }) => (
+              <WorkloadLink namespace={namespace} workload={`${kind}/${name}`}>
+                {kind}/{name}
+              </WorkloadLink>
+            ),
+            Programs: ({ programs }) => programs,
+            'Look at': ({ concerns }) => (
+              <p class="subject">
+                <Badges tone="amber" texts={concerns} />
+                {concerns.length === 0 && <span class="muted">Nothing</span>}
+              </p>
+            ),
+          }}
+        />
+        <SelectionBar selection={selection}>
+          <ProtectWorkloads workloads={selection.rows.map(({ workload }) => workload)} />
+        </SelectionBar>
+      </div>
+    </>
+  );
+}
+
+/** Continues a review with the next proposal of the list. */
+export function NextProposal({ next }: { next: Place | undefined }) {
+  return next === undefined ? null : (
+    <a class="button" href={toProposalHref(next)}>
+      Next proposal
+    </a>
+  );
+}
+
+/** Keeps the filters of the list, which determine the next proposal. */
+function toProposalHref({ namespace, name }: Place): string {
+  const { only, search } = currentRoute();
+  return toHref({ view: 'proposal', namespace, name, only, search });
 }

@@ -1,7 +1,6 @@
 import { counted } from '../../../output/named.ts';
 import { Heading } from '../components/elements.tsx';
 import { Filters, Search } from '../components/lists.tsx';
-import { NoViolations } from '../components/timeline.tsx';
 import { ViolationTable } from '../components/violation-table.tsx';
 import { currentRoute, toHref } from '../routing.ts';
 import type { ViewOf } from '../../server/views.ts';
@@ -32,7 +31,7 @@ export function Violations({ view }: { view: ViewOf<'violations'> }) {
         />
       </Heading>
       <div class="card">
-        <ViolationTable paged={groups} empty={<NoViolations reporting={reporting} />} />
+        <ViolationTable paged={groups} reporting={reporting} />
       </div>
     </>
   );

@@ -1,7 +1,6 @@
 import { Card, Heading, Item, toSentence } from '../components/elements.tsx';
 import { More } from '../components/lists.tsx';
 import { State } from '../components/states.tsx';
-import { NoViolations } from '../components/timeline.tsx';
 import { ViolationTable } from '../components/violation-table.tsx';
 import { AllowList, CommonPolicies, ProtectWorkloads } from '../components/workloads.tsx';
 import type { ViewOf } from '../../server/views.ts';
@@ -27,7 +26,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
       <Card title="Violations" lead={violations.total > 0 && 'Open a row to allow or acknowledge it'}>
         <ViolationTable
           paged={violations}
-          empty={<NoViolations reporting={workload.violations === null ? 'unreadable' : reporting} />}
+          reporting={workload.violations === null ? 'unreadable' : reporting}
         />
       </Card>
       <div class="columns">
