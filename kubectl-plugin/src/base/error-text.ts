@@ -1,3 +1,4 @@
+import type { ApiError } from '@runtime-enforcer/kube/api-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { EXIT_ERROR, EXIT_USAGE, type ExitCode } from './exit-code.ts';
 import { PluginError, UsageError } from './plugin-error.ts';
@@ -16,27 +17,26 @@ const CERTIFICATE = /certificate|CERT_|SELF_SIGNED|UNABLE_TO_VERIFY/i;
 
 /** Recognizes API client errors by name, so that offline commands do not load the client. */
 export function reportError(error: unknown): ErrorReport {
-  if (error instanceof UsageError) return report(withRemedy(error.message, error.remedy), EXIT_USAGE);
-  if (error instanceof PluginError) return report(withRemedy(error.message, error.remedy), EXIT_ERROR);
-  if (!(error instanceof Error)) return report(`error: ${String(error)}`, EXIT_ERROR);
-  if (isApiError(error)) return report(apiErrorText(error), EXIT_ERROR);
-  if (error.name === 'ConnectionError') return report(connectionText(error), EXIT_ERROR);
-  return report(`error: ${error.message}`, EXIT_ERROR);
+  const lines = errorText(error).slice(0, MAX_CHARACTERS).split('\n').map(escapeUnprintable);
+  return { text: lines.join('\n'), exitCode: error instanceof UsageError ? EXIT_USAGE : EXIT_ERROR };
 }
 
-interface ApiErrorFields extends Error {
-  readonly code: number;
-  readonly reason: string;
-  readonly serverMessage: string;
+function errorText(error: unknown): string {
+  if (error instanceof UsageError || error instanceof PluginError)
+    return withRemedy(error.message, error.remedy);
+  if (!(error instanceof Error)) return withRemedy(String(error));
+  if (isApiError(error)) return apiErrorText(error);
+  return error.name === 'ConnectionError' ? connectionText(error) : withRemedy(error.message);
 }
 
-function isApiError(error: Error): error is ApiErrorFields {
+function isApiError(error: Error): error is ApiError {
   return (
     error.name === 'ApiError' && 'code' in error && typeof error.code === 'number' && 'serverMessage' in error
   );
 }
 
-function apiErrorText({ code, reason, serverMessage, message }: ApiErrorFields): string {
+function apiErrorText({ code, reason, serverMessage, message }: ApiError): string {
+  const shown = reason === '' ? String(code) : reason;
   switch (code) {
     case 401:
       return withRemedy(
@@ -59,16 +59,9 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiErrorFields):
       return serverError('Conflict', serverMessage, 'run the command again');
     case 429:
     case 503:
-      return serverError(
-        reason === '' ? String(code) : reason,
-        serverMessage,
-        'the server is busy: try again later',
-      );
+      return serverError(shown, serverMessage, 'the server is busy: try again later');
     default:
-      return serverError(
-        reason === '' ? String(code) : reason,
-        serverMessage === '' ? message : serverMessage,
-      );
+      return serverError(shown, serverMessage === '' ? message : serverMessage);
   }
 }
 
@@ -121,9 +114,4 @@ function causesOf(error: Error): readonly Error[] {
 
 function withRemedy(message: string, remedy?: string): string {
   return remedy === undefined ? `error: ${message}` : `error: ${message}\n${remedy}`;
-}
-
-function report(text: string, exitCode: ExitCode): ErrorReport {
-  const lines = text.slice(0, MAX_CHARACTERS).split('\n').map(escapeUnprintable);
-  return { text: lines.join('\n'), exitCode };
 }

@@ -1,7 +1,7 @@
 import { type ExecutablePath, parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
 import { parsePathPattern, type PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { UsageError } from './plugin-error.ts';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { UsageError, validValue } from './plugin-error.ts';
 
 /** Node replaces invalid UTF-8 in arguments with this character. */
 const REPLACEMENT = '\uFFFD';
@@ -14,19 +14,14 @@ export function parseExecutableArgument(text: string): ExecutablePath {
       String.raw`write each invalid byte as \xHH, in quotes: '/opt/\xff'`,
     );
   }
-  const path = parseExecutablePath(text);
-  if (path.ok) return path.value;
-  throw new UsageError(path.errors.map(formatFieldError).join('; '));
+  return validValue(parseExecutablePath(text), (problems) => new UsageError(problems));
 }
 
 /** Parses a pattern from the command line. Throws a UsageError. */
 export function parsePatternArgument(text: string): PathPattern {
+  const remedy = 'quote patterns, so that the shell does not expand them';
   const pattern = parsePathPattern(parseExecutableArgument(text));
-  if (pattern.ok) return pattern.value;
-  throw new UsageError(
-    pattern.errors.map(formatFieldError).join('; '),
-    'quote patterns, so that the shell does not expand them',
-  );
+  return validValue(pattern, (problems) => new UsageError(problems, remedy));
 }
 
 /** Parses the values of `--ignore`, which are files or directories. Throws a UsageError. */

@@ -1,3 +1,5 @@
+import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
+
 export { UsageError } from '@runtime-enforcer/api/base/errors';
 
 /** An error that the user can act on. The message names the affected object. */
@@ -10,4 +12,10 @@ export class PluginError extends Error {
     this.name = 'PluginError';
     this.remedy = remedy;
   }
+}
+
+/** The parsed value. Otherwise it throws the error that `toError` makes of all problems. */
+export function validValue<T>(parsed: Parsed<T>, toError: (problems: string) => Error): T {
+  if (parsed.ok) return parsed.value;
+  throw toError(parsed.errors.map(formatFieldError).join('; '));
 }

@@ -131,7 +131,7 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
         DRY_RUN,
       ],
       examples: [['proposal prune deploy-web --unused-for 14d', 'Remove what has not run for two weeks']],
-      load: async () => (await import('../commands/prune.ts')).pruneProposal,
+      load: async () => (await import('../commands/entries.ts')).pruneProposal,
     },
     {
       name: 'diff',

@@ -43,19 +43,11 @@ async function findInGroup(
     });
     for (const resource of listOf(unchecked<V1APIResourceList>(served).resources)) {
       const plural = textOf(resource.name);
-      const kind = textOf(resource.kind);
-      const singular = kind.toLowerCase();
+      const singular = textOf(resource.kind).toLowerCase();
       if (plural.includes('/') || resource.namespaced !== true) continue;
       if (![plural, singular, ...listOf(resource.shortNames)].includes(name)) continue;
-      return {
-        group,
-        version,
-        plural,
-        singular,
-        short: name,
-        kind: `${kind}.${group}`,
-        template: POD_TEMPLATE,
-      };
+      const kind = `${textOf(resource.kind)}.${group}`;
+      return { group, version, plural, singular, short: name, kind, template: POD_TEMPLATE };
     }
   }
   return undefined;

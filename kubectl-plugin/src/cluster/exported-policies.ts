@@ -1,8 +1,4 @@
-import {
-  CLUSTER_POLICY_LABEL,
-  CLUSTER_WORKLOAD_POLICY_KIND,
-  WORKLOAD_POLICY_KIND,
-} from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Terminal } from '../base/terminal.ts';
@@ -14,12 +10,12 @@ export async function listOwnPolicies(
   namespace: string | undefined,
 ): Promise<readonly KubeObject[]> {
   const objects = await listObjects(client, POLICIES, namespace, `!${CLUSTER_POLICY_LABEL}`);
-  return objects.map((object) => ({ ...object, kind: WORKLOAD_POLICY_KIND }));
+  return objects.map((object) => ({ ...object, kind: POLICIES.kind }));
 }
 
 export async function listClusterPolicies(client: ApiClient): Promise<readonly KubeObject[]> {
   const objects = await listObjects(client, CLUSTER_POLICIES, undefined);
-  return objects.map((object) => ({ ...object, kind: CLUSTER_WORKLOAD_POLICY_KIND }));
+  return objects.map((object) => ({ ...object, kind: CLUSTER_POLICIES.kind }));
 }
 
 /** The policies that users write, in the whole cluster. Warns if the user may not list cluster policies. */

@@ -1,28 +1,32 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import {
-  type FieldError,
-  formatFieldError,
-  type Parsed,
-  quote,
-} from '@runtime-enforcer/api/schema/field-error';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import {
   CLUSTER_WORKLOAD_POLICIES,
   WORKLOAD_POLICIES,
   WORKLOAD_POLICY_PROPOSALS,
 } from '@runtime-enforcer/api/resources/api-paths';
+import { clusterPolicyStatus } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import {
   type ClusterWorkloadPolicy,
   parseClusterWorkloadPolicy,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import { clusterPolicyStatus } from '@runtime-enforcer/api/resources/cluster-policy-status';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   parseWorkloadPolicyProposal,
   proposalStatus,
   type WorkloadPolicyProposal,
 } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { workloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import {
+  type WorkloadPolicyStatus,
+  workloadPolicyStatus,
+} from '@runtime-enforcer/api/resources/workload-policy-status';
+import {
+  type FieldError,
+  formatFieldError,
+  type Parsed,
+  quote,
+} from '@runtime-enforcer/api/schema/field-error';
 import { parseWith, tolerant, type Check } from '@runtime-enforcer/api/schema/validators';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
@@ -37,6 +41,7 @@ import {
 } from '@runtime-enforcer/kube/resource-path';
 import { labelsOf, type Node, type Pod, recordOf, type Stored } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
+import { inNamespace, named } from '../output/named.ts';
 import type { Connection } from './connection.ts';
 
 /** A resource whose objects are read as `T`. */
@@ -49,17 +54,22 @@ export interface NamedResource<T extends KubeObject = Stored> extends TypedResou
   readonly singular: string;
 }
 
-export const POLICIES: NamedResource = { ...WORKLOAD_POLICIES, singular: 'workloadpolicy' };
-export const PROPOSALS: NamedResource = { ...WORKLOAD_POLICY_PROPOSALS, singular: 'workloadpolicyproposal' };
-export const CLUSTER_POLICIES: NamedResource = {
-  ...CLUSTER_WORKLOAD_POLICIES,
-  singular: 'clusterworkloadpolicy',
-};
+export interface KindResource<T extends KubeObject = Stored> extends NamedResource<T> {
+  readonly kind: string;
+}
+
+export const POLICIES = withKind(WORKLOAD_POLICIES, 'WorkloadPolicy');
+export const PROPOSALS = withKind(WORKLOAD_POLICY_PROPOSALS, 'WorkloadPolicyProposal');
+export const CLUSTER_POLICIES = withKind(CLUSTER_WORKLOAD_POLICIES, 'ClusterWorkloadPolicy');
 export const PODS: NamedResource<Pod> = { group: '', version: 'v1', plural: 'pods', singular: 'pod' };
 export const NODES: TypedResource<Node> = { group: '', version: 'v1', plural: 'nodes' };
 
 /** Without it, an earlier CRD would silently drop fields such as `allPods` and `extendsDefault`. */
 const STRICT = { fieldValidation: 'Strict' };
+
+export function withKind(resource: Resource, kind: string): KindResource {
+  return { ...resource, kind, singular: kind.toLowerCase() };
+}
 
 /** `workloadpolicy.runtimeenforcer.kubewarden.io`, as `-o name` writes it. */
 export function typeName({ singular, group }: NamedResource): string {
@@ -106,12 +116,9 @@ export function notFound(
   { singular, plural }: NamedResource<KubeObject>,
   { namespace, name }: ObjectName,
 ): PluginError {
-  if (namespace === undefined)
-    return new PluginError(`${singular} ${quote(name)} not found`, `list them with: kubectl get ${plural}`);
-  return new PluginError(
-    `${singular} ${quote(name)} not found in namespace ${quote(namespace)}`,
-    `list them with: kubectl get ${plural} -n ${namespace}`,
-  );
+  const [place, flag] = namespace === undefined ? ['', ''] : [inNamespace(namespace), ` -n ${namespace}`];
+  const remedy = `list them with: kubectl get ${plural}${flag}`;
+  return new PluginError(`${singular} ${quote(name)} not found${place}`, remedy);
 }
 
 /** Lists one namespace, or all if it is undefined. Sorted by namespace and name. */
@@ -126,41 +133,54 @@ export async function listObjects<T extends KubeObject = Stored>(
   return objects.toSorted(byNamespaceAndName) as T[];
 }
 
-/**
- * Updates an object with optimistic concurrency. On a conflict, `change` runs again with the current object.
- * It returns undefined if no update is needed.
- *
- * @throws PluginError if the object does not exist, or conflicts persist
- */
-export async function updateObject(
-  { client }: Connection,
-  resource: NamedResource,
-  target: ObjectName,
-  change: (current: KubeObject) => KubeObject | undefined,
-): Promise<KubeObject> {
-  const request: ApiClient['request'] = async (given) =>
-    await client.request(given.method === 'PUT' ? { ...given, query: { ...given.query, ...STRICT } } : given);
-  try {
-    return await optimisticUpdate({
-      client: { ...client, request },
-      reference: { resource, ...target },
-      change,
-    });
-  } catch (error) {
-    if (isMissingObject(error)) throw notFound(resource, target);
-    if (!(error instanceof ContendedError)) throw error;
-    const message = `${resource.singular} ${quote(target.name)} was modified concurrently`;
-    throw new PluginError(message, 'run the command again', { cause: error });
-  }
+/** An idempotent change of an object. Undefined: nothing changes. */
+export type Change = (current: KubeObject) => KubeObject | undefined;
+
+/** One object of the cluster, which need not exist. `get` and `update` throw a PluginError if it does not. */
+export interface ObjectHandle<T extends KubeObject = Stored> extends NamespacedName {
+  readonly client: ApiClient;
+  /** Its kind, name and namespace, for sentences. */
+  readonly title: string;
+  readonly find: () => Promise<T | undefined>;
+  readonly get: () => Promise<T>;
+  readonly create: (body: KubeObject) => Promise<unknown>;
+  /** On a conflict, `change` runs again with the current object. Throws a PluginError if conflicts persist. */
+  readonly update: (change: Change) => Promise<KubeObject>;
+  readonly remove: () => Promise<unknown>;
 }
 
-export async function createObject(
-  client: ApiClient,
-  resource: Resource,
-  body: KubeObject,
-): Promise<unknown> {
-  const path = collectionPath(resource, body.metadata.namespace);
-  return await client.request({ method: 'POST', path, query: STRICT, body });
+/** Sends no request. A cluster policy ignores the namespace. */
+export function objectAt<T extends KubeObject = Stored>(
+  { client, namespace }: Pick<Connection, 'client' | 'namespace'>,
+  resource: KindResource<T>,
+  name: string,
+): ObjectHandle<T> {
+  const isClusterWide = resource === CLUSTER_POLICIES;
+  const reference = { resource, namespace: isClusterWide ? undefined : namespace, name };
+  const request: ApiClient['request'] = async (given) =>
+    await client.request(given.method === 'PUT' ? { ...given, query: { ...given.query, ...STRICT } } : given);
+  async function update(change: Change): Promise<KubeObject> {
+    try {
+      return await optimisticUpdate({ client: { ...client, request }, reference, change });
+    } catch (error) {
+      if (isMissingObject(error)) throw notFound(resource, reference);
+      if (!(error instanceof ContendedError)) throw error;
+      const message = `${resource.singular} ${quote(name)} was modified concurrently`;
+      throw new PluginError(message, 'run the command again', { cause: error });
+    }
+  }
+  const collection = collectionPath(resource, reference.namespace);
+  return {
+    client,
+    namespace,
+    name,
+    title: isClusterWide ? `${resource.kind} ${quote(name)}` : named(resource.kind, { namespace, name }),
+    find: async () => await findObject(client, resource, reference),
+    get: async () => await getObject(client, resource, reference),
+    create: async (body) => await client.request({ method: 'POST', path: collection, query: STRICT, body }),
+    update,
+    remove: async () => await client.request({ method: 'DELETE', path: objectPath(reference) }),
+  };
 }
 
 /** Replaces fields of the spec, and keeps those that this version does not know. */
@@ -171,6 +191,18 @@ export function withSpec(object: KubeObject, fields: object): KubeObject {
 /** Parses a policy. Its status may be a newer version's. One that cannot be read is omitted: see {@link statusErrorOf}. */
 export function policyOf(object: KubeObject): WorkloadPolicy {
   return readable(object, parseWorkloadPolicy, workloadPolicyStatus);
+}
+
+/** Sets the mode of a policy or cluster policy. */
+export function toMode(mode: PolicyMode): Change {
+  return (policy) => (recordOf(policy['spec'])['mode'] === mode ? undefined : withSpec(policy, { mode }));
+}
+
+/** Only the status, so that a field of a newer version in the spec hides nothing. Throws a PluginError. */
+export function policyStatusOf({ metadata, status }: KubeObject): WorkloadPolicyStatus {
+  const parsed = parseWith(tolerant(workloadPolicyStatus), status ?? {});
+  if (parsed.ok) return parsed.value;
+  throw unreadableStatus({ kind: POLICIES.kind, metadata }, parsed.errors);
 }
 
 /** {@link managerOf} for a policy that need not be readable. */
@@ -229,23 +261,25 @@ function readable<T extends { readonly status?: unknown }>(
   statusCheck: Check<NonNullable<T['status']>>,
 ): T {
   const parsed = parse({ ...object, status: undefined });
-  const { kind = 'object', metadata, status: stored } = object;
-  const describe = ([first]: readonly FieldError[]) =>
-    `${kind} ${quote(metadata.name)} cannot be read: ${first === undefined ? '' : formatFieldError(first)}`;
-  if (!parsed.ok) {
-    throw new PluginError(
-      describe(parsed.errors),
-      'correct the object with kubectl edit, or use the plugin version that matches the cluster',
-    );
-  }
+  const remedy = 'correct the object with kubectl edit, or use the plugin version that matches the cluster';
+  if (!parsed.ok) throw new PluginError(describeUnreadable(object, parsed.errors), remedy);
+  const stored = object['status'];
   if (stored === undefined || stored === null) return parsed.value;
   const status = parseWith(tolerant(statusCheck), stored);
   if (status.ok) return { ...parsed.value, status: status.value };
-  const message = `the status of ${describe(status.errors)}`;
-  return {
-    ...parsed.value,
-    statusError: new PluginError(message, 'use the plugin version that matches the cluster'),
-  };
+  return { ...parsed.value, statusError: unreadableStatus(object, status.errors) };
+}
+
+function unreadableStatus(object: KubeObject, errors: readonly FieldError[]): PluginError {
+  const message = `the status of ${describeUnreadable(object, errors)}`;
+  return new PluginError(message, 'use the plugin version that matches the cluster');
+}
+
+function describeUnreadable(
+  { kind = 'object', metadata }: KubeObject,
+  [first]: readonly FieldError[],
+): string {
+  return `${kind} ${quote(metadata.name)} cannot be read: ${first === undefined ? '' : formatFieldError(first)}`;
 }
 
 function byNamespaceAndName({ metadata: one }: KubeObject, { metadata: other }: KubeObject): number {

@@ -1,6 +1,6 @@
 import type { V1PodTemplateSpec } from '@kubernetes/client-node';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import {
@@ -14,15 +14,16 @@ import {
   type Workload,
 } from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import type { NamedResource } from './objects.ts';
+import type { KindResource } from './objects.ts';
 
 /** A resource that creates pods from a template. */
-export interface WorkloadResource extends NamedResource<Workload> {
-  readonly kind: string;
+export interface WorkloadResource extends KindResource<Workload> {
   readonly short: string;
   /** Field path of the pod template. */
   readonly template: readonly string[];
 }
+
+export type WorkloadName = Readonly<{ resource: WorkloadResource; name: string }>;
 
 export const POD_TEMPLATE = ['spec', 'template'];
 
@@ -71,7 +72,7 @@ export function findBuiltInWorkload(type: string): WorkloadResource | undefined 
 }
 
 /** Parses `TYPE/NAME` of one of Kubernetes' own types. Throws a UsageError. */
-export function parseWorkload(operand: string): Readonly<{ resource: WorkloadResource; name: string }> {
+export function parseWorkload(operand: string): WorkloadName {
   const { type, name } = splitWorkload(operand);
   const resource = findBuiltInWorkload(type);
   if (resource !== undefined) return { resource, name };

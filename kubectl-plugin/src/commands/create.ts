@@ -1,16 +1,15 @@
-import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isAlreadyExists } from '@runtime-enforcer/kube/api-error';
-import { createObject, POLICIES, typeName } from '../cluster/objects.ts';
-import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
-import { named } from '../output/named.ts';
-import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { shellWord } from '../output/shell-word.ts';
-import { policyFromPresets } from '../drafts/presets.ts';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { objectAt, POLICIES, typeName } from '../cluster/objects.ts';
 import { namespaceOf, policiesFromFile } from '../cluster/policy-file.ts';
+import { policyFromPresets } from '../drafts/presets.ts';
+import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
+import { shellWord } from '../output/shell-word.ts';
+import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 
 /** `policy create`: validates all policies of a file, or copies presets, then creates them. */
 export const createPolicies = createWriteCommand(
@@ -33,18 +32,18 @@ export const createPolicies = createWriteCommand(
         : await policiesFromFile(file, terminal);
     const connection = await connect();
     const steps = policies.map((each) => {
-      const object = objectIn(each.policy, namespaceOf(each, flags, connection));
-      const { namespace, name } = object.metadata;
+      const namespace = namespaceOf(each, flags, connection);
+      const object = objectIn(each.policy, namespace);
+      const { name, title, create } = objectAt({ ...connection, namespace }, POLICIES, object.metadata.name);
+      const remedy =
+        file === undefined
+          ? 'choose another name with --name'
+          : `see what would change: kubectl runtime-enforcer policy diff ${name} -f ${shellWord(file)} -n ${namespace}`;
       const write = async () =>
-        await createObject(connection.client, POLICIES, object).catch((cause: unknown) => {
-          if (!isAlreadyExists(cause)) throw cause;
-          const remedy =
-            file === undefined
-              ? 'choose another name with --name'
-              : `see what would change: kubectl runtime-enforcer policy diff ${name} -f ${shellWord(file)} -n ${namespace}`;
-          throw new PluginError(`${named('WorkloadPolicy', object.metadata)} already exists`, remedy, {
-            cause,
-          });
+        await create(object).catch((cause: unknown) => {
+          throw isAlreadyExists(cause)
+            ? new PluginError(`${title} already exists`, remedy, { cause })
+            : cause;
         });
       return isDataFormat(format)
         ? { write, show: (created: unknown) => printData(terminal, format, recordOf(created ?? object)) }
@@ -54,16 +53,7 @@ export const createPolicies = createWriteCommand(
   },
 );
 
-function objectIn(policy: WorkloadPolicy, namespace: string) {
-  const { metadata, spec } = policy;
-  const { name, labels, annotations } = metadata;
-  const plain = workloadPolicyObject({
-    metadata: { name, namespace, labels, annotations, ownerReferences: [] },
-    spec,
-  });
-  return {
-    ...plain,
-    apiVersion: API_VERSION,
-    metadata: { ...(plain['metadata'] as Record<string, unknown>), name, namespace },
-  };
+function objectIn({ metadata: { name, labels, annotations }, spec }: WorkloadPolicy, namespace: string) {
+  const metadata = { name, namespace, labels, annotations, ownerReferences: [] };
+  return workloadPolicyObject({ metadata, spec }) as KubeObject;
 }

@@ -1,11 +1,11 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { parseExecutableArgument, parsePatternArgument } from '../base/executable-argument.ts';
+import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { requestAddition, requestChanges, requestRemedies } from '../plans/policy-entries.ts';
-import { parseEntries, planProposalEdit } from '../plans/proposal-entries.ts';
+import { parseEntries, planProposalEdit, planPruning } from '../plans/proposal-entries.ts';
 import { planRuleUpdate, type RuleUpdate } from '../plans/rule-update.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
@@ -19,13 +19,8 @@ export const allow = createRuleCommand('allow', ([container, ...paths], options)
   const invalid = options.texts('id').find((id) => !/^\d+$/.test(id));
   if (invalid !== undefined) throw new UsageError(`invalid violation ID ${quote(invalid)}`);
   const ids = options.texts('id').map(Number);
-  return requestRemedies({
-    container,
-    paths,
-    ids,
-    image: options.text('image'),
-    consents: (name) => options.flag(name),
-  });
+  const consents = (name: string) => options.flag(name);
+  return requestRemedies({ container, paths, ids, image: options.text('image'), consents });
 });
 
 /** `policy deny`: removes entries from the allow-list of a container. */
@@ -49,6 +44,16 @@ export function createProposalCommand(verb: 'allow' | 'deny'): RunCommand {
     },
   );
 }
+
+export const pruneProposal = createWriteCommand(
+  EDITING,
+  async ({ connect, now }, [operand = ''], options) => {
+    const name = proposalName(operand);
+    const unusedFor = options.text('unused-for');
+    if (unusedFor === undefined) throw new UsageError('--unused-for is required, such as --unused-for 14d');
+    return await planPruning(await connect(), name, unusedFor, now());
+  },
+);
 
 function createRuleCommand(
   verb: string,
@@ -79,8 +84,6 @@ function readEntries(
   }
   const listed = options.flag('library')
     ? parseSetting('allowedLibraries', [...new Set(texts.map(parseExecutableArgument))])
-    : options.flag('pattern')
-      ? { allowedPatterns: texts.map(parsePatternArgument) }
-      : { allowed: texts.map(parseExecutableArgument) };
+    : parseEntries(texts, options.flag('pattern') ? 'patterns' : 'paths');
   return { verb, container, settings: { ...listed, ...(hostFiles && { foreignRoot: 'Allow' }) } };
 }

@@ -1,34 +1,26 @@
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
-import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { denyEntries } from '@runtime-enforcer/api/policy/rule-changes';
-import { getPolicy, POLICIES, policyOf, updateObject } from '../cluster/objects.ts';
-import { policyName } from '../cluster/resource-names.ts';
-import { editRules, type RuleEdit } from '../rules/rule-edits.ts';
 import { parseIgnored } from '../base/executable-argument.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { objectAt, POLICIES, policyOf } from '../cluster/objects.ts';
+import { policyName } from '../cluster/resource-names.ts';
+import { createContainerView, isOnVolume } from '../drafts/exec-analysis/container-view.ts';
+import { findStarts } from '../drafts/exec-analysis/find-starts.ts';
+import { listRolloutHistory, type PastContainer } from '../drafts/rollout-history.ts';
 import { toImagePath } from '../image/executables.ts';
 import { isAtOrBelow, resolvePath } from '../image/file-tree.ts';
 import { parseImageOptions } from '../image/image-options.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
-import { counted, named } from '../output/named.ts';
-import { listRolloutHistory, type PastContainer } from '../drafts/rollout-history.ts';
-import { PluginError } from '../base/plugin-error.ts';
-import { createContainerView, isOnVolume } from '../drafts/exec-analysis/container-view.ts';
-import { findStarts } from '../drafts/exec-analysis/find-starts.ts';
+import { counted } from '../output/named.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { reporting, saying } from '../plans/plan.ts';
+import { editPolicy, type RuleChange, toRemoval } from '../rules/rule-edits.ts';
 
 /** Where programs unpack or download other programs. */
 const RUN_TIME_DIRECTORIES = ['/tmp', '/var/tmp', '/var/cache', '/run', '/home', '/root'];
-
-/** An allowed path that no image of the history contains. */
-interface AbsentPath {
-  readonly path: ExecutablePath;
-  /** Why a container may run it nevertheless. */
-  readonly keptBecause: string | undefined;
-}
 
 /** `policy prune NAME`: removes the paths that no image of the rollout history contains. */
 export const prunePolicy = createWriteCommand(
@@ -38,9 +30,8 @@ export const prunePolicy = createWriteCommand(
     const ignored = parseIgnored(options.texts('ignore'));
     const imageOptions = parseImageOptions(options, { sources: ['registry'] });
     const connection = await connect();
-    const place = { namespace: connection.namespace, name };
-    const title = named('WorkloadPolicy', place);
-    const policy = await getPolicy(connection, name);
+    const { title, get, update } = objectAt(connection, POLICIES, name);
+    const policy = policyOf(await get());
     const manager = managerOf(policy);
     if (manager !== undefined)
       throw new PluginError(
@@ -51,7 +42,7 @@ export const prunePolicy = createWriteCommand(
     let summary = '';
     const print = (line: string) => (summary += `${escapeUnprintable(line)}\n`);
 
-    const edits: RuleEdit[] = [];
+    const edits: RuleChange[] = [];
     await withImageReader(imageOptions, terminal, async (reader) => {
       for (const [container, { executables }] of policy.spec.rulesByContainer) {
         const users = history.filter((each) => each.name === container);
@@ -61,11 +52,10 @@ export const prunePolicy = createWriteCommand(
         );
         if (users.length === 0) continue;
         const inEffect = { ...rulesOf(policy.spec, container)?.executables, allowed: executables.allowed };
-        for (const { path, keptBecause } of await findAbsentPaths(inEffect, users, reader)) {
+        for (const [path, keptBecause] of await findAbsentPaths(inEffect, users, reader)) {
           const reason = ignored.some((each) => isAtOrBelow(path, each)) ? 'it is ignored' : keptBecause;
           print(reason === undefined ? `  remove ${path}` : `  keep ${path}: ${reason}`);
-          if (reason === undefined)
-            edits.push({ container, apply: (rules) => denyEntries(rules, container, { paths: [path] }) });
+          if (reason === undefined) edits.push(toRemoval(container, path));
         }
       }
     });
@@ -77,12 +67,7 @@ export const prunePolicy = createWriteCommand(
           `a workload of ${title} changed meanwhile, so nothing was removed`,
           'run the command again',
         );
-      await updateObject(
-        connection,
-        POLICIES,
-        place,
-        (object) => editRules(object, policyOf(object).spec.rulesByContainer, edits).object,
-      );
+      await update((object) => editPolicy(object, edits).object);
     }
     const paths = counted(edits.length, 'path');
     return {
@@ -98,14 +83,17 @@ function identityOf({ image, imageId, container }: PastContainer): string {
   return JSON.stringify([image, imageId, container]).replaceAll(/kube-api-access-\w+/g, '');
 }
 
-/** @throws PluginError if an image cannot be read, because it may contain any of the paths */
+/**
+ * The allowed paths that no image contains, each with the reason why a container may run it nevertheless.
+ *
+ * @throws PluginError if an image cannot be read, because it may contain any of the paths
+ */
 async function findAbsentPaths(
   { allowed, drift }: Pick<ExecutableRules, 'allowed' | 'drift'>,
   users: readonly PastContainer[],
   reader: ImageReader,
-): Promise<readonly AbsentPath[]> {
-  const absent = new Set(allowed);
-  const reasons = new Map<ExecutablePath, string>();
+): Promise<ReadonlyMap<ExecutablePath, string | undefined>> {
+  const absent = new Map<ExecutablePath, string | undefined>(allowed.map((path) => [path, undefined]));
   for (const user of new Map(users.map((each) => [identityOf(each), each])).values()) {
     const images = await reader.readAll(user.image);
     if (user.imageId !== undefined && !images.some(({ id }) => id === user.imageId)) {
@@ -116,16 +104,16 @@ async function findAbsentPaths(
     for (const image of images) {
       const view = createContainerView(image, user);
       const started = findStarts(view).absent;
-      for (const path of absent) {
+      for (const path of absent.keys()) {
         const file = toImagePath(path);
         if (resolvePath(image.root, file).node !== undefined) absent.delete(path);
         else if (isOnVolume(view, file) || isAtOrBelow(file, '/dev/shm'))
-          reasons.set(path, 'it is on a volume');
-        else if (started.has(file)) reasons.set(path, 'a command of the container starts it');
+          absent.set(path, 'it is on a volume');
+        else if (started.has(file)) absent.set(path, 'a command of the container starts it');
         else if (mayCreate && RUN_TIME_DIRECTORIES.some((each) => isAtOrBelow(file, each)))
-          reasons.set(path, 'the container may create it');
+          absent.set(path, 'the container may create it');
       }
     }
   }
-  return Array.from(absent, (path) => ({ path, keptBecause: reasons.get(path) }));
+  return absent;
 }

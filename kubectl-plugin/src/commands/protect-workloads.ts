@@ -12,7 +12,14 @@ import { PLUGIN } from '../plans/plan.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protection.ts';
 import { describeDenying } from '../plans/unprotection.ts';
 import { DEFAULT_PARALLEL, listCandidates, planWorkloads, RESULTS } from '../plans/workload-plan.ts';
-import { findStep, findStepBack, isSelected, operandOf, type Step } from '../plans/workload-steps.ts';
+import {
+  commandFor,
+  findStep,
+  findStepBack,
+  isSelected,
+  manual,
+  type Step,
+} from '../plans/workload-steps.ts';
 import type { WorkloadDetails } from '../views/workload-rows.ts';
 
 /** `protect workloads`: gives workloads their learned allow-lists in monitor mode, or switches those to protect mode. */
@@ -25,8 +32,7 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
     const { row } = workload;
     const step = findStep(workload, mode, { ignoresGaps: options.flag('ignore-gaps'), restricts });
     if (step?.kind !== 'automatic' || !spared.includes(row.namespace)) return step;
-    const command = ['protect', operandOf(row), '--mode', mode, '-n', row.namespace];
-    return { kind: 'manual', reason: '-A leaves out system namespaces', command };
+    return manual('-A leaves out system namespaces', commandFor(row, 'protect', '--mode', mode));
   }
   const plan = planWorkloads(connection, workloads, { decide, parallel, restricts, result: RESULTS[mode] });
   const exitCode = operands.length > 0 && plan.leftOut.length > 0 ? EXIT_FINDING : EXIT_OK;
@@ -39,12 +45,9 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
 export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
   const mode = relaxedModeOf(options);
   const { connection, workloads, parallel, scope } = await select(context, operands, options);
+  const result = mode ? 'in monitor mode' : 'unbound';
   const decide = (workload: WorkloadDetails) => findStepBack(workload, mode);
-  const plan = planWorkloads(connection, workloads, {
-    decide,
-    parallel,
-    result: mode ? 'in monitor mode' : 'unbound',
-  });
+  const plan = planWorkloads(connection, workloads, { decide, parallel, result });
   const again = mode
     ? `To deny again: ${PLUGIN} protect ${scope} --mode protect`
     : `The policies are kept. To bind them again: ${PLUGIN} protect ${scope}`;

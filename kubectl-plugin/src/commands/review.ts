@@ -1,25 +1,26 @@
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
-import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import {
   type Concern,
   type ReviewedPath,
   reviewProposal,
   WARNINGS,
 } from '@runtime-enforcer/api/learning/proposal-review';
+import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { findBuiltInWorkload } from '../cluster/workloads.ts';
-import { summarizeProposal } from '../views/proposal-summary.ts';
-import { getObject, proposalOf, PROPOSALS, updateObject, withReadStatus } from '../cluster/objects.ts';
-import { findPodSpec, findUnused } from '../cluster/proposal-workload.ts';
-import { proposalName } from '../cluster/resource-names.ts';
-import type { RunCommand } from '../cluster/command-context.ts';
 import { formatAge } from '../base/duration.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../cluster/objects.ts';
+import { findPodSpec, findUnused } from '../cluster/proposal-workload.ts';
+import { proposalName } from '../cluster/resource-names.ts';
+import { findBuiltInWorkload } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
+import { compareWithDraft, volumeGaps } from '../plans/proposal-draft.ts';
+import { treeNotes } from '../views/proposal-conditions.ts';
 import {
   coverageNotes,
   dangerNotes,
@@ -28,25 +29,22 @@ import {
   suggestionNotes,
   CONCERN_TEXTS,
 } from '../views/proposal-findings.ts';
-import { treeNotes } from '../views/proposal-conditions.ts';
-import { compareWithDraft, volumeGaps } from '../plans/proposal-draft.ts';
+import { summarizeProposal } from '../views/proposal-summary.ts';
 
 /** `proposal review`: prints the evidence and concerns for each path, and what learning missed. Exit code 3 on warnings. */
 export const review: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
   const name = proposalName(operand);
   const connection = await connect();
-  const place = { namespace: connection.namespace, name };
-  const current = await getObject(connection.client, PROPOSALS, place);
+  const { namespace, get, update } = objectAt(connection, PROPOSALS, name);
+  const current = await get();
   const podSpec = await findPodSpec(connection, withReadStatus(proposalOf(current)));
   const unusedFor = options.text('unused-for');
   const unused =
     unusedFor === undefined ? [] : await findUnused(connection, proposalOf(current), unusedFor, now());
   const drafted = await compareWithDraft(terminal, proposalOf(current), podSpec, options);
   const { added, apply } = planAmendments(current, podSpec, options, drafted);
-  const proposal = proposalOf(
-    added.length === 0 ? current : await updateObject(connection, PROPOSALS, place, apply),
-  );
+  const proposal = proposalOf(added.length === 0 ? current : await update(apply));
   for (const each of added) terminal.note(`Added ${each}.`);
   const { paths, warnings, full } = reviewProposal(proposal, unused);
   const containers = learningCoverage(proposal, podSpec);
@@ -106,7 +104,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   for (const risk of [...volumeGaps(options.flag('add-draft') ? [] : containers), ...risks])
     terminal.note(`warning: ${risk}`);
   if (unused.length > 0) {
-    const command = `proposal prune ${name} -n ${place.namespace} --unused-for ${unusedFor ?? ''}`;
+    const command = `proposal prune ${name} -n ${namespace} --unused-for ${unusedFor ?? ''}`;
     terminal.note(`To remove ${counted(unused.length, 'unused path')}: kubectl runtime-enforcer ${command}`);
   }
   if (warnings > 0) terminal.note(`Review ${warnings} of ${counted(paths.length, 'path')} before promoting.`);
@@ -121,9 +119,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   const restrict =
     conditions.length > 0 && conditions.every(({ executables }) => executables) ? ' --restrict' : '';
   terminal.note(
-    escapeUnprintable(
-      `To make it a policy: kubectl runtime-enforcer ${words}${restrict} -n ${place.namespace}`,
-    ),
+    escapeUnprintable(`To make it a policy: kubectl runtime-enforcer ${words}${restrict} -n ${namespace}`),
   );
   return exitCode;
 };

@@ -1,15 +1,19 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
-import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { type PolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
-import { SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
+import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
+import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
+import { type PolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { findDoubt } from '@runtime-enforcer/api/status/confirmation';
+import { EXIT_OK } from '../base/exit-code.ts';
+import type { Terminal } from '../base/terminal.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
 import {
   getObject,
   POLICIES,
@@ -20,17 +24,12 @@ import {
   typeName,
   withReadStatus,
 } from '../cluster/objects.ts';
-import { fetchPodCounts, findAgents } from '../views/protection-facts.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
-import type { RunCommand } from '../cluster/command-context.ts';
-import { findDoubt } from '@runtime-enforcer/api/status/confirmation';
-import { EXIT_OK } from '../base/exit-code.ts';
 import { counted } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
-import { formatTable } from '../output/table.ts';
-import type { Terminal } from '../base/terminal.ts';
+import { fetchPodCounts, findAgents } from '../views/protection-facts.ts';
 import { remedyNotes } from '../views/violation-remedies.ts';
-import { violationColumns } from '../views/violation-table.ts';
+import { formatViolations } from '../views/violation-table.ts';
 
 export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'name', 'jsonpath']);
@@ -102,12 +101,11 @@ function describePolicy(
     }
   }
   describeRules(terminal, allRules(spec));
-  const { namespace, name: policy } = metadata;
-  const rows = (status?.violations ?? []).map((record) => ({ namespace, policy, record }));
-  if (rows.length === 0) return;
+  const table = formatViolations(shown, now);
+  if (table === undefined) return;
   const { activeViolationCount = 0, violationCount = 0 } = status ?? {};
   terminal.write(`\n${bold('Violations')} (${activeViolationCount} active, ${violationCount} in total)\n`);
-  terminal.write(formatTable(rows, violationColumns(now, rows, { places: false })));
+  terminal.write(table);
   for (const note of remedyNotes(shown, status?.violations ?? [])) terminal.note(note);
 }
 

@@ -1,6 +1,3 @@
-import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import type { Decision } from '@runtime-enforcer/api/policy/matcher';
 import {
   execsOfProposal,
   execsOfViolations,
@@ -9,23 +6,32 @@ import {
   type SimulatedExec,
   type Simulation,
 } from '@runtime-enforcer/api/learning/simulation';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import type { Decision } from '@runtime-enforcer/api/policy/matcher';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
-import type { Connection } from '../cluster/connection.ts';
-import { getObject, getPolicy, getProposal, POLICIES, withReadStatus } from '../cluster/objects.ts';
-import { findPodSpec } from '../cluster/proposal-workload.ts';
-import { policyStatusOf } from '../views/policy-status.ts';
-import { policyName } from '../cluster/resource-names.ts';
-import { modeOf, type RunCommand } from '../cluster/command-context.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { readInput } from '../base/input-file.ts';
+import { UsageError } from '../base/plugin-error.ts';
+import type { Terminal } from '../base/terminal.ts';
+import { modeOf, type RunCommand } from '../cluster/command-context.ts';
+import type { Connection } from '../cluster/connection.ts';
+import {
+  getObject,
+  getPolicy,
+  getProposal,
+  POLICIES,
+  policyStatusOf,
+  withReadStatus,
+} from '../cluster/objects.ts';
+import { connectionFor, policiesFromFile } from '../cluster/policy-file.ts';
+import { findPodSpec } from '../cluster/proposal-workload.ts';
+import { policyName } from '../cluster/resource-names.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
-import { UsageError } from '../base/plugin-error.ts';
-import type { Terminal } from '../base/terminal.ts';
-import { connectionFor, policiesFromFile } from '../cluster/policy-file.ts';
 import { readRecording } from '../views/violation-recording.ts';
 import { argumentColumns, callerColumns, describeExecutable } from '../views/violation-table.ts';
 

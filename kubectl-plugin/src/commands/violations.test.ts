@@ -89,6 +89,18 @@ describe('selecting violations', () => {
     expect((await createShop(statuses).run(command)).code).toBe(2);
   });
 
+  it('waits with --wait until the controller has acknowledged them', async () => {
+    const cluster = createShop(statuses);
+    const late = await cluster.run('policy ack web 0 --reason known --wait --timeout 100ms');
+    expect(late.code).toBe(1);
+    expect(late.stderr).toContain('error: the controller has not acknowledged the violations of');
+    // Violation 0 stays active, and is not awaited.
+    const status = { violations: statuses.web.violations.slice(0, 1) };
+    cluster.written = (policy) => void setTimeout(() => cluster.put(POLICIES, { ...policy, status }), 100);
+    expect((await cluster.run('policy ack web 1 --reason known --wait')).code).toBe(0);
+    expect(cluster.get(POLICIES, 'web')?.['status']).toEqual(status);
+  });
+
   it('names the commands that resolve the violations of a workload', async () => {
     const cluster = createShop(statuses);
     const { stderr } = await cluster.run('violations --workload sts/db');

@@ -5,22 +5,28 @@ import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
+import { reportError } from '../base/error-text.ts';
+import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
+import { UsageError } from '../base/plugin-error.ts';
+import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { getObject, ignoreForbidden, isMissingKind, listObjects, POLICIES } from '../cluster/objects.ts';
-import { policyStatusOf } from '../views/policy-status.ts';
+import {
+  getObject,
+  ignoreForbidden,
+  isMissingKind,
+  listObjects,
+  POLICIES,
+  policyStatusOf,
+} from '../cluster/objects.ts';
+import { policyName } from '../cluster/resource-names.ts';
+import { findBuiltInWorkload } from '../cluster/workloads.ts';
+import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
+import { shellWord } from '../output/shell-word.ts';
+import { formatTable } from '../output/table.ts';
+import { ACTION_NAMES } from '../output/words.ts';
 import { findAgents, parsePolicies } from '../views/protection-facts.ts';
 import { readViolationFilter, type ViolationFilter } from '../views/violation-filter.ts';
 import { isIntendedDenial, remedyNotes } from '../views/violation-remedies.ts';
-import { policyName } from '../cluster/resource-names.ts';
-import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
-import { reportError } from '../base/error-text.ts';
-import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
-import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
-import { formatTable } from '../output/table.ts';
-import { UsageError } from '../base/plugin-error.ts';
-import { findBuiltInWorkload } from '../cluster/workloads.ts';
-import { shellWord } from '../output/shell-word.ts';
-import { ACTION_NAMES } from '../output/words.ts';
 import { violationColumns, type ViolationRow } from '../views/violation-table.ts';
 
 /** Those with the newest violations. */

@@ -1,33 +1,76 @@
 import { isDeepStrictEqual } from 'node:util';
-import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/schema/field-error';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { type NamedResource, POLICIES, PROPOSALS } from '../cluster/objects.ts';
-import type { WorkloadResource } from '../cluster/workloads.ts';
+import { collectionPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { activeCondition, controllerOf, isFinished } from '../base/kube-types.ts';
-import { oldTemplatePolicy, toCurrentGroup, withOldPaths } from './old-group.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import type { Connection } from '../cluster/connection.ts';
+import {
+  type Change,
+  isMissingKind,
+  type KindResource,
+  listObjects,
+  objectAt,
+  PODS,
+  POLICIES,
+  PROPOSALS,
+} from '../cluster/objects.ts';
+import { describeRollout, type WorkloadResource, WORKLOADS } from '../cluster/workloads.ts';
+import { named } from '../output/named.ts';
+import {
+  OLD_GROUP,
+  OLD_POLICY_LABEL,
+  oldTemplatePolicy,
+  toCurrentGroup,
+  withCurrentLabel,
+  withOldPaths,
+} from './old-group.ts';
 
 /** Each object has its `kind`. */
-export interface MigrationFacts {
-  readonly oldPolicies: readonly KubeObject[];
-  readonly oldProposals: readonly KubeObject[];
-  readonly policies: readonly KubeObject[];
-  readonly proposals: readonly KubeObject[];
-  readonly workloads: readonly { readonly resource: WorkloadResource; readonly object: KubeObject }[];
-  /** Pods with the old policy label and without the current one. */
-  readonly pods: readonly KubeObject[];
+type MigrationFacts = Awaited<ReturnType<typeof readFacts>>;
+
+export interface Migration {
+  readonly action: 'create' | 'merge' | 'relabel';
+  readonly object: KubeObject;
+  /** The rest of the sentence that starts with the action. */
+  readonly text: string;
+  /** The policy that must exist first. */
+  readonly policy?: string;
+  readonly write: (connection: Connection) => Promise<unknown>;
 }
 
-export type Change = { readonly object: KubeObject } & (
-  | { readonly action: 'create'; readonly resource: NamedResource }
-  | { readonly action: 'merge' }
-  | { readonly action: 'relabel'; readonly resource: WorkloadResource; readonly policy: string }
-);
-
 /** A change, or an object that the user has to migrate. */
-export type Step = Change | { readonly action: 'skip'; readonly object: KubeObject; readonly reason: string };
+type Step = Migration | { readonly action: 'skip'; readonly object: KubeObject; readonly reason: string };
+
+/** Reads one namespace, or all if it is undefined. */
+export async function readFacts(client: ApiClient, namespace: string | undefined) {
+  const list = async (resource: Resource, selector?: string) =>
+    await listObjects(client, resource, namespace, selector);
+  const listOld = async (resource: Resource) => {
+    const objects = await list({ ...resource, group: OLD_GROUP }).catch((error: unknown) => {
+      if (isMissingKind(error)) return [];
+      throw error;
+    });
+    return objects.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  };
+  const [oldPolicies, oldProposals, policies, proposals, unbound, ...workloads] = await Promise.all([
+    listOld(POLICIES),
+    listOld(PROPOSALS),
+    list(POLICIES),
+    list(PROPOSALS),
+    list(PODS, `${OLD_POLICY_LABEL},!${POLICY_LABEL}`),
+    // The items of a built-in list have no kind.
+    ...WORKLOADS.map(async (resource) =>
+      (await list(resource)).map((object) => ({ resource, object: { ...object, kind: resource.kind } })),
+    ),
+  ]);
+  const pods = unbound.map((pod) => ({ ...pod, kind: 'Pod' }));
+  return { oldPolicies, oldProposals, policies, proposals, pods, workloads: workloads.flat() };
+}
 
 /** Returns the steps in the order in which they must run. Objects that are already migrated have none. */
 export function planMigration(facts: MigrationFacts): readonly Step[] {
@@ -58,7 +101,7 @@ function planPolicy(old: KubeObject, current: KubeObject | undefined): Step | un
   const object = toCurrentGroup(old);
   const wanted = parseWorkloadPolicy(object);
   if (!wanted.ok) return invalid(old, wanted);
-  if (current === undefined) return { action: 'create', resource: POLICIES, object };
+  if (current === undefined) return create(POLICIES, object);
   const existing = parseWorkloadPolicy({ ...object, spec: current['spec'] });
   if (existing.ok && isDeepStrictEqual(existing.value.spec, wanted.value.spec)) return undefined;
   return skip(old, 'both API groups have it, with different specs; make them equal, or delete one');
@@ -68,11 +111,12 @@ function planProposal(old: KubeObject, current: KubeObject | undefined): Step | 
   const object = toCurrentGroup(old);
   const parsed = parseWorkloadPolicyProposal(object);
   if (!parsed.ok) return invalid(old, parsed);
-  if (current === undefined) return { action: 'create', resource: PROPOSALS, object };
+  if (current === undefined) return create(PROPOSALS, object);
   if (withOldPaths(current, old) === undefined) return undefined;
-  return current.metadata.labels?.[PROMOTE_LABEL] === undefined
-    ? { action: 'merge', object }
-    : skip(old, 'the current proposal is being promoted; add the missing paths to its policy');
+  if (current.metadata.labels?.[PROMOTE_LABEL] !== undefined)
+    return skip(old, 'the current proposal is being promoted; add the missing paths to its policy');
+  const write = update(PROPOSALS, object, (latest) => withOldPaths(latest, object));
+  return { action: 'merge', object, text: `the old paths into ${titleOfObject(object)}.`, write };
 }
 
 function planWorkload(
@@ -90,9 +134,14 @@ function planWorkload(
   }
   if (resource.kind === 'Job')
     return skip(object, `its template is immutable; recreate it with the label ${POLICY_LABEL}`);
-  return usable.has(policyKey(object, policy))
-    ? { action: 'relabel', object, resource, policy }
-    : skip(object, `its policy ${quote(policy)} is missing or was not migrated`);
+  if (!usable.has(policyKey(object, policy)))
+    return skip(object, `its policy ${quote(policy)} is missing or was not migrated`);
+  const write = update(resource, object, (current) => {
+    if (oldTemplatePolicy(current, resource) === policy) return withCurrentLabel(current, resource, policy);
+    throw new PluginError('its policy label was modified concurrently; run the command again');
+  });
+  const text = `${titleOfObject(object)} for policy ${quote(policy)}. ${describeRollout(object, resource)}`;
+  return { action: 'relabel', object, text, policy, write };
 }
 
 /** Reports the pods that no other step accounts for. */
@@ -108,6 +157,22 @@ function planPods({ pods, workloads }: MigrationFacts, workloadSteps: readonly S
 function hasEnded(object: KubeObject): boolean {
   if (object.kind === 'Pod') return isFinished(object);
   return ['Complete', 'Failed'].some((type) => activeCondition(object, type) !== undefined);
+}
+
+function create(resource: Resource, object: KubeObject): Step {
+  const { namespace, labels } = object.metadata;
+  const text = `${titleOfObject(object)}${labels?.[PROMOTE_LABEL] ? ', with its request for promotion' : ''}.`;
+  const request = { method: 'POST', path: collectionPath(resource, namespace), body: object } as const;
+  return { action: 'create', object, text, write: async ({ client }) => await client.request(request) };
+}
+
+function update(resource: KindResource, { metadata }: KubeObject, change: Change): Migration['write'] {
+  const { namespace = '', name } = metadata;
+  return async ({ client }) => await objectAt({ client, namespace }, resource, name).update(change);
+}
+
+export function titleOfObject({ kind = '', metadata: { namespace = '', name } }: KubeObject): string {
+  return named(kind, { namespace, name });
 }
 
 function invalid(object: KubeObject, { errors }: Extract<Parsed<unknown>, { ok: false }>): Step {

@@ -5,6 +5,12 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { labelsOf } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { modeOf } from '../cluster/command-context.ts';
+import { listObjects, objectAt, POLICIES, policyOf } from '../cluster/objects.ts';
+import { namespaceName } from '../cluster/resource-names.ts';
+import { containerNames } from '../cluster/workloads.ts';
+import { named } from '../output/named.ts';
+import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
+import { createWriteCommand, PROTECTING } from '../plans/apply-plan.ts';
 import {
   createNamespacePolicy,
   hasImageFiles,
@@ -12,28 +18,20 @@ import {
   planVolumes,
   withVolumePlan,
 } from '../plans/namespace-policy.ts';
+import { PLUGIN, saying, toWarnings } from '../plans/plan.ts';
 import {
-  createObject,
-  getObject,
-  listObjects,
-  POLICIES,
-  policyOf,
-  updateObject,
-} from '../cluster/objects.ts';
-import { findAgents, parsePolicies } from '../views/protection-facts.ts';
-import { previewDenials, previewSpecs, type PreviewTarget } from '../plans/protection-preview.ts';
-import { namespaceName } from '../cluster/resource-names.ts';
-import { groupByWorkload, listWorkloads } from '../views/workload-pods.ts';
-import { containerNames } from '../cluster/workloads.ts';
-import { named } from '../output/named.ts';
-import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { formatTable } from '../output/table.ts';
-import { remedyNotes } from '../views/violation-remedies.ts';
-import { violationColumns } from '../views/violation-table.ts';
-import { createWriteCommand, PROTECTING } from '../plans/apply-plan.ts';
-import { PLUGIN, reporting, saying, toWarnings } from '../plans/plan.ts';
+  listPreviewed,
+  previewDenials,
+  previewSpecs,
+  type PreviewTarget,
+} from '../plans/protection-preview.ts';
+import { reportPolicy } from '../plans/protection.ts';
 import { planNamespaceRelease } from '../plans/unprotection.ts';
 import { awaitPolicy } from '../plans/waits.ts';
+import { findAgents, parsePolicies } from '../views/protection-facts.ts';
+import { remedyNotes } from '../views/violation-remedies.ts';
+import { formatViolations } from '../views/violation-table.ts';
+import { listWorkloads } from '../views/workload-pods.ts';
 
 const DEFAULTS = { ...PROTECTING, timeout: '2m' };
 
@@ -49,11 +47,10 @@ export const unprotectNamespace = createWriteCommand(
 /** `protect-namespace NAMESPACE`: creates or updates the default policy that allows only the files of the images. */
 export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [operand = ''], options) => {
   const namespace = namespaceName(operand);
-  const target = { namespace, name: NAMESPACE_POLICY };
   const mode = modeOf(options);
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml']);
-  const connection = await context.connect();
-  const { client } = connection;
+  const { client } = await context.connect();
+  const target = objectAt({ client, namespace }, POLICIES, NAMESPACE_POLICY);
   const [objects, listed, { productNamespaces }] = await Promise.all([
     listObjects(client, POLICIES, namespace),
     listWorkloads(client, namespace),
@@ -83,33 +80,22 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
       previous?.spec.mode === 'monitor' && mode === 'protect' ? [[previous, policy.spec]] : [],
     ),
   ];
-  const write = async () =>
-    await (existing
-      ? updateObject(connection, POLICIES, target, change)
-      : createObject(client, POLICIES, body));
+  const write = async () => await (existing ? target.update(change) : target.create(body));
   if (isDataFormat(format))
     return { notes, steps: [{ write, show: () => printData(context.terminal, format, body) }] };
-  const verb = existing === undefined ? 'create' : 'update';
   async function listViolations() {
-    const stored = policyOf(await getObject(client, POLICIES, target));
+    const stored = policyOf(await target.get());
     return {
       done: describeViolations(stored, context.now()),
       notes: remedyNotes(stored, stored.status?.violations ?? []),
     };
   }
   const steps = [
-    {
-      write,
-      ...reporting(
-        `Successfully ${verb}d`,
-        verb,
-        `${named('WorkloadPolicy', target)} in "${policy.spec.mode}" mode`,
-      ),
-    },
+    { write, ...reportPolicy(existing ? 'update' : 'create', target.title, policy.spec.mode) },
     saying(
       `It allows the unchanged files of each image${scripts.length === 0 ? '' : `, and on volumes: ${scripts.join(', ')}`}`,
     ),
-    awaitPolicy(connection, target),
+    awaitPolicy(target),
     { check: listViolations },
   ];
   const next = [`To watch for violations: ${PLUGIN} violations -w -n ${namespace}`];
@@ -148,32 +134,21 @@ function findOwnPolicy(
 
 /** The workloads whose own policy replaces the default with less. */
 function weakerWorkloads(target: PreviewTarget): readonly string[] {
-  const { name, namespace } = target.policy.metadata;
-  const policies = [...target.policies.filter(({ metadata }) => metadata.name !== name), target.policy];
-  return [...groupByWorkload(target)].flatMap(([key, { pods, template }]) => {
-    const losses = (template === undefined ? pods : [template, ...pods]).flatMap((pod) =>
+  return listPreviewed(target).flatMap(({ title, pods, policies }) => {
+    const losses = pods.flatMap((pod) =>
       describePodLosses(
         { labels: new Map(), policies },
         { labels: labelsOf(pod), policies },
         containerNames(pod),
       ),
     );
-    const title = key.replace('/', ` ${namespace}/`);
     return [...new Set(losses)].map((loss) => `${title} names a policy that replaces the default; ${loss}`);
   });
 }
 
-function describeViolations({ metadata, spec, status }: WorkloadPolicy, now: Date): readonly string[] {
-  const rows = (status?.violations ?? []).map((record) => ({
-    namespace: metadata.namespace,
-    policy: metadata.name,
-    record,
-  }));
-  if (rows.length === 0) return ['No violation is reported so far.'];
-  const table = formatTable(rows, violationColumns(now, rows, { places: false }));
-  return [
-    '',
-    `Protect mode ${spec.mode === 'protect' ? 'denies' : 'would deny'}:`,
-    ...table.trimEnd().split('\n'),
-  ];
+function describeViolations(policy: WorkloadPolicy, now: Date): readonly string[] {
+  const table = formatViolations(policy, now);
+  if (table === undefined) return ['No violation is reported so far.'];
+  const verb = policy.spec.mode === 'protect' ? 'denies' : 'would deny';
+  return ['', `Protect mode ${verb}:`, ...table.trimEnd().split('\n')];
 }

@@ -5,6 +5,11 @@ export function named(kind: string, { namespace, name }: Record<'namespace' | 'n
   return `${kind} ${quote(name)} in namespace ${quote(namespace)}`;
 }
 
+/** ` in namespace "shop"`; empty for all namespaces. */
+export function inNamespace(namespace: string | undefined): string {
+  return namespace === undefined ? '' : ` in namespace ${quote(namespace)}`;
+}
+
 /** `1 path`, `3 paths`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;

@@ -1,15 +1,14 @@
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
 import { MAX_MESSAGE_CHARACTERS } from '@runtime-enforcer/api/resources/limits';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { getObject, type NamespacedName, POLICIES, updateObject } from '../cluster/objects.ts';
+import { getObject, type NamespacedName, objectAt, POLICIES, policyStatusOf } from '../cluster/objects.ts';
 import { named } from '../output/named.ts';
-import { policyStatusOf } from '../views/policy-status.ts';
-import { type Plan, saying, type Step } from './plan.ts';
+import { type Plan, PLUGIN, saying, type Step } from './plan.ts';
 import { CHECK_CONTROLLER } from './waits.ts';
 
 /** The violations of one policy that are to be acknowledged. */
@@ -26,10 +25,13 @@ export function selectViolations(
 ): Acknowledgement {
   const place = { namespace: policy.metadata.namespace ?? '', name: policy.metadata.name };
   const { violations } = policyStatusOf(policy);
-  const records =
-    typeof wanted === 'function'
-      ? violations.filter(wanted)
-      : wanted.map((id) => findViolation(violations, id, place));
+  const findViolation = (id: number): ViolationRecord => {
+    const violation = violations.find((each) => each.id === id);
+    if (violation !== undefined) return violation;
+    const remedy = `list the ids: ${PLUGIN} violations --policy ${place.name} -n ${place.namespace}`;
+    throw new PluginError(`violation id ${id} not found in status.violations`, remedy);
+  };
+  const records = typeof wanted === 'function' ? violations.filter(wanted) : wanted.map(findViolation);
   return { policy, place, records };
 }
 
@@ -52,25 +54,12 @@ export function planAcknowledgements(
   return { steps: [...writes, { would: ['Dry-run completed; no changes were persisted.'] }, ...waits] };
 }
 
-function findViolation(
-  violations: readonly ViolationRecord[],
-  id: number,
-  place: NamespacedName,
-): ViolationRecord {
-  const violation = violations.find((each) => each.id === id);
-  if (violation !== undefined) return violation;
-  throw new PluginError(
-    `violation id ${id} not found in status.violations`,
-    `list the ids: kubectl runtime-enforcer violations --policy ${place.name} -n ${place.namespace}`,
-  );
-}
-
 function annotate(
   connection: Connection,
   { policy: current, place, records }: Acknowledgement,
   reason: string,
 ): Step {
-  const title = named('WorkloadPolicy', place);
+  const { title, update } = objectAt({ ...connection, ...place }, POLICIES, place.name);
   const keyOf = ({ id }: ViolationRecord) => `${ACKNOWLEDGE_ANNOTATION_PREFIX}${id}`;
   const change = (policy: KubeObject): KubeObject | undefined => {
     const { metadata } = policy;
@@ -86,7 +75,7 @@ function annotate(
     `executable: ${record.executablePath}, container: ${record.containerName}, pod: ${record.podName}`,
   ]);
   return {
-    write: async () => await updateObject(connection, POLICIES, place, change),
+    write: async () => await update(change),
     done: [`Successfully acknowledged ${what}.`],
     would: [`Would acknowledge ${what}.`, ...details],
   };

@@ -2,24 +2,24 @@ import { selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { getObject, getPolicy, ignoreForbidden, listObjects, POLICIES } from '../cluster/objects.ts';
+import { getPolicy, ignoreForbidden, listObjects, objectAt, POLICIES } from '../cluster/objects.ts';
 import {
   containerNames,
   describeRollout,
   templateOf,
   templatePatch,
   templatePolicy,
+  type WorkloadName,
   type WorkloadResource,
 } from '../cluster/workloads.ts';
-import { named } from '../output/named.ts';
 import { parsePolicies } from '../views/protection-facts.ts';
 import { findRolloutBlocker } from '../views/rollout-progress.ts';
 import { findKeeper } from '../views/workload-pods.ts';
@@ -33,17 +33,16 @@ const OTHER_WAYS = 'set the pod label through the operator, or set spec.binding.
 /** Sets the policy label of a pod template, or removes it if `policy` is undefined. */
 export async function planBinding(
   connection: Connection,
-  { resource, name }: { readonly resource: WorkloadResource; readonly name: string },
+  { resource, name }: WorkloadName,
   policy: string | undefined,
 ): Promise<Plan> {
-  const { client, namespace } = connection;
-  const title = named(resource.kind, { namespace, name });
-  const object = await getObject(client, resource, { namespace, name });
+  const { client, namespace, title, get } = objectAt(connection, resource, name);
+  const object = await get();
   const template = templateOf(object, resource);
   if (template.spec?.containers === undefined)
     throw new PluginError(`${title} has no pod template in spec.template`, OTHER_WAYS);
   const before = templatePolicy(object, resource);
-  const rollout = awaitPods(connection, resource, { namespace, name }, policy);
+  const rollout = awaitPods(connection, { resource, name }, policy);
   if (before === policy) {
     const state = policy === undefined ? 'is not bound to a policy' : `is already bound to ${quote(policy)}`;
     return {
@@ -128,6 +127,7 @@ export async function changeTemplate(
   policy: string | undefined,
 ): Promise<void> {
   const { namespace = '', name, uid, generation } = shown.metadata;
+  const { title, get } = objectAt({ client, namespace }, resource, name);
   let known = shown;
   for (let attempt = 1; ; attempt++) {
     try {
@@ -140,10 +140,9 @@ export async function changeTemplate(
       return;
     } catch (cause) {
       if (!isConflict(cause)) throw cause;
-      known = await getObject(client, resource, { namespace, name });
+      known = await get();
       if (attempt < ATTEMPTS && known.metadata.uid === uid && known.metadata['generation'] === generation)
         continue;
-      const title = named(resource.kind, { namespace, name });
       throw new PluginError(`${title} was modified concurrently`, 'run the command again', { cause });
     }
   }

@@ -1,7 +1,7 @@
 import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { parsePathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { isBroad } from '@runtime-enforcer/api/paths/pattern-suggestion';
-import { allowEntries, type RuleEntries, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { type RuleEntries, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
 import { GROUP } from '@runtime-enforcer/api/resources/api-names';
 import {
   type ContainerRules,
@@ -13,8 +13,8 @@ import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workloa
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type NamespacedName, policyOf, withSpec } from '../cluster/objects.ts';
+import { editPolicy, type RuleChange } from '../rules/rule-edits.ts';
 import { isWithin, kernelPaths, volumeMounts } from '../views/pod-volumes.ts';
-import { editRules, type RuleEdit } from '../rules/rule-edits.ts';
 import type { NamespaceWorkloads } from '../views/workload-pods.ts';
 
 /** The name of the policy that `protect-namespace` creates. */
@@ -118,16 +118,13 @@ export function withVolumePlan(
   // Earlier versions kept no record. Their users had a reason to remove the patterns with a risk.
   const known = new Set(derivedEntries(policy) ?? plan.risks.keys());
   const isNew = (entry: string) => !known.has(entry);
-  const entries = { paths: plan.paths.filter(isNew), patterns: plan.patterns.filter(isNew) };
-  const edits = [...writtenRules(spec)]
+  const settings = { allowed: plan.paths.filter(isNew), allowedPatterns: plan.patterns.filter(isNew) };
+  const changes = [...writtenRules(spec)]
     .filter(([, rules]) => hasImageFiles(rules))
-    .map(([container]): RuleEdit => ({
-      container,
-      apply: (rules) => allowEntries(rules, container, entries),
-    }));
-  const { object } = editRules(policy, spec.rulesByContainer, edits);
+    .map(([container]): RuleChange => ({ verb: 'allow', container, settings }));
+  const { object } = editPolicy(policy, changes);
   const binding = { ...spec.binding, namespaceDefault: true };
-  const derived = [...known, ...entries.paths, ...entries.patterns];
+  const derived = [...known, ...settings.allowed, ...settings.allowedPatterns];
   return withDerived(withSpec(object, { mode: mode ?? spec.mode, binding }), derived);
 }
 

@@ -1,5 +1,5 @@
-import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { generatedPattern } from '@runtime-enforcer/api/paths/generated-name';
+import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { followLink } from '@runtime-enforcer/api/policy/links';
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import { listablePath, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
@@ -11,8 +11,8 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { PluginError } from '../base/plugin-error.ts';
+import { policyStatusOf } from '../cluster/objects.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
-import { policyStatusOf } from '../views/policy-status.ts';
 import { planRemedies, remedyCommand } from '../views/violation-remedies.ts';
 import { toWarnings } from './plan.ts';
 import type { RuleUpdate } from './rule-update.ts';

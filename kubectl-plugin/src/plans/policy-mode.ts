@@ -6,15 +6,15 @@ import { textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
-  getObject,
+  type Change,
+  objectAt,
   POLICIES,
   policyOf,
   storedManagerOf,
-  updateObject,
+  toMode,
   withSpec,
 } from '../cluster/objects.ts';
-import { named } from '../output/named.ts';
-import { type Plan, PLUGIN, reporting, saying } from './plan.ts';
+import { type Plan, PLUGIN, reporting, saying, type Write } from './plan.ts';
 import { previewDenials } from './protection-preview.ts';
 import { clusterScope } from './protection.ts';
 import { awaitPolicy } from './waits.ts';
@@ -26,27 +26,24 @@ export async function planMode(
   mode: PolicyMode,
   container?: string,
 ): Promise<Plan> {
-  const place = { namespace: connection.namespace, name };
-  const title = `${container === undefined ? '' : `container ${quote(container)} of `}${named('WorkloadPolicy', place)}`;
-  const change = (policy: KubeObject): KubeObject | undefined =>
-    container === undefined ? withMode(policy, mode) : withContainerMode(policy, container, mode);
-  const current = await getObject(connection.client, POLICIES, place);
+  const target = objectAt(connection, POLICIES, name);
+  const title = container === undefined ? target.title : `container ${quote(container)} of ${target.title}`;
+  const change: Change =
+    container === undefined ? toMode(mode) : (policy) => withContainerMode(policy, container, mode);
+  const current = await target.get();
   refuseManaged(current, mode);
   const notes = Object.entries(uncheckedPolicy(current).spec?.rulesByContainer ?? {}).flatMap(
     ([each, rules]) =>
       container !== undefined || ['', mode].includes(textOf(rules?.mode))
         ? []
-        : `warning: container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${PLUGIN} policy ${mode} ${name} --container ${each} -n ${place.namespace}`,
+        : `warning: container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${PLUGIN} policy ${mode} ${name} --container ${each} -n ${target.namespace}`,
   );
-  const wait = awaitPolicy(connection, place, { change });
+  const wait = awaitPolicy(target, { change });
   const next = change(current);
   if (next === undefined) return { notes, steps: [saying(`${title} is already in "${mode}" mode.`), wait] };
   if (mode === 'protect') notes.push(...previewDenials([[policyOf(current), policyOf(next).spec]]));
-  const write = async () => await updateObject(connection, POLICIES, place, change);
-  return {
-    notes,
-    steps: [{ write, ...reporting('Successfully set', 'set', `${title} to "${mode}" mode`) }, wait],
-  };
+  const write = async () => await target.update(change);
+  return { notes, steps: [{ write, ...reportMode(title, mode) }, wait] };
 }
 
 /** Opens the window in which pods with the mode label are only monitored, or closes it if `end` is undefined. */
@@ -55,9 +52,9 @@ export async function planCanary(
   name: string,
   end: string | undefined,
 ): Promise<Plan> {
-  const place = { namespace: connection.namespace, name };
-  const title = named('WorkloadPolicy', place);
-  const current = await getObject(connection.client, POLICIES, place);
+  const target = objectAt(connection, POLICIES, name);
+  const { title } = target;
+  const current = await target.get();
   if (end !== undefined && uncheckedPolicy(current).spec?.binding?.allPods === true)
     throw new PluginError(`${title} applies to all pods, and no label of a pod weakens it`);
   const change = (policy: KubeObject) => withSpec(policy, { allowPodMonitorUntil: end });
@@ -65,18 +62,14 @@ export async function planCanary(
   const report = (verb: string) => [
     `Pods of ${title} with the label ${MODE_LABEL}=monitor ${verb} ${effect}.`,
   ];
-  const write = async () => await updateObject(connection, POLICIES, place, change);
+  const write = async () => await target.update(change);
   return {
-    steps: [
-      { write, done: report('are'), would: report('would be') },
-      awaitPolicy(connection, place, { change }),
-    ],
+    steps: [{ write, done: report('are'), would: report('would be') }, awaitPolicy(target, { change })],
   };
 }
 
-/** Undefined if nothing changes. */
-function withMode(policy: KubeObject, mode: PolicyMode): KubeObject | undefined {
-  return uncheckedPolicy(policy).spec?.mode === mode ? undefined : withSpec(policy, { mode });
+export function reportMode(title: string, mode: PolicyMode): Write {
+  return reporting('Successfully set', 'set', `${title} to "${mode}" mode`);
 }
 
 /** A container that gets the mode of its policy follows the policy from then on. */

@@ -19,21 +19,20 @@ import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/resources/c
 import { hasConditions, isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { activeCondition, labelsOf, type PodSpec } from '../base/kube-types.ts';
-import { PluginError } from '../base/plugin-error.ts';
+import { PluginError, validValue } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
-  findObject,
   ignoreForbidden,
   listObjects,
   notFound,
+  objectAt,
   POLICIES,
   policyOf,
   proposalOf,
   PROPOSALS,
-  updateObject,
   withSpec,
 } from '../cluster/objects.ts';
 import { findPodSpec } from '../cluster/proposal-workload.ts';
@@ -70,17 +69,13 @@ export interface Promotion {
 /** Labels a proposal, and waits until the controller has created its policy. */
 export async function planPromotion(connection: Connection, promotion: Promotion): Promise<Plan> {
   const { name, restricts, deniesDrift, policyName } = promotion;
-  const place = { namespace: connection.namespace, name };
-  const title = named('WorkloadPolicyProposal', place);
-  const [current, made] = await Promise.all([
-    findObject(connection.client, PROPOSALS, place),
-    findPromotedPolicy(connection, name),
-  ]);
+  const { title, namespace, find, update } = objectAt(connection, PROPOSALS, name);
+  const [current, made] = await Promise.all([find(), findPromotedPolicy(connection, name)]);
   if (made !== undefined) {
     verify(made, promotion);
     return { steps: [saying(`${title} is already promoted to WorkloadPolicy.`)] };
   }
-  if (current === undefined) throw notFound(PROPOSALS, place);
+  if (current === undefined) throw notFound(PROPOSALS, { namespace, name });
   const requested = POLICY_MODES.find((each) => each === labelsOf(current).get(PROMOTE_LABEL));
   const mode = promotion.mode ?? requested ?? 'monitor';
   const podSpec = await findPodSpec(connection, proposalOf(current));
@@ -102,22 +97,22 @@ export async function planPromotion(connection: Connection, promotion: Promotion
   }
   // The rules and the label are one update, so the controller cannot promote the proposal without them.
   const write = async () =>
-    await updateObject(connection, PROPOSALS, place, (object) => {
+    await update((object) => {
       const wanted = restricts ? withConditions(amend(object), podSpec).object : amend(object);
       return isDeepStrictEqual(wanted, object) ? undefined : wanted;
     });
 
   const proposal = proposalOf(amend(current));
   const restriction = restricts ? withConditions(amend(current), podSpec) : undefined;
-  const policy = promote(restriction ? proposalOf(restriction.object) : proposal, mode);
-  if (!policy.ok) throw new PluginError(`${title}: ${policy.errors.map(formatFieldError).join('; ')}`);
+  const promoted = promote(restriction ? proposalOf(restriction.object) : proposal, mode);
+  const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
   const containers = learningCoverage(proposal, podSpec);
   const patterns = reviewPatterns(proposal.spec.rulesByContainer, podSpec);
   const volumes = promotion.addsDraft === true ? [] : volumeGaps(containers);
   const hasGaps = volumes.length > 0 || containers.some((each) => describeGaps(each).length > 0);
   const { warnings, paths } = reviewProposal(proposal);
-  const review = `Review ${warnings} of ${counted(paths.length, 'path')}: ${PLUGIN} proposal review ${name} -n ${place.namespace}`;
-  const isWeaker = !deniesDrift && findOverwritable(policy.value) !== undefined;
+  const review = `Review ${warnings} of ${counted(paths.length, 'path')}: ${PLUGIN} proposal review ${name} -n ${namespace}`;
+  const isWeaker = !deniesDrift && findOverwritable(policy) !== undefined;
   const result = `to WorkloadPolicy in "${mode}" mode.`;
   return {
     notes: [
@@ -141,7 +136,7 @@ export async function planPromotion(connection: Connection, promotion: Promotion
       },
       awaitPromotion(connection, promotion, failureOf(current)),
     ],
-    next: [describeNextStep(proposal, policy.value)],
+    next: [describeNextStep(proposal, policy)],
   };
 }
 
@@ -158,26 +153,26 @@ function describeNextStep(proposal: WorkloadPolicyProposal, { metadata, spec }: 
 
 /** @param before the failure that was reported before the label was set */
 function awaitPromotion(connection: Connection, promotion: Promotion, before: string | undefined): Wait {
-  const place = { namespace: connection.namespace, name: promotion.name };
+  const { name, namespace, find } = objectAt(connection, PROPOSALS, promotion.name);
   return {
     async check({ isLast, waitedMs }) {
-      const policy = await findPromotedPolicy(connection, place.name);
+      const policy = await findPromotedPolicy(connection, name);
       if (policy !== undefined) {
         verify(policy, promotion);
         return { done: [`${named('WorkloadPolicy', policy.metadata)} has been created.`] };
       }
-      const failure = failureOf(await findObject(connection.client, PROPOSALS, place));
+      const failure = failureOf(await find());
       if (failure !== undefined && (failure !== before || isLast || waitedMs >= RETRY_MS)) {
         throw new PluginError(
           `policy promotion failed: ${failure}`,
-          `see the events: kubectl describe wpp ${place.name} -n ${place.namespace}`,
+          `see the events: kubectl describe wpp ${name} -n ${namespace}`,
         );
       }
       const timeout = new PluginError(
         'policy promotion did not complete successfully: timed out waiting for the WorkloadPolicy',
         `the label remains set; check that the controller is running: ${PLUGIN} doctor`,
       );
-      return { pending: `the controller has not created WorkloadPolicy ${quote(place.name)} yet`, timeout };
+      return { pending: `the controller has not created WorkloadPolicy ${quote(name)} yet`, timeout };
     },
   };
 }
@@ -190,7 +185,7 @@ function failureOf(proposal: KubeObject | undefined): string | undefined {
 /** Ignores an unrelated policy of the same name. */
 async function findPromotedPolicy({ client, namespace }: Connection, proposal: string) {
   const name = shortName(proposal);
-  let policy = await findObject(client, POLICIES, { namespace, name });
+  let policy = await objectAt({ client, namespace }, POLICIES, name).find();
   if (policy === undefined || labelsOf(policy).get(PROMOTED_FROM_LABEL) !== name) {
     const selector = `${PROMOTED_FROM_LABEL}=${name}`;
     policy = (await listObjects(client, POLICIES, namespace, selector).catch(ignoreForbidden))?.[0];

@@ -1,28 +1,30 @@
+import { observationsOfRules } from '@runtime-enforcer/api/learning/learned-paths';
 import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { allowEntries, denyEntries, type RuleEntries } from '@runtime-enforcer/api/policy/rule-changes';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { getObject, proposalOf, PROPOSALS, updateObject } from '../cluster/objects.ts';
-import type { Connection } from '../cluster/connection.ts';
-import { type EditedObject, editRules, changeWarnings, type RuleEdit } from '../rules/rule-edits.ts';
 import { parseExecutableArgument, parsePatternArgument } from '../base/executable-argument.ts';
-import { named } from '../output/named.ts';
 import { PluginError } from '../base/plugin-error.ts';
+import type { Connection } from '../cluster/connection.ts';
+import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../cluster/objects.ts';
+import { findUnused } from '../cluster/proposal-workload.ts';
+import { counted } from '../output/named.ts';
+import { changeWarnings, type EditedObject, editProposal, toRemoval } from '../rules/rule-edits.ts';
 import { type Plan, reporting, saying, toWarnings } from './plan.ts';
 
 export interface ProposalEdit {
   readonly verb: 'allow' | 'deny';
   readonly name: string;
   readonly container: string;
-  readonly entries: RuleEntries;
+  readonly entries: Settings;
 }
 
 /** Throws a UsageError. */
-export function parseEntries(texts: readonly string[], kind: 'paths' | 'patterns'): RuleEntries {
+export function parseEntries(texts: readonly string[], kind: 'paths' | 'patterns'): Settings {
   return kind === 'patterns'
-    ? { patterns: texts.map(parsePatternArgument) }
-    : { paths: texts.map(parseExecutableArgument) };
+    ? { allowedPatterns: texts.map(parsePatternArgument) }
+    : { allowed: texts.map(parseExecutableArgument) };
 }
 
 /** Adds entries to a container of a proposal, or removes them. A pattern replaces the paths that it matches. */
@@ -30,25 +32,44 @@ export async function planProposalEdit(
   connection: Connection,
   { verb, name, container, entries }: ProposalEdit,
 ): Promise<Plan> {
-  const place = { namespace: connection.namespace, name };
-  const title = named('WorkloadPolicyProposal', place);
+  const { title, get, update } = objectAt(connection, PROPOSALS, name);
+  const change = { verb, container, settings: entries };
 
   function edit(object: KubeObject): EditedObject {
-    const before = proposalOf(object).spec.rulesByContainer;
-    const allowed = before.get(container)?.executables.allowed;
+    const allowed = proposalOf(object).spec.rulesByContainer.get(container)?.executables.allowed;
     if (allowed === undefined) throw new PluginError(`container ${quote(container)} not found in ${title}`);
-    const matched = allowed.filter((path) => findPattern(entries.patterns, lookedUpInVolume(path).path));
-    const removed = verb === 'allow' ? { paths: matched } : entries;
-    const edits: RuleEdit[] = [{ container, apply: (rules) => denyEntries(rules, container, removed) }];
-    if (verb === 'allow')
-      edits.push({ container, apply: (rules) => allowEntries(rules, container, entries) });
-    return editRules(object, before, edits);
+    if (verb === 'deny') return editProposal(object, [change]);
+    const matched = allowed.filter((path) =>
+      findPattern(entries.allowedPatterns, lookedUpInVolume(path).path),
+    );
+    return editProposal(object, [{ verb: 'deny', container, settings: { allowed: matched } }, change]);
   }
 
-  const { changed, rules } = edit(await getObject(connection.client, PROPOSALS, place));
-  const settings = { allowed: entries.paths ?? [], allowedPatterns: entries.patterns ?? [] };
-  const notes = toWarnings(changeWarnings({ verb, container, settings }, rules));
+  const { changed, rules } = edit(await get());
+  const notes = toWarnings(changeWarnings(change, rules));
   if (changed.size === 0) return { notes, steps: [saying(`${title} is unchanged.`)] };
-  const write = async () => await updateObject(connection, PROPOSALS, place, (latest) => edit(latest).object);
+  const write = async () => await update((latest) => edit(latest).object);
   return { notes, steps: [{ write, ...reporting('Updated', 'update', `executables for ${title}`) }] };
+}
+
+/** Removes the paths that `proposal review --unused-for` marks. */
+export async function planPruning(
+  connection: Connection,
+  name: string,
+  unusedFor: string,
+  now: Date,
+): Promise<Plan> {
+  const { title, get, update } = objectAt(connection, PROPOSALS, name);
+  const proposal = withReadStatus(proposalOf(await get()));
+  const unused = await findUnused(connection, proposal, unusedFor, now);
+  const changes = unused.map((each) => toRemoval(each.containerName, each.executablePath));
+  const write = async () =>
+    await update((object) => (changes.length === 0 ? undefined : editProposal(object, changes).object));
+  const observations = observationsOfRules(proposal);
+  const lines = unused.map(({ containerName, executablePath }) => {
+    const images = observations.get(`${containerName} ${executablePath}`)?.images;
+    return `${containerName}: ${executablePath}${images ? ` (${images.join(', ')})` : ''}`;
+  });
+  const what = `${counted(unused.length, 'path')} from ${title}`;
+  return { steps: [{ write, ...reporting('Removed', 'remove', what) }, saying(...lines)] };
 }

@@ -23,6 +23,16 @@ export interface PreviewTarget extends NamespaceWorkloads {
   readonly policies: readonly WorkloadPolicy[];
 }
 
+/** Each workload with its pods, the template first, and the policies of its namespace after the change. */
+export function listPreviewed(target: PreviewTarget) {
+  const { namespace, name } = target.policy.metadata;
+  const policies = [...target.policies.filter(({ metadata }) => metadata.name !== name), target.policy];
+  return Array.from(groupByWorkload(target), ([key, { pods, template }]) => {
+    const title = key.replace('/', ` ${namespace}/`);
+    return { title, pods: template === undefined ? pods : [template, ...pods], policies };
+  });
+}
+
 /** Names each thing that the specs of the workloads start and the policies do not allow, with its remedy. */
 export function* previewSpecs(
   targets: readonly PreviewTarget[],
@@ -42,11 +52,9 @@ export function* previewSpecs(
       yield `Runtime Enforcer's own pods in ${namespace} are exempt: the policy applies only to the other pods.`;
     const trustsReadOnly = ({ container, isReadOnly }: VolumeMount) =>
       isReadOnly && rulesOf(target.policy.spec, container)?.executables.readOnlyVolumes === 'Allow';
-    const policies = [...target.policies.filter(({ metadata }) => metadata.name !== name), target.policy];
-    for (const [key, { pods, template }] of groupByWorkload(target)) {
-      const title = key.replace('/', ` ${namespace}/`);
+    for (const { title, pods, policies } of listPreviewed(target)) {
       const warnings = new Map<string, string>();
-      for (const pod of template === undefined ? pods : [template, ...pods]) {
+      for (const pod of pods) {
         const labels = labelsOf(pod);
         if (isProductPod({ namespace, labels }, productNamespaces)) continue;
         const isChecked = (container: string) =>

@@ -20,16 +20,17 @@ import { confirm } from '../base/terminal.ts';
 import { findExemptNamespaces } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
+  type Change,
   CLUSTER_POLICIES,
   clusterPolicyOf,
-  createObject,
   listObjects,
+  objectAt,
+  type ObjectHandle,
   POLICIES,
   policyOf,
-  updateObject,
   withSpec,
 } from '../cluster/objects.ts';
-import { counted, named, shortList } from '../output/named.ts';
+import { counted, shortList } from '../output/named.ts';
 import { findAgents, parsePolicies } from '../views/protection-facts.ts';
 import { listWorkloads, type NamespaceWorkloads } from '../views/workload-pods.ts';
 import {
@@ -40,7 +41,7 @@ import {
   planVolumes,
   toAllPods,
 } from './namespace-policy.ts';
-import { CONTINUE, type Plan, PLUGIN, reporting, saying, toWarnings, type Wait } from './plan.ts';
+import { CONTINUE, type Plan, PLUGIN, reporting, saying, toWarnings, type Wait, type Write } from './plan.ts';
 import { previewDenials, previewSpecs, type PreviewTarget } from './protection-preview.ts';
 import { awaitClusterPolicy, awaitPolicy } from './waits.ts';
 
@@ -67,7 +68,9 @@ interface NamespaceState extends NamespaceWorkloads {
 /** One policy that `protect` writes. */
 interface PolicyWrite {
   readonly verb: 'create' | 'update' | 'convert';
-  readonly title: string;
+  readonly handle: ObjectHandle;
+  readonly change: Change;
+  /** The result of `change`. */
   readonly object: KubeObject;
   readonly mode: PolicyMode;
   /** The policy of each namespace that it affects. */
@@ -76,9 +79,10 @@ interface PolicyWrite {
   readonly startsDenying: boolean;
   /** What it takes away. */
   readonly losses?: readonly string[];
-  readonly write: () => Promise<unknown>;
   readonly wait: Wait;
 }
+
+type Writes = Readonly<{ writes: readonly PolicyWrite[]; next: readonly string[] }>;
 
 /** Writes a policy for all pods of each namespace. */
 export async function planNamespaceProtection(
@@ -88,7 +92,7 @@ export async function planNamespaceProtection(
 ): Promise<Plan> {
   const states: NamespaceState[] = [];
   for (const name of names) states.push((await readNamespaces(connection, name))(name));
-  return await withConversions(states, protection, async (converted) => {
+  return await toPlan(connection, states, protection, (converted) => {
     const writes = states.map((state) =>
       toNamespaceWrite(connection, state, { mode: protection.mode, converts: converted.includes(state) }),
     );
@@ -96,25 +100,18 @@ export async function planNamespaceProtection(
     const [mode, shown] =
       monitored.length > 0 ? (['monitor', monitored] as const) : (['protect', names] as const);
     const where = names.length === 1 ? `-n ${names.join('')}` : '-A';
-    return await toPlan(
-      connection,
-      writes,
-      protection,
-      describeNext(mode, `namespace ${shown.join(' ')}`, where),
-    );
+    return { writes, next: describeNext(mode, `namespace ${shown.join(' ')}`, where) };
   });
 }
 
 /** Writes a ClusterWorkloadPolicy. An existing one keeps what is not given. */
 export async function planClusterProtection(
   connection: Connection,
-  {
-    name,
-    namespaceSelector,
-  }: { readonly name: string; readonly namespaceSelector?: NamespaceSelector | undefined },
+  { name, namespaceSelector }: Readonly<{ name: string; namespaceSelector?: NamespaceSelector | undefined }>,
   protection: Protection,
 ): Promise<Plan> {
   const { client } = connection;
+  const handle = objectAt(connection, CLUSTER_POLICIES, name);
   const { mode } = protection;
   const change = (object: KubeObject) =>
     withSpec(object, { ...(mode && { mode }), ...(namespaceSelector && { namespaceSelector }) });
@@ -138,7 +135,8 @@ export async function planClusterProtection(
   const states = covered.map(stateOf);
   const write: PolicyWrite = {
     verb: existing ? 'update' : 'create',
-    title: `ClusterWorkloadPolicy ${quote(name)}`,
+    handle,
+    change,
     object,
     mode: policy.spec.mode,
     targets: states.map((state) => {
@@ -151,22 +149,13 @@ export async function planClusterProtection(
       policy.spec.mode === 'protect' &&
       covered.some((each) => previous?.spec.mode !== 'protect' || before.get(each) !== previous),
     losses: describeLosses(before, after, name),
-    write: async () =>
-      await (existing
-        ? updateObject(connection, CLUSTER_POLICIES, { name }, change)
-        : createObject(client, CLUSTER_POLICIES, object)),
-    wait: awaitClusterPolicy(connection, name, change),
+    wait: awaitClusterPolicy(handle, change),
   };
-  const plan = await withConversions(states, protection, async (converted) => {
+  const plan = await toPlan(connection, states, protection, (converted) => {
     const conversions = converted.map((each) =>
       toNamespaceWrite(connection, each, { mode: undefined, converts: true }),
     );
-    return await toPlan(
-      connection,
-      [write, ...conversions],
-      protection,
-      describeNext(write.mode, clusterScope(name), '-A'),
-    );
+    return { writes: [write, ...conversions], next: describeNext(write.mode, clusterScope(name), '-A') };
   });
   const reach =
     covered.length === 0
@@ -174,6 +163,10 @@ export async function planClusterProtection(
       : `The policy applies to ${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
   const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, namespaces));
   return { ...plan, notes: [reach, ...mistakes, ...(plan.notes ?? [])] };
+}
+
+export function reportPolicy(verb: PolicyWrite['verb'], title: string, mode: PolicyMode): Write {
+  return reporting(`Successfully ${verb.replace(/e?$/, 'ed')}`, verb, `${title} in "${mode}" mode`);
 }
 
 /** The operands of `protect` and `unprotect` for a cluster policy. */
@@ -207,11 +200,14 @@ async function readNamespaces({ client }: Connection, namespace: string | undefi
 }
 
 /** Offers to convert the namespace defaults, and continues with the plan for the answer. */
-async function withConversions(
+async function toPlan(
+  connection: Connection,
   namespaces: readonly NamespaceState[],
-  { converts }: Protection,
-  makePlan: (converted: readonly NamespaceState[]) => Promise<Plan>,
+  { converts, show }: Protection,
+  decideWrites: (converted: readonly NamespaceState[]) => Writes,
 ): Promise<Plan> {
+  const makePlan = async (converted: readonly NamespaceState[]) =>
+    await planWrites(connection, decideWrites(converted), show);
   const candidates = namespaces.filter(({ policies }) => {
     const { namespaceDefault, namespaceWide } = summarizePolicies(policies);
     return namespaceWide === undefined && hasImageFiles(namespaceDefault?.spec.defaultRules);
@@ -238,12 +234,12 @@ function toNamespaceWrite(
 ): PolicyWrite {
   const { namespaceDefault, namespaceWide } = summarizePolicies(state.policies);
   const previous = converts ? namespaceDefault : namespaceWide;
-  const place = { namespace: state.name, name: previous?.metadata.name ?? IMAGE_POLICY };
-  const title = named('WorkloadPolicy', place);
-  const existing = state.objects.find(({ metadata }) => metadata.name === place.name);
+  const name = previous?.metadata.name ?? IMAGE_POLICY;
+  const handle = objectAt({ ...connection, namespace: state.name }, POLICIES, name);
+  const existing = state.objects.find(({ metadata }) => metadata.name === name);
   if (previous === undefined && existing !== undefined)
     throw new PluginError(
-      `${title} exists, and does not apply to all pods`,
+      `${handle.title} exists, and does not apply to all pods`,
       'set spec.binding.allPods: true in it, or delete it',
     );
   const withMode = (current: KubeObject) => withSpec(current, mode ? { mode } : {});
@@ -253,24 +249,20 @@ function toNamespaceWrite(
   const policy = policyOf(object);
   return {
     verb: existing === undefined ? 'create' : converts ? 'convert' : 'update',
-    title,
+    handle,
+    change,
     object,
     mode: policy.spec.mode,
     targets: [{ ...state, policy }],
     startsDenying: policy.spec.mode === 'protect' && (converts || previous?.spec.mode !== 'protect'),
-    write: async () =>
-      await (existing
-        ? updateObject(connection, POLICIES, place, change)
-        : createObject(connection.client, POLICIES, object)),
-    wait: awaitPolicy(connection, place, { change: withMode }),
+    wait: awaitPolicy(handle, { change: withMode }),
   };
 }
 
-async function toPlan(
+async function planWrites(
   { client }: Connection,
-  writes: readonly PolicyWrite[],
-  { show }: Protection,
-  next: readonly string[],
+  { writes, next }: Writes,
+  show: Protection['show'],
 ): Promise<Plan> {
   const targets = writes.flatMap((each) => each.targets);
   const losses = writes.flatMap((each) => each.losses ?? []);
@@ -298,18 +290,18 @@ async function toPlan(
     ],
     question: denying.length + losses.length > 0 ? ([...clean, ...CONTINUE] as const) : undefined,
   };
+  const toWrite = ({ verb, handle, change, object }: PolicyWrite) => ({
+    write: async () => await (verb === 'create' ? handle.create(object) : handle.update(change)),
+  });
   if (show) {
     const objects = writes.map(({ object }) => object);
-    return { ...preview, steps: [...writes.map(({ write }) => ({ write })), { show: () => show(objects) }] };
+    return { ...preview, steps: [...writes.map(toWrite), { show: () => show(objects) }] };
   }
   const isNew = writes.some(({ verb }) => verb !== 'update');
   const effect =
     'In every pod, it allows the unchanged files of the images and the files on read-only volumes.';
   const steps = [
-    ...writes.map(({ verb, title, mode, write }) => ({
-      write,
-      ...reporting(`Successfully ${verb.replace(/e?$/, 'ed')}`, verb, `${title} in "${mode}" mode`),
-    })),
+    ...writes.map((each) => ({ ...toWrite(each), ...reportPolicy(each.verb, each.handle.title, each.mode) })),
     saying(...(isNew ? [effect] : [])),
     ...writes.map(({ wait }) => wait),
     { done: writes.every(({ mode }) => mode === 'monitor') ? [NOTHING_DENIED] : [], would: [] },

@@ -6,17 +6,16 @@ import { describeOpenings, formatSettings } from '@runtime-enforcer/api/policy/r
 import { allRules, HOST_FILES, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
-import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { PluginError } from '../base/plugin-error.ts';
-import type { Connection } from '../cluster/connection.ts';
+import { PluginError, validValue } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import type { Connection } from '../cluster/connection.ts';
+import { ignoreForbidden, objectAt, POLICIES, policyOf } from '../cluster/objects.ts';
 import { addExceptions, toExceptions } from '../rules/policy-exceptions.ts';
-import { ignoreForbidden, getObject, POLICIES, policyOf, updateObject } from '../cluster/objects.ts';
-import { changeWarnings, editRules, toRuleEdit, type RuleChange } from '../rules/rule-edits.ts';
+import { changeWarnings, editPolicy, type RuleChange } from '../rules/rule-edits.ts';
 import { followsDefault, remedyCommand } from '../views/violation-remedies.ts';
-import { named } from '../output/named.ts';
 import { type Plan, saying, toWarnings } from './plan.ts';
 import { awaitPolicy } from './waits.ts';
 
@@ -48,21 +47,18 @@ export async function planRuleUpdate(
   update: RuleUpdate,
   terminal: Terminal,
 ): Promise<Plan> {
-  const place = { namespace: connection.namespace, name: update.name };
-  const title = named('WorkloadPolicy', place);
-  const current = await getObject(connection.client, POLICIES, place);
+  const target = objectAt(connection, POLICIES, update.name);
+  const { title } = target;
+  const current = await target.get();
   const before = policyOf(current);
   const manager = managerOf(before);
   const request = update.request(before, current);
-  const edit = (object: KubeObject, changes = request.changes) =>
-    editRules(
-      object,
-      policyOf(object).spec.rulesByContainer,
-      changes.map((each) => toRuleEdit(each, update.addsContainer === true ? 'add' : 'refuse')),
-    );
+  const { addsContainer = false } = update;
+  const changes = request.changes.map((each) => ({ ...each, addsContainer }));
+  const edit = (object: KubeObject) => editPolicy(object, changes);
   const change = (object: KubeObject) => (edit(object).changed.size === 0 ? undefined : edit(object).object);
   // An exception for the whole namespace also reaches the containers that have entries of their own.
-  const spread = request.changes
+  const spread = changes
     .filter(
       ({ verb, container }) => manager !== undefined && verb === 'allow' && container === OTHER_CONTAINERS,
     )
@@ -71,19 +67,13 @@ export async function planRuleUpdate(
     );
 
   const { changed } = edit(current);
-  const after = parseWorkloadPolicy({
-    ...edit(current, [...request.changes, ...spread]).object,
-    status: undefined,
-  });
-  if (!after.ok) throw new PluginError(`${title}: ${after.errors.map(formatFieldError).join('; ')}`);
-  const notes = [
-    ...(request.notes ?? []),
-    ...toWarnings([
-      ...(request.review?.(after.value) ?? []),
-      ...findWarnings(before, after.value, request.changes),
-    ]),
-  ];
-  const wait = awaitPolicy(connection, place, { change });
+  const after = validValue(
+    parseWorkloadPolicy({ ...editPolicy(current, [...changes, ...spread]).object, status: undefined }),
+    (problems) => new PluginError(`${title}: ${problems}`),
+  );
+  const warnings = [...(request.review?.(after) ?? []), ...findWarnings(before, after, changes)];
+  const notes = [...(request.notes ?? []), ...toWarnings(warnings)];
+  const wait = awaitPolicy(target, { change });
   if (changed.size === 0) {
     const cause = request.unchanged === undefined ? '' : `: ${request.unchanged}`;
     const line =
@@ -92,11 +82,11 @@ export async function planRuleUpdate(
         : `${title} is unchanged${cause}.`;
     return { notes, steps: [saying(line), wait] };
   }
-  let write = async (): Promise<unknown> => await updateObject(connection, POLICIES, place, change);
+  let write = async (): Promise<unknown> => await target.update(change);
   let what = `executables for ${title}`;
   if (manager !== undefined) {
-    const changes = request.changes.filter(({ container }) => changed.has(container));
-    const exceptions = toExceptions(manager, place.namespace, changes, update.reason);
+    const effective = changes.filter(({ container }) => changed.has(container));
+    const exceptions = toExceptions(manager, target.namespace, effective, update.reason);
     what += `, by an exception in ClusterWorkloadPolicy ${quote(manager)}`;
     write = async () =>
       await addExceptions(connection, manager, exceptions).catch((error: unknown) => {
@@ -108,7 +98,7 @@ export async function planRuleUpdate(
         );
       });
   }
-  const rules = allRules(after.value.spec);
+  const rules = allRules(after.spec);
   const added = Array.from(changed, ([container, entries]) => `${container}: added ${entries.join(', ')}`);
   const result = Array.from(
     changed.keys(),

@@ -5,8 +5,8 @@ import { CLUSTER_POLICY_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resour
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { listOf, type Stored, unchecked, uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Attempt } from '../base/poll.ts';
@@ -16,13 +16,14 @@ import {
   clusterPolicyOf,
   ignoreForbidden,
   listObjects,
+  objectAt,
+  type ObjectHandle,
   PODS,
   POLICIES,
   storedManagerOf,
-  updateObject,
   withSpec,
 } from '../cluster/objects.ts';
-import { counted, named, shortList } from '../output/named.ts';
+import { counted, shortList } from '../output/named.ts';
 import { parsePolicies } from '../views/protection-facts.ts';
 import { IMAGE_POLICY, NAMESPACE_POLICY } from './namespace-policy.ts';
 import {
@@ -35,7 +36,7 @@ import {
   type Step,
   toWarnings,
 } from './plan.ts';
-import { planMode } from './policy-mode.ts';
+import { planMode, reportMode } from './policy-mode.ts';
 import { clusterScope } from './protection.ts';
 import { awaitClusterPolicy, awaitPolicy, CHECK_CONTROLLER } from './waits.ts';
 
@@ -57,11 +58,13 @@ const BINDINGS = {
   },
 };
 
+type ImplicitBinding = keyof typeof BINDINGS;
+
 /** Ends the policies that the namespaces own, and that apply in this way. */
 export async function planNamespaceRelease(
   connection: Connection,
   namespaces: readonly string[],
-  binding: keyof typeof BINDINGS,
+  binding: ImplicitBinding,
 ): Promise<Plan> {
   const steps: Step[] = [];
   const notes: string[] = [];
@@ -77,35 +80,26 @@ export async function planNamespaceRelease(
   return { notes, steps };
 }
 
-async function endBinding(
-  connection: Connection,
-  policy: Stored,
-  binding: keyof typeof BINDINGS,
-): Promise<Step[]> {
-  const { client } = connection;
+async function endBinding({ client }: Connection, policy: Stored, binding: ImplicitBinding): Promise<Step[]> {
   const { ended, wouldEnd, created } = BINDINGS[binding];
   const { namespace = '', name } = policy.metadata;
-  const title = named('WorkloadPolicy', { namespace, name });
+  const target = objectAt({ client, namespace }, POLICIES, name);
   const change = (current: KubeObject) => {
     const { [binding]: _, ...others } = bindingOf(current);
     return withSpec(current, { binding: others });
   };
   // The deletion guard refuses to delete such a policy while it has pods.
-  const write = async () => await updateObject(connection, POLICIES, { namespace, name }, change);
+  const write = async () => await target.update(change);
   const steps = [
-    { write, done: [`${title} ${ended}.`], would: [`${title} ${wouldEnd}.`] },
-    awaitPolicy(connection, { namespace, name }, { change, isQuiet: true }),
+    { write, done: [`${target.title} ${ended}.`], would: [`${target.title} ${wouldEnd}.`] },
+    awaitPolicy(target, { change, isQuiet: true }),
   ];
   if (!created.includes(name) || Object.values(bindingOf(change(policy))).includes(true)) return steps;
   const pods = await listObjects(client, PODS, namespace, `${POLICY_LABEL}=${name}`).catch(ignoreForbidden);
   if (pods !== undefined && pods.length > 0)
     return [...steps, saying('The policy is kept, because pods name it in their label.')];
-  const path = objectPath({ resource: POLICIES, namespace, name });
-  const remove = async () => await client.request({ method: 'DELETE', path });
-  return [
-    ...steps,
-    { write: remove, isDependent: true, ...reporting('Successfully deleted', 'delete', 'it') },
-  ];
+  const report = reporting('Successfully deleted', 'delete', 'it');
+  return [...steps, { write: target.remove, isDependent: true, ...report }];
 }
 
 function describeRemaining(policy: Stored): string | undefined {
@@ -126,7 +120,9 @@ export async function planNamespaceMonitoring(
   connection: Connection,
   namespaces: readonly string[],
 ): Promise<Plan> {
-  const lists = await Promise.all(namespaces.map(async (each) => await listPolicies(connection, each)));
+  const lists = await Promise.all(
+    namespaces.map(async (each) => await listValidPolicies(connection.client, each)),
+  );
   const isOwn = (policy: WorkloadPolicy) => isImplicit(policy) && managerOf(policy) === undefined;
   const own = lists.flat().filter(isOwn);
   const plans = await Promise.all(
@@ -164,22 +160,22 @@ export async function planClusterRelease(
   name: string,
   mode: 'monitor' | undefined,
 ): Promise<Plan> {
-  const { client } = connection;
-  const title = `ClusterWorkloadPolicy ${quote(name)}`;
+  const target = objectAt(connection, CLUSTER_POLICIES, name);
+  const { client, title } = target;
   const all = await listObjects(client, CLUSTER_POLICIES, undefined);
   const existing = all.find(({ metadata }) => metadata.name === name);
   const others = all.filter((each) => each !== existing).map(({ metadata }) => metadata.name);
   const notes =
     others.length > 0 ? [`These cluster policies stay; select one with --name: ${shortList(others)}`] : [];
   const remaining = mode
-    ? (await listPolicies(connection, undefined)).filter((each) => managerOf(each) !== name)
+    ? (await listValidPolicies(client, undefined)).filter((each) => managerOf(each) !== name)
     : [];
   const next = describeDenying(remaining);
   if (existing === undefined) return { notes, steps: [saying(`${title} does not exist.`)], next };
   if (mode !== undefined) {
     const { spec } = clusterPolicyOf(existing);
     const change = (current: KubeObject) => withSpec(current, { mode });
-    const write = async () => await updateObject(connection, CLUSTER_POLICIES, { name }, change);
+    const write = async () => await target.update(change);
     const strict = [
       ...new Set(spec.exceptions.filter((each) => each.mode === 'protect').map((each) => each.namespace)),
     ];
@@ -190,10 +186,7 @@ export async function planClusterRelease(
         spec.mode === 'protect'
           ? [`This stops the denials of ${title} in all its namespaces.`, ...CONTINUE]
           : undefined,
-      steps: [
-        { write, ...reporting('Successfully set', 'set', `${title} to "monitor" mode`) },
-        awaitClusterPolicy(connection, name, change),
-      ],
+      steps: [{ write, ...reportMode(title, mode) }, awaitClusterPolicy(target, change)],
       next: [...next, `To deny again: ${PLUGIN} protect ${clusterScope(name)} --mode protect`],
     };
   }
@@ -205,33 +198,21 @@ export async function planClusterRelease(
   const where = `${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
   if (covered.length > 0)
     notes.push(`warning: this deletes the policy with its exceptions and violations. It applies to ${where}`);
-  const path = objectPath({ resource: CLUSTER_POLICIES, name });
-  const write = async () => await client.request({ method: 'DELETE', path });
   async function check() {
     const left = await listCovered();
     if (left.length === 0) return { done: ['It no longer applies to any namespace.'] };
     const timeout = new PluginError(`it is still in force in: ${shortList(left)}`, CHECK_CONTROLLER);
     return { pending: `it is still in force in ${counted(left.length, 'namespace')}`, timeout };
   }
-  return {
-    notes,
-    question: CONTINUE,
-    steps: [
-      ...stopDenials(connection, existing),
-      { write, ...reporting('Successfully deleted', 'delete', title) },
-      { check },
-    ],
-  };
+  const deletion = { write: target.remove, ...reporting('Successfully deleted', 'delete', title) };
+  return { notes, question: CONTINUE, steps: [...stopDenials(target, existing), deletion, { check }] };
 }
 
 /**
  * A deleted policy has no status that could show a late node, so the nodes first confirm that it denies nothing. Neither
  * a node nor a missing permission prevents the deletion.
  */
-function stopDenials(
-  connection: Connection,
-  { metadata: { name }, spec, status }: KubeObject,
-): readonly Step[] {
+function stopDenials(target: ObjectHandle, { spec, status }: KubeObject): readonly Step[] {
   const { mode, exceptions } = unchecked<ClusterWorkloadPolicy['spec']>(spec);
   if (status === undefined || ![{ mode }, ...listOf(exceptions)].some((each) => each.mode === 'protect'))
     return [];
@@ -240,10 +221,8 @@ function stopDenials(
     exceptions: listOf(exceptions).map((each) => ({ ...each, mode: 'monitor' })),
   };
   const write = async () =>
-    await updateObject(connection, CLUSTER_POLICIES, { name }, (current) => withSpec(current, relaxed)).catch(
-      ignoreForbidden,
-    );
-  const wait = awaitClusterPolicy(connection, name, () => undefined);
+    await target.update((current) => withSpec(current, relaxed)).catch(ignoreForbidden);
+  const wait = awaitClusterPolicy(target);
   async function check(attempt: Attempt): Promise<Progress> {
     const progress = await wait.check(attempt);
     if ('done' in progress) return { done: [] };
@@ -265,15 +244,12 @@ export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly st
         .values()
         .some(({ mode }) => mode === 'protect'),
   );
-  const namespacesOf = (group: readonly WorkloadPolicy[]) => [
-    ...new Set(group.map(({ metadata }) => metadata.namespace)),
-  ];
   const groups = Map.groupBy(denying, (policy) => {
     const manager = managerOf(policy);
     return manager === undefined ? (isImplicit(policy) ? 'namespace' : 'workloads') : clusterScope(manager);
   });
   return Array.from(groups, ([scope, group]) => {
-    const names = namespacesOf(group);
+    const names = [...new Set(group.map(({ metadata }) => metadata.namespace))];
     const stop = (operands: string) => `To stop that too: ${PLUGIN} unprotect ${operands} --mode monitor`;
     if (scope === 'namespace')
       return `A policy for all pods still denies in ${shortList(names)}. ${stop(`namespace ${names.join(' ')}`)}`;
@@ -282,8 +258,8 @@ export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly st
   });
 }
 
-async function listPolicies(
-  { client }: Connection,
+async function listValidPolicies(
+  client: ApiClient,
   namespace: string | undefined,
 ): Promise<WorkloadPolicy[]> {
   return [...parsePolicies(await listObjects(client, POLICIES, namespace)).policies.values()];

@@ -1,8 +1,9 @@
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
-import type { Connection } from '../cluster/connection.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import { objectAt, POLICIES } from '../cluster/objects.ts';
 import { applyPlan } from './apply-plan.ts';
 import { awaitPolicy } from './waits.ts';
 
@@ -25,7 +26,7 @@ async function waited(statuses: readonly object[], timeout = '1m') {
   let output = '';
   const notes: string[] = [];
   const terminal = { write: (text: string) => (output += text), note: (line: string) => notes.push(line) };
-  const steps = [awaitPolicy({ client: { request } } as unknown as Connection, PLACE)];
+  const steps = [awaitPolicy(objectAt({ ...PLACE, client: { request } as ApiClient }, POLICIES, PLACE.name))];
   await applyPlan(
     terminal as unknown as Terminal,
     { steps },

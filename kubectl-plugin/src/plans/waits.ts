@@ -7,20 +7,19 @@ import { labelsOf, textsOf } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
-  CLUSTER_POLICIES,
+  type Change,
   clusterPolicyOf,
-  getObject,
   ignoreForbidden,
   listObjects,
-  type NamespacedName,
+  objectAt,
+  type ObjectHandle,
   PODS,
-  POLICIES,
   policyOf,
   storedManagerOf,
   withReadStatus,
 } from '../cluster/objects.ts';
-import { templatePolicy, type WorkloadResource } from '../cluster/workloads.ts';
-import { counted, named, shortList } from '../output/named.ts';
+import { templatePolicy, type WorkloadName } from '../cluster/workloads.ts';
+import { counted, shortList } from '../output/named.ts';
 import { fetchPodCounts } from '../views/protection-facts.ts';
 import { hasRollouts, progressOf } from '../views/rollout-progress.ts';
 import { groupByWorkload } from '../views/workload-pods.ts';
@@ -34,9 +33,6 @@ const CHANGE_SOURCE =
 /** A rollout can end sooner than the owner of a workload restores its template. */
 const MIN_LABEL_AGE_MS = 1_400;
 
-/** An idempotent change of an object. Undefined: nothing changes. */
-export type Change = (object: KubeObject) => KubeObject | undefined;
-
 function lacks(object: KubeObject, change: Change | undefined): boolean {
   const changed = change?.(object);
   return changed !== undefined && !isDeepStrictEqual(policySpec(changed), policySpec(object));
@@ -49,16 +45,14 @@ function policySpec(object: KubeObject): unknown {
 
 /** Until the policy has the change, and every node has loaded it. With `isQuiet`, it does not count the pods. */
 export function awaitPolicy(
-  { client }: Connection,
-  place: NamespacedName,
+  { client, namespace, name, title, get }: ObjectHandle,
   { change, isQuiet = false }: { readonly change?: Change; readonly isQuiet?: boolean } = {},
 ): Wait {
-  const title = named('WorkloadPolicy', place);
-  const remedy = `see the nodes: ${PLUGIN} policy show ${place.name} -n ${place.namespace}`;
+  const remedy = `see the nodes: ${PLUGIN} policy show ${name} -n ${namespace}`;
   const timeout = new PluginError(`${title} was changed, and is not in force on all nodes yet`, remedy);
   return {
     async check({ isLast }) {
-      const object = await getObject(client, POLICIES, place);
+      const object = await get();
       if (lacks(object, change)) {
         if (storedManagerOf(object) === undefined)
           throw new PluginError(`the change of ${title} was undone`, CHANGE_SOURCE);
@@ -79,40 +73,35 @@ export function awaitPolicy(
         return { pending: `${status.successfulNodes} of ${total} updated`, timeout };
       if (isQuiet) return { done: [] };
       const nodes = status.totalNodes === 1 ? 'on the only node' : `on all ${total}`;
-      const isUnused = (await fetchPodCounts(client, place.namespace))?.has(toPolicyKey(place)) === false;
+      const isUnused =
+        (await fetchPodCounts(client, namespace))?.has(toPolicyKey({ namespace, name })) === false;
       return { done: [`${title} is ${isUnused ? `loaded ${nodes}. No pod uses it` : `in force ${nodes}`}.`] };
     },
   };
 }
 
 /** Until the cluster policy has the change, and is in force in all of its namespaces. */
-export function awaitClusterPolicy({ client }: Connection, name: string, change: Change): Wait {
-  const title = `ClusterWorkloadPolicy ${quote(name)}`;
+export function awaitClusterPolicy({ name, title, get }: ObjectHandle, change?: Change): Wait {
   const message = `${title} was written, and is not in force in all namespaces yet`;
   return {
     async check() {
-      const object = await getObject(client, CLUSTER_POLICIES, { name });
+      const object = await get();
       if (lacks(object, change)) throw new PluginError(`the change of ${title} was undone`, CHANGE_SOURCE);
       const { metadata, status } = withReadStatus(clusterPolicyOf(object));
       if (status === undefined || status.observedGeneration !== metadata.generation) {
         const timeout = new PluginError(message, CHECK_CONTROLLER);
         return { pending: 'the controller has not reported the change', timeout };
       }
-      const {
-        readyNamespaces: ready,
-        selectedNamespaces,
-        overriddenNamespaces,
-        namespacesWithIssues,
-      } = status;
+      const { readyNamespaces, selectedNamespaces, overriddenNamespaces, namespacesWithIssues } = status;
       const notes = namespacesWithIssues.map(
         (each) => `warning: namespace ${each.namespace}: ${each.message}`,
       );
       if (status.phase === 'Ready')
-        return { notes, done: [`${title} is in force in ${counted(ready, 'namespace')}.`] };
+        return { notes, done: [`${title} is in force in ${counted(readyNamespaces, 'namespace')}.`] };
       // A namespace also counts as failed while an agent restarts, so only the timeout ends the wait.
       return {
         notes,
-        pending: `${ready} of ${counted(selectedNamespaces - overriddenNamespaces, 'namespace')} ready`,
+        pending: `${readyNamespaces} of ${counted(selectedNamespaces - overriddenNamespaces, 'namespace')} ready`,
         timeout: new PluginError(message, `see its status: kubectl describe clusterworkloadpolicy ${name}`),
       };
     },
@@ -121,19 +110,18 @@ export function awaitClusterPolicy({ client }: Connection, name: string, change:
 
 /** Until the pod template and all pods name the policy, and the new pods are available. Undefined: name none. */
 export function awaitPods(
-  { client }: Connection,
-  resource: WorkloadResource,
-  place: NamespacedName,
+  connection: Connection,
+  { resource, name }: WorkloadName,
   policy: string | undefined,
 ): Wait {
-  const title = named(resource.kind, place);
-  const remedy = `the pod template is changed; see: kubectl rollout status ${resource.singular}/${place.name} -n ${place.namespace}`;
+  const { client, namespace, title, get } = objectAt(connection, resource, name);
+  const remedy = `the pod template is changed; see: kubectl rollout status ${resource.singular}/${name} -n ${namespace}`;
   const timeout = new PluginError(`${title}: timed out waiting for the rollout`, remedy);
   let hadFailed = false;
   let isRecent = false;
   return {
     async check({ isLast, waitedMs }) {
-      const object = await getObject(client, resource, place);
+      const object = await get();
       const label = templatePolicy(object, resource);
       if (label !== policy) {
         const what = label === undefined ? 'removed again' : `set to ${quote(label)} again`;
@@ -155,10 +143,8 @@ export function awaitPods(
       const selector = Array.from(textsOf(object.spec?.selector?.matchLabels), (pair) =>
         pair.join('='),
       ).join();
-      const pods = await listObjects(client, PODS, place.namespace, selector).catch(ignoreForbidden);
-      const others = (
-        groupByWorkload({ pods, workloads: [] }).get(`${resource.kind}/${place.name}`)?.pods ?? []
-      )
+      const pods = await listObjects(client, PODS, namespace, selector).catch(ignoreForbidden);
+      const others = (groupByWorkload({ pods, workloads: [] }).get(`${resource.kind}/${name}`)?.pods ?? [])
         .filter((pod) => !pod.metadata.deletionTimestamp && labelsOf(pod).get(POLICY_LABEL) !== policy)
         .map(({ metadata }) => metadata.name);
       if (others.length > 0 && policy !== undefined) {

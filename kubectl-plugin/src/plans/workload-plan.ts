@@ -1,24 +1,22 @@
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import { uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
+  type Change,
   findObject,
-  getObject,
   ignoreForbidden,
   listObjects,
+  objectAt,
   POLICIES,
   policyOf,
-  updateObject,
+  toMode,
   withReadStatus,
-  withSpec,
 } from '../cluster/objects.ts';
 import { containerNames, parseWorkload, templatePolicy } from '../cluster/workloads.ts';
-import { counted, named, shortList } from '../output/named.ts';
+import { counted, shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
@@ -31,6 +29,7 @@ import { awaitPods, awaitPolicy } from './waits.ts';
 import {
   type AutomaticStep,
   findActiveDenials,
+  manual,
   type ManualStep,
   operandOf,
   type Step,
@@ -115,10 +114,7 @@ export function planWorkloads(
     const step = rollout.decide(workload);
     if (step?.kind === 'manual') leftOut.push({ workload, step });
     else if (step && workload.isTerminating && has({ step }, 'bind', 'unbind', 'wait'))
-      leftOut.push({
-        workload,
-        step: { kind: 'manual', reason: 'its namespace is being deleted', command: [] },
-      });
+      leftOut.push({ workload, step: manual('its namespace is being deleted', []) });
     else if (step) planned.push({ workload, step: { ...step, remarks: remarksOn({ workload, step }) } });
   }
   const unchanged = workloads.length - planned.length - leftOut.length;
@@ -210,19 +206,20 @@ function describeRisks(planned: readonly Row[]): readonly string[] {
 }
 
 function toBatches(shared: Connection, planned: readonly Row[], rollout: Rollout): readonly Batch[] {
-  const { parallel = DEFAULT_PARALLEL } = rollout;
+  const { parallel: rolling = DEFAULT_PARALLEL } = rollout;
   let finished = 0;
   const batch = (
     rows: readonly Row[],
     steps: (connection: Connection, row: Row) => readonly PlanStep[] | Promise<readonly PlanStep[]>,
-    { limit, isLast }: { readonly limit: number; readonly isLast: boolean },
+    parallel: number,
   ): Batch => ({
-    parallel: limit,
+    parallel,
     tasks: rows.map((row) => ({
       title: titleOf(row),
       steps: async () => await steps({ ...shared, namespace: row.workload.row.namespace }, row),
       remedy: describeRemedy(row),
-      ...(isLast && {
+      // A change of mode is only reported with the step that follows it.
+      ...(steps !== setMode && {
         done: () => `[${++finished}/${planned.length}] ${titleOf(row)}: ${row.step.actions.join(', ')}`,
       }),
     })),
@@ -232,34 +229,29 @@ function toBatches(shared: Connection, planned: readonly Row[], rollout: Rollout
   const onlySwitching = switching.filter(({ step }) => step.actions.length === 1);
   return [
     // Denials stop everywhere before the first rollout is awaited.
-    batch(switching, setMode, { limit: PARALLEL_MODE_CHANGES, isLast: false }),
-    batch(onlySwitching, awaitNodes, { limit: PARALLEL_MODE_CHANGES, isLast: true }),
+    batch(switching, setMode, PARALLEL_MODE_CHANGES),
+    batch(onlySwitching, awaitNodes, PARALLEL_MODE_CHANGES),
     // The rollouts of a previous run come first: they count against the limit, and one of them may have failed.
-    batch(having('wait'), awaitRollout, { limit: parallel, isLast: true }),
-    batch(having('bind', 'unbind'), async (...given) => await roll(...given, rollout), {
-      limit: parallel,
-      isLast: true,
-    }),
+    batch(having('wait'), awaitRollout, rolling),
+    batch(having('bind', 'unbind'), async (...given) => await roll(...given, rollout), rolling),
   ];
 }
 
 async function roll(connection: Connection, row: Row, rollout: Rollout): Promise<readonly PlanStep[]> {
-  const {
-    row: { proposal: name = '' },
-    object,
-  } = row.workload;
+  const { object } = row.workload;
+  const name = row.workload.row.proposal ?? '';
   const { restricts = false, previewsBindings = false } = rollout;
   const promotion = { name, mode: 'monitor', restricts, deniesDrift: true } as const;
   const { steps = [] } = has(row, 'promote') ? await planPromotion(connection, promotion) : {};
-  const { resource, place, wanted } = locate(row);
+  const { resource, name: workload } = parseWorkload(operandOf(row.workload.row));
+  const { title, get } = objectAt(connection, resource, workload);
+  const wanted = wantedLabel(row);
   async function write(): Promise<void> {
-    const current = await getObject(connection.client, resource, place);
+    const current = await get();
     const label = templatePolicy(current, resource);
     if (label === wanted) return;
     if (label !== labelOf(object))
-      throw new PluginError(
-        `the binding of ${named(resource.kind, place)} has changed since the plan was made`,
-      );
+      throw new PluginError(`the binding of ${title} has changed since the plan was made`);
     await changeTemplate(connection.client, resource, current, wanted);
   }
   return [
@@ -273,44 +265,41 @@ async function roll(connection: Connection, row: Row, rollout: Rollout): Promise
 }
 
 function setMode(connection: Connection, row: Row): readonly PlanStep[] {
-  const place = { namespace: connection.namespace, name: row.step.policy };
   const change = (object: KubeObject) => {
-    const changed = withModeOf(row, object);
+    const changed = toModeOf(row)(object);
     if (changed && has(row, 'protect') && findActiveDenials(withReadStatus(policyOf(object))).length > 0)
       throw new PluginError('its policy has reported a violation since the plan was made');
     return changed;
   };
-  return [{ write: async () => await updateObject(connection, POLICIES, place, change) }];
+  return [{ write: async () => await objectAt(connection, POLICIES, row.step.policy).update(change) }];
 }
 
-function withModeOf(row: Row, policy: KubeObject): KubeObject | undefined {
-  const mode: PolicyMode = has(row, 'protect') ? 'protect' : 'monitor';
-  return uncheckedPolicy(policy).spec?.mode === mode ? undefined : withSpec(policy, { mode });
+function toModeOf(row: Row): Change {
+  return toMode(has(row, 'protect') ? 'protect' : 'monitor');
 }
 
 function awaitNodes(connection: Connection, row: Row): readonly PlanStep[] {
-  const place = { namespace: connection.namespace, name: row.step.policy };
-  return [awaitPolicy(connection, place, { change: (policy) => withModeOf(row, policy), isQuiet: true })];
+  const policy = objectAt(connection, POLICIES, row.step.policy);
+  return [awaitPolicy(policy, { change: toModeOf(row), isQuiet: true })];
 }
 
 function awaitRollout(connection: Connection, row: Row): readonly PlanStep[] {
-  const { resource, place, wanted } = locate(row);
-  return row.workload.object?.blocker === undefined ? [awaitPods(connection, resource, place, wanted)] : [];
+  const workload = parseWorkload(operandOf(row.workload.row));
+  return row.workload.object?.blocker === undefined
+    ? [awaitPods(connection, workload, wantedLabel(row))]
+    : [];
 }
 
 function describeRemedy(row: Row): string {
   const remedy = 'resolve the error, and run the same command again to continue';
-  if (!has(row, 'bind', 'wait') || locate(row).wanted === undefined) return remedy;
+  if (!has(row, 'bind', 'wait') || wantedLabel(row) === undefined) return remedy;
   const { row: workload } = row.workload;
   return `${remedy}; to unbind it: ${PLUGIN} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
 }
 
-/** `wanted` is the policy that the pod template names after the step. */
-function locate(row: Row) {
-  const { workload, step } = row;
-  const { resource, name } = parseWorkload(operandOf(workload.row));
-  const wanted = has(row, 'bind') ? step.policy : has(row, 'unbind') ? undefined : labelOf(workload.object);
-  return { resource, place: { namespace: workload.row.namespace, name }, wanted };
+/** The policy that the pod template names after the step. */
+function wantedLabel(row: Row): string | undefined {
+  return has(row, 'bind') ? row.step.policy : has(row, 'unbind') ? undefined : labelOf(row.workload.object);
 }
 
 function labelOf(object: WorkloadDetails['object']): string | undefined {

@@ -141,7 +141,7 @@ function findNextCommand(workload: WorkloadDetails, violations: number | null): 
   const where = ['-n', namespace];
   if (state === 'exempt') return [];
   if (state === 'notEnforceable' || state === 'unknown') return ['status', '--pods', ...where];
-  if (violations !== 0) return ['violations', '--workload', operandOf(row), ...where];
+  if (violations !== 0) return violationsCommand(row);
   // Under a policy that only monitors, switching that one comes first.
   const hasProposal = state === 'learning' || (state === 'protected' && row.allowList === 'learning');
   const isOnItsWay = hasProposal || own !== undefined || intended !== undefined;
@@ -258,12 +258,7 @@ function findProtectStep(workload: WorkloadDetails): Step {
   }
   const denied = findActiveDenials(own);
   if (denied.length > 0)
-    return manual(`protect mode would deny ${shortList(denied)}`, [
-      'violations',
-      '--workload',
-      operandOf(row),
-      ...where,
-    ]);
+    return manual(`protect mode would deny ${shortList(denied)}`, violationsCommand(row));
   const remarks = [...(row.state === 'withoutPolicy' ? [row.note] : []), ...describeOwnModes(own, 'monitor')];
   return findSharing(workload, own, 'protect') ?? automatic(['protect'], metadata.name, remarks);
 }
@@ -304,8 +299,12 @@ export function operandOf({ kind, name }: Pick<WorkloadRow, 'kind' | 'name'>): s
   return `${kind.toLowerCase()}/${name}`;
 }
 
-function commandFor(row: WorkloadRow, command: string, ...more: readonly string[]): readonly string[] {
+export function commandFor(row: WorkloadRow, command: string, ...more: readonly string[]): readonly string[] {
   return [command, operandOf(row), ...more, '-n', row.namespace];
+}
+
+function violationsCommand(row: WorkloadRow): readonly string[] {
+  return ['violations', '--workload', operandOf(row), '-n', row.namespace];
 }
 
 function reviewCommand({ proposal = '', namespace }: WorkloadRow): readonly string[] {
@@ -321,6 +320,6 @@ function automatic(actions: readonly StepAction[], policy: string, remarks: read
   return { kind: 'automatic', actions, policy, remarks };
 }
 
-function manual(reason: string, command: readonly string[]): Step {
+export function manual(reason: string, command: readonly string[]): ManualStep {
   return { kind: 'manual', reason, command };
 }

@@ -1,14 +1,13 @@
 import { allowInException, readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
-import { CLUSTER_WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { PolicyException } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
-import { formatFieldError, type Parsed, quote } from '@runtime-enforcer/api/schema/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { optimisticUpdate } from '@runtime-enforcer/kube/optimistic-update';
-import { recordOf } from '../base/kube-types.ts';
-import { PluginError } from '../base/plugin-error.ts';
+import { PluginError, validValue } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
+import { CLUSTER_POLICIES, withSpec } from '../cluster/objects.ts';
 import type { RuleChange } from './rule-edits.ts';
 
 /** The exceptions of a cluster policy that make these changes in the managed policy of a namespace. */
@@ -41,24 +40,16 @@ export async function addExceptions(
   manager: string,
   added: readonly PolicyException[],
 ): Promise<void> {
-  const valid = <T>(parsed: Parsed<T>): T => {
-    if (parsed.ok) return parsed.value;
-    throw new PluginError(
-      `ClusterWorkloadPolicy ${quote(manager)}: ${parsed.errors.map(formatFieldError).join('; ')}`,
-    );
-  };
+  const invalid = (problems: string) =>
+    new PluginError(`ClusterWorkloadPolicy ${quote(manager)}: ${problems}`);
   const change = (object: KubeObject): KubeObject => {
-    const policy = valid(readClusterPolicy({ ...object, status: undefined }));
+    const policy = validValue(readClusterPolicy({ ...object, status: undefined }), invalid);
     let { exceptions } = policy.spec;
-    for (const { executables = {}, ...target } of added)
-      ({ exceptions } = valid(
-        allowInException({ ...policy, spec: { ...policy.spec, exceptions } }, target, executables),
-      ));
-    return { ...object, spec: { ...recordOf(object['spec']), exceptions } };
+    for (const { executables = {}, ...target } of added) {
+      const current = { ...policy, spec: { ...policy.spec, exceptions } };
+      ({ exceptions } = validValue(allowInException(current, target, executables), invalid));
+    }
+    return withSpec(object, { exceptions });
   };
-  await optimisticUpdate({
-    client,
-    reference: { resource: CLUSTER_WORKLOAD_POLICIES, name: manager },
-    change,
-  });
+  await optimisticUpdate({ client, reference: { resource: CLUSTER_POLICIES, name: manager }, change });
 }

@@ -1,20 +1,9 @@
-import {
-  type RulesByContainer,
-  containerRules,
-  withExecutables,
-} from '@runtime-enforcer/api/resources/container-rules';
-import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
-import {
-  MAX_COMMANDS_PER_CONTAINER,
-  MAX_CONTAINERS,
-  MAX_PATHS_PER_CONTAINER,
-} from '@runtime-enforcer/api/resources/limits';
-import { PATTERN_LIMITS, findPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
-import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { PATTERN_LIMITS, findPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
+import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import {
   type ChangedRules,
   type RulesRefusal,
@@ -24,15 +13,35 @@ import {
   denyEntries,
   setExtendsDefault,
 } from '@runtime-enforcer/api/policy/rule-changes';
+import {
+  type RulesByContainer,
+  containerRules,
+  withExecutables,
+} from '@runtime-enforcer/api/resources/container-rules';
+import {
+  MAX_COMMANDS_PER_CONTAINER,
+  MAX_CONTAINERS,
+  MAX_PATHS_PER_CONTAINER,
+} from '@runtime-enforcer/api/resources/limits';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
+import { policyOf, proposalOf, withSpec } from '../cluster/objects.ts';
 
-/** A change of one container's rules. */
-export interface RuleEdit {
+/** `allow` adds settings, `deny` removes them, `extend` and `detach` set `extendsDefault`. */
+export interface RuleChange {
+  readonly verb: 'allow' | 'deny' | 'extend' | 'detach';
   readonly container: string;
-  readonly apply: (rules: RulesByContainer) => ChangedRules;
+  readonly settings: Settings;
+  /** `allow` adds a container that has no rules, instead of failing. */
+  readonly addsContainer?: boolean;
+}
+
+export function toRemoval(container: string, path: ExecutablePath): RuleChange {
+  return { verb: 'deny', container, settings: { allowed: [path] } };
 }
 
 export interface EditedObject {
@@ -42,11 +51,20 @@ export interface EditedObject {
   readonly changed: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Applies edits to a policy or proposal whose parsed rules are `before`. Throws a PluginError if one is refused. */
-export function editRules(
+/** Throws a PluginError if a change is refused. */
+export function editPolicy(object: KubeObject, changes: readonly RuleChange[]): EditedObject {
+  return editRules(object, policyOf(object).spec.rulesByContainer, changes);
+}
+
+/** Throws a PluginError if a change is refused. */
+export function editProposal(object: KubeObject, changes: readonly RuleChange[]): EditedObject {
+  return editRules(object, proposalOf(object).spec.rulesByContainer, changes);
+}
+
+function editRules(
   object: KubeObject,
   before: RulesByContainer,
-  edits: readonly RuleEdit[],
+  changes: readonly RuleChange[],
 ): EditedObject {
   const { spec } = uncheckedPolicy(object);
   const defaults = parseWith(containerRules, spec?.defaultRules);
@@ -56,8 +74,9 @@ export function editRules(
   });
   const changed = new Map<string, readonly string[]>();
   const stored = { ...recordOf(spec?.rulesByContainer) };
-  for (const { container, apply } of edits) {
-    const result = apply(rules);
+  for (const change of changes) {
+    const { container } = change;
+    const result = applyChange(rules, change);
     if (!result.ok) throw refusalError(result.refusal, object.metadata.name, container);
     if (result.changed.length === 0) continue;
     ({ rules } = result);
@@ -66,62 +85,38 @@ export function editRules(
   }
   const { [OTHER_CONTAINERS]: defaultRules, ...rulesByContainer } = stored;
   const edited = { rulesByContainer, ...(defaultRules !== undefined && { defaultRules }) };
-  return {
-    object: { ...object, spec: { ...recordOf(spec), ...edited } },
-    rules,
-    changed,
-  };
+  return { object: withSpec(object, edited), rules, changed };
+}
+
+function applyChange(rules: RulesByContainer, change: RuleChange): ChangedRules {
+  const { verb, container, settings, addsContainer = false } = change;
+  if (verb === 'allow') return allowEntries(rules, container, { settings }, addsContainer ? 'add' : 'refuse');
+  if (verb === 'deny') return denyEntries(rules, container, { settings });
+  return setExtendsDefault(rules, container, verb);
 }
 
 function refusalError(refusal: RulesRefusal, policy: string, container: string): PluginError {
-  switch (refusal) {
-    case 'noRules':
-      return new PluginError(
-        `policy ${quote(policy)} has no rules for containers`,
-        'add the container with: policy allow --add-container',
-      );
-    case 'unknownContainer':
-      return new PluginError(
-        `container ${quote(container)} not found in policy`,
-        'check its name, or add it with: policy allow --add-container',
-      );
-    case 'tooManyContainers':
-      return new PluginError(
-        `policy ${quote(policy)} has reached the limit of ${MAX_CONTAINERS} containers`,
-        "change its default rules instead, with the container name '*'",
-      );
-    case 'tooManyCommands':
-      return new PluginError(
-        `container ${quote(container)} would exceed ${MAX_COMMANDS_PER_CONTAINER} commands`,
-      );
-    case 'tooManyPaths':
-      return new PluginError(`container ${quote(container)} would exceed ${MAX_PATHS_PER_CONTAINER} paths`);
-    case 'tooManyPatterns':
-      return new PluginError(
-        `container ${quote(container)} would exceed ${MAX_PATHS_PER_CONTAINER} patterns, or ` +
-          `${PATTERN_LIMITS.shapesPerDirectory} different positions of wildcards below one directory`,
-      );
-  }
-}
-
-/** `allow` adds settings, `deny` removes them, `extend` and `detach` set `extendsDefault`. */
-export interface RuleChange {
-  readonly verb: 'allow' | 'deny' | 'extend' | 'detach';
-  readonly container: string;
-  readonly settings: Settings;
-}
-
-/** @param missing the action for a container that has no rules */
-export function toRuleEdit({ verb, container, settings }: RuleChange, missing: 'refuse' | 'add'): RuleEdit {
-  return {
-    container,
-    apply(rules) {
-      if (verb === 'allow') return allowEntries(rules, container, { settings }, missing);
-      return verb === 'deny'
-        ? denyEntries(rules, container, { settings })
-        : setExtendsDefault(rules, container, verb);
-    },
+  const exceeds = `container ${quote(container)} would exceed`;
+  const texts: Record<RulesRefusal, readonly [message: string, remedy?: string]> = {
+    noRules: [
+      `policy ${quote(policy)} has no rules for containers`,
+      'add the container with: policy allow --add-container',
+    ],
+    unknownContainer: [
+      `container ${quote(container)} not found in policy`,
+      'check its name, or add it with: policy allow --add-container',
+    ],
+    tooManyContainers: [
+      `policy ${quote(policy)} has reached the limit of ${MAX_CONTAINERS} containers`,
+      "change its default rules instead, with the container name '*'",
+    ],
+    tooManyCommands: [`${exceeds} ${MAX_COMMANDS_PER_CONTAINER} commands`],
+    tooManyPaths: [`${exceeds} ${MAX_PATHS_PER_CONTAINER} paths`],
+    tooManyPatterns: [
+      `${exceeds} ${MAX_PATHS_PER_CONTAINER} patterns, or ${PATTERN_LIMITS.shapesPerDirectory} different positions of wildcards below one directory`,
+    ],
   };
+  return new PluginError(...texts[refusal]);
 }
 
 /** Warns of entries that allow too much, and of removed paths that the edited `rules` still allow. */

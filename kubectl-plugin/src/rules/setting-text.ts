@@ -1,3 +1,4 @@
+import { executables } from '@runtime-enforcer/api/resources/container-rules';
 import {
   LIST_NAMES,
   LISTS,
@@ -5,12 +6,11 @@ import {
   SWITCHES,
   type Settings,
 } from '@runtime-enforcer/api/resources/rule-settings';
-import { executables } from '@runtime-enforcer/api/resources/container-rules';
-import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
-import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isObject, parseWith } from '@runtime-enforcer/api/schema/validators';
+import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
-import { UsageError } from '../base/plugin-error.ts';
+import { UsageError, validValue } from '../base/plugin-error.ts';
 import type { RuleChange } from './rule-edits.ts';
 
 /** Parses `NAME=VALUE`, `LIST+=ENTRY` or `LIST-=ENTRY`. Throws a UsageError. */
@@ -47,7 +47,5 @@ function parseCommand(text: string): unknown {
 
 /** Throws a UsageError. */
 export function parseSetting(name: string, value: unknown): Settings {
-  const parsed = parseWith(executables, { [name]: value });
-  if (parsed.ok) return parsed.value;
-  throw new UsageError(parsed.errors.map(formatFieldError).join('; '));
+  return validValue(parseWith(executables, { [name]: value }), (problems) => new UsageError(problems));
 }

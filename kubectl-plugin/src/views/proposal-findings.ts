@@ -2,19 +2,18 @@ import { listSome } from '@runtime-enforcer/api/learning/condition-texts';
 import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns, type ReviewedPattern } from '@runtime-enforcer/api/learning/pattern-review';
-import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { Concern } from '@runtime-enforcer/api/learning/proposal-review';
-import { allowEntries, denyEntries } from '@runtime-enforcer/api/policy/rule-changes';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { entriesOf, isPattern, SWITCHES } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { proposalOf } from '../cluster/objects.ts';
-import { editRules, type RuleEdit } from '../rules/rule-edits.ts';
-import type { CommandOptions } from '../cluster/command-context.ts';
 import { formatAge } from '../base/duration.ts';
-import { counted } from '../output/named.ts';
 import { groupsOf } from '../base/groups.ts';
+import type { CommandOptions } from '../cluster/command-context.ts';
+import { proposalOf } from '../cluster/objects.ts';
+import { counted } from '../output/named.ts';
+import { editProposal, type RuleChange } from '../rules/rule-edits.ts';
 
 // The findings that `proposal review`, `promote` and `doctor` share. All texts are safe to print.
 
@@ -129,13 +128,13 @@ export function planAmendments(
   options: CommandOptions,
   drafted: ReadonlyMap<string, readonly ExecutablePath[]>,
 ): Amendments {
-  const edits: RuleEdit[] = [];
+  const edits: RuleChange[] = [];
   const added = new Set<string>();
   const apply = (object: KubeObject): KubeObject =>
-    edits.length === 0 ? object : editRules(object, proposalOf(object).spec.rulesByContainer, edits).object;
+    edits.length === 0 ? object : editProposal(object, edits).object;
   for (const [container, paths] of drafted) {
     if (paths.length === 0) continue;
-    edits.push({ container, apply: (rules) => allowEntries(rules, container, { paths }, 'add') });
+    edits.push({ container, verb: 'allow', settings: { allowed: paths }, addsContainer: true });
     added.add(`${counted(paths.length, 'path')} of the draft to container ${container}`);
   }
   if (options.flag('hook-commands')) {
@@ -144,7 +143,7 @@ export function planAmendments(
       podSpec,
     )) {
       for (const path of missingCommands.flatMap(({ executablePath }) => executablePath ?? [])) {
-        edits.push({ container, apply: (rules) => allowEntries(rules, container, { paths: [path] }, 'add') });
+        edits.push({ container, verb: 'allow', settings: { allowed: [path] }, addsContainer: true });
         added.add(`${path} to container ${container}`);
       }
     }
@@ -155,8 +154,8 @@ export function planAmendments(
     )) {
       if (replaces === undefined) continue;
       edits.push(
-        { container, apply: (rules) => allowEntries(rules, container, { patterns: [pattern] }) },
-        { container, apply: (rules) => denyEntries(rules, container, { paths: replaces }) },
+        { container, verb: 'allow', settings: { allowedPatterns: [pattern] } },
+        { container, verb: 'deny', settings: { allowed: replaces } },
       );
       added.add(
         `the pattern ${pattern} to container ${container}, in place of ${counted(replaces.length, 'path')}`,

@@ -1,9 +1,10 @@
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { PolicyViolation } from '@runtime-enforcer/api/status/violation-rows';
 import { formatAge } from '../base/duration.ts';
 import { formatArguments } from '../output/shell-word.ts';
-import type { Column } from '../output/table.ts';
+import { type Column, formatTable } from '../output/table.ts';
 
 /** `-o json` has all of them. */
 const SHOWN_ARGUMENT_CHARACTERS = 120;
@@ -58,6 +59,13 @@ export function violationColumns(
     { title: 'EXECUTABLE', cell: ({ record }) => describeExecutable(record) },
     ...argumentColumns(rows, ({ record }) => record),
   ];
+}
+
+/** The active violations of one policy as a table; undefined if it has none. */
+export function formatViolations({ metadata, status }: WorkloadPolicy, now: Date): string | undefined {
+  const { namespace, name: policy } = metadata;
+  const rows = (status?.violations ?? []).map((record) => ({ namespace, policy, record }));
+  return rows.length === 0 ? undefined : formatTable(rows, violationColumns(now, rows, { places: false }));
 }
 
 /** The column of callers, if a row has one. It is wide unless a condition is against one of them. */
