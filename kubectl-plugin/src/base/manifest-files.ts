@@ -66,7 +66,10 @@ export async function readManifests(paths: readonly string[]): Promise<readonly 
 }
 
 /** @throws PluginError with the place of each invalid field */
-export function parseManifest<T>({ data, file, locate }: Manifest, parse: (input: unknown) => Parsed<T>): T {
+export function parseManifest<T>(
+  { data, file, locate }: ResourceDocument & Pick<Manifest, 'file'>,
+  parse: (input: unknown) => Parsed<T>,
+): T {
   const parsed = parse(data);
   if (parsed.ok) return parsed.value;
   const lines = parsed.errors.map((error) => {

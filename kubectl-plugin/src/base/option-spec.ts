@@ -61,6 +61,14 @@ export const VIOLATION_FILTERS: readonly OptionSpec[] = [
   { flags: '--since <time>', help: 'only those seen within a duration, such as 10m or 2d' },
 ];
 
+export function repeatable(flags: string, help: string): OptionSpec {
+  return { flags, help: `${help}; repeatable`, repeated: true };
+}
+
+export function modeOption(help: string): OptionSpec {
+  return { flags: '--mode <mode>', help, completes: ['monitor', 'protect'] };
+}
+
 export function outputOption(...formats: readonly string[]): OptionSpec {
   return { flags: '-o, --output <format>', help: `one of ${formats.join(', ')}`, completes: formats };
 }

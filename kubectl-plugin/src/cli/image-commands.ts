@@ -1,5 +1,5 @@
+import { modeOption, type OptionSpec, outputOption, repeatable } from '../base/option-spec.ts';
 import type { CommandSpec } from './command-spec.ts';
-import { type OptionSpec, outputOption } from '../base/option-spec.ts';
 
 export const IMAGE_OPTIONS: readonly OptionSpec[] = [
   { flags: '--platform <os/arch>', help: 'the platform to read', completes: ['linux/amd64', 'linux/arm64'] },
@@ -9,40 +9,22 @@ export const IMAGE_OPTIONS: readonly OptionSpec[] = [
     repeated: true,
   },
   {
-    flags: '--image-archive <path>',
-    help: 'look in this archive or OCI layout first; IMAGE=PATH uses it for IMAGE; repeatable',
-    repeated: true,
+    ...repeatable(
+      '--image-archive <path>',
+      'look in this archive or OCI layout first; IMAGE=PATH uses it for IMAGE',
+    ),
     completes: 'files',
   },
-  {
-    flags: '--registry-ca <file>',
-    help: 'also trust this CA certificate; repeatable',
-    repeated: true,
-    completes: 'files',
-  },
-  {
-    flags: '--registry-mirror <url>',
-    help: 'try this mirror of Docker Hub first, or REGISTRY=URL; repeatable',
-    repeated: true,
-  },
-  { flags: '--plain-http <registry>', help: 'read this registry without TLS; repeatable', repeated: true },
+  { ...repeatable('--registry-ca <file>', 'also trust this CA certificate'), completes: 'files' },
+  repeatable('--registry-mirror <url>', 'try this mirror of Docker Hub first, or REGISTRY=URL'),
+  repeatable('--plain-http <registry>', 'read this registry without TLS'),
 ];
 
-export const IGNORE: OptionSpec = {
-  flags: '--ignore <path>',
-  help: 'skip this path and those below it; repeatable',
-  repeated: true,
-};
-export const DRAFT_MODE: OptionSpec = {
-  flags: '--mode <mode>',
-  help: 'monitor (default) or protect',
-  completes: ['monitor', 'protect'],
-};
+export const IGNORE: OptionSpec = repeatable('--ignore <path>', 'skip this path and those below it');
+export const DRAFT_MODE: OptionSpec = modeOption('monitor (default) or protect');
 
 const MANIFESTS: OptionSpec = {
-  flags: '-f, --filename <file>',
-  help: 'a file or directory with manifests; - for standard input; repeatable',
-  repeated: true,
+  ...repeatable('-f, --filename <file>', 'a file or directory with manifests; - for standard input'),
   completes: 'files',
 };
 const DRAFT: readonly OptionSpec[] = [

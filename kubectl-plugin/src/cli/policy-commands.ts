@@ -1,5 +1,3 @@
-import type { CommandSpec, OperandSpec } from './command-spec.ts';
-import { IGNORE, IMAGE_OPTIONS } from './image-commands.ts';
 import {
   ALL_FORMATS,
   ALL_NAMESPACES,
@@ -9,11 +7,14 @@ import {
   NO_HEADERS,
   type OptionSpec,
   outputOption,
-  VIOLATION_FILTERS,
+  repeatable,
   SELECTOR,
   UNUSED_YES,
+  VIOLATION_FILTERS,
   YES,
 } from '../base/option-spec.ts';
+import type { CommandSpec, OperandSpec } from './command-spec.ts';
+import { IGNORE, IMAGE_OPTIONS } from './image-commands.ts';
 
 const POLICY: OperandSpec = { name: 'POLICY', completes: 'policies' };
 const EXECUTABLE = { name: 'EXECUTABLE', optional: true, repeated: true } as const;
@@ -118,11 +119,7 @@ export const POLICY_COMMANDS: CommandSpec = {
           flags: '--allow-drift',
           help: 'with --from-violations: also allow programs that were changed or created',
         },
-        {
-          flags: '--id <id>',
-          help: 'with --from-violations: only this violation; repeatable',
-          repeated: true,
-        },
+        repeatable('--id <id>', 'with --from-violations: only this violation'),
         { flags: '--image <image>', help: 'with --from-violations: only the violations of this image' },
         PATTERN,
         LIBRARY,
@@ -231,11 +228,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       details: 'All policies in the file are validated before the first is created.',
       options: [
         FILE,
-        {
-          flags: '--from <preset>',
-          help: 'copy the preset of a common sidecar or node agent, in monitor mode; repeatable',
-          repeated: true,
-        },
+        repeatable('--from <preset>', 'copy the preset of a common sidecar or node agent, in monitor mode'),
         {
           flags: '--name <name>',
           help: 'with --from: the name of the policy (default: that of the first preset)',

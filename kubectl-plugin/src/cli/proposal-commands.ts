@@ -1,21 +1,18 @@
-import type { CommandSpec } from './command-spec.ts';
-import { IMAGE_OPTIONS } from './image-commands.ts';
 import {
   ALL_FORMATS,
   ALL_NAMESPACES,
   DATA_FORMATS,
   DRY_RUN,
+  modeOption,
   NO_HEADERS,
   type OptionSpec,
   outputOption,
   SELECTOR,
 } from '../base/option-spec.ts';
+import type { CommandSpec } from './command-spec.ts';
+import { IMAGE_OPTIONS } from './image-commands.ts';
 
-const MODE: OptionSpec = {
-  flags: '--mode <mode>',
-  help: 'mode of the policy: "monitor" (default) or "protect"',
-  completes: ['monitor', 'protect'],
-};
+const MODE: OptionSpec = modeOption('mode of the policy: "monitor" (default) or "protect"');
 
 const AMENDMENTS: readonly OptionSpec[] = [
   { flags: '--patterns', help: 'replace paths that change with the suggested patterns' },

@@ -1,19 +1,16 @@
-import type { CommandSpec, OperandSpec } from './command-spec.ts';
 import {
   ALL_NAMESPACES,
   DRY_RUN,
+  modeOption,
   type OptionSpec,
   outputOption,
   UNUSED_YES,
   YES,
 } from '../base/option-spec.ts';
+import type { CommandSpec, OperandSpec } from './command-spec.ts';
 
 const NAMESPACE: OperandSpec = { name: 'NAMESPACE', completes: 'namespaces' };
-const MODE: OptionSpec = {
-  flags: '--mode <mode>',
-  help: '"monitor" (default for a new policy) or "protect"',
-  completes: ['monitor', 'protect'],
-};
+const MODE: OptionSpec = modeOption('"monitor" (default for a new policy) or "protect"');
 const NAME: OptionSpec = { flags: '--name <name>', help: 'the ClusterWorkloadPolicy (default only-images)' };
 const CONVERT: OptionSpec = {
   flags: '--convert',
@@ -89,7 +86,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
           'Promotes their proposals in monitor mode with drift: Deny, and binds them, which replaces their pods. With --mode protect, it switches those that are monitored. It shows one plan, lists what it leaves out, and asks once. It stops when a rollout fails; run it again to continue. Exits with 3 if a named workload is left out.',
         operands: [WORKLOADS],
         options: [
-          { ...MODE, help: '"monitor" (default) or "protect"' },
+          modeOption('"monitor" (default) or "protect"'),
           { flags: '--ignore-gaps', help: 'also promote proposals with gaps in learning' },
           { flags: '--restrict', help: 'promote with conditions, as promote --restrict does' },
           ...ROLLOUT,

@@ -1,11 +1,9 @@
-import { STATES } from '../output/workload-row.ts';
-import type { CommandSpec } from './command-spec.ts';
-import { IMAGE_COMMANDS } from './image-commands.ts';
 import {
   ALL_NAMESPACES,
   DATA_FORMATS,
   DRY_RUN,
   FILE,
+  modeOption,
   NO_HEADERS,
   type OptionSpec,
   outputOption,
@@ -13,6 +11,9 @@ import {
   VIOLATION_FILTERS,
   YES,
 } from '../base/option-spec.ts';
+import { STATES } from '../output/workload-row.ts';
+import type { CommandSpec } from './command-spec.ts';
+import { IMAGE_COMMANDS } from './image-commands.ts';
 import { POLICY_COMMANDS } from './policy-commands.ts';
 import { PROPOSAL_COMMANDS, PROMOTE_COMMAND } from './proposal-commands.ts';
 import { DEFAULT_POLICY_COMMANDS, PROTECT_COMMANDS } from './protect-commands.ts';
@@ -126,7 +127,7 @@ export const ROOT: CommandSpec = {
           help: '"violations" (default), "proposal", or a file of JSON lines; - for standard input',
           completes: ['violations', 'proposal'],
         },
-        { flags: '--mode <mode>', help: 'override the policy mode', completes: ['monitor', 'protect'] },
+        modeOption('override the policy mode'),
         outputOption(...DATA_FORMATS),
         NO_HEADERS,
       ],
@@ -139,7 +140,7 @@ export const ROOT: CommandSpec = {
         'A PolicyTest document names a policy file and the execs that it should allow or deny. Exits with 3 if a test fails.',
       operands: [{ name: 'DIRECTORY', completes: 'files' }],
       options: [
-        { flags: '-o, --output <format>', help: 'one of text, junit', completes: ['text', 'junit'] },
+        outputOption('text', 'junit'),
         { flags: '--junit <file>', help: 'also write a JUnit report', completes: 'files' },
       ],
       examples: [['test policies/ --junit report.xml', 'Run all tests and write a report for CI']],

@@ -134,15 +134,12 @@ function withRequestOptions(
 ): ApiClient {
   const timeoutMs = timeoutOf(flags) ?? REQUEST_TIMEOUT_MS;
   const isLogged = (flags.verbosity ?? 0) >= REQUEST_LOG_LEVEL;
-  const prepared = (request: ApiRequest): ApiRequest => {
+  const timed = async <T>(request: ApiRequest, work: (prepared: ApiRequest) => Promise<T>): Promise<T> => {
     const isWrite = request.method !== undefined && request.method !== 'GET';
     const query = { ...request.query, ...(isWrite && { fieldManager: FIELD_MANAGER }) };
-    return { timeoutMs, ...request, query };
-  };
-  const timed = async <T>(request: ApiRequest, work: (prepared: ApiRequest) => Promise<T>): Promise<T> => {
     const start = performance.now();
     try {
-      return await work(prepared(request));
+      return await work({ timeoutMs, ...request, query });
     } finally {
       if (isLogged)
         note(`${request.method ?? 'GET'} ${request.path} (${Math.round(performance.now() - start)} ms)`);

@@ -59,14 +59,11 @@ export function createCredentialProgramUser(user: User): User {
  */
 export function createCredentialProgram(options: CredentialProgramOptions): CredentialProgram {
   let asked: Promise<Credential> | undefined;
-  const ask = async (): Promise<Credential> => {
-    try {
-      return await runCredentialProgram(options);
-    } catch (error) {
+  const ask = async (): Promise<Credential> =>
+    await runCredentialProgram(options).catch((error: unknown) => {
       asked = undefined;
       throw error;
-    }
-  };
+    });
   async function credential(): Promise<Credential> {
     const last = (asked ??= ask());
     const known = await last;

@@ -1,4 +1,4 @@
-import type { OptionSpec } from '../base/option-spec.ts';
+import { type OptionSpec, repeatable } from '../base/option-spec.ts';
 
 /** The values of kubectl's global flags. */
 export interface KubeFlags {
@@ -37,9 +37,9 @@ export const KUBE_FLAGS: readonly OptionSpec[] = [
   { flags: '--username <name>', help: 'user name for basic authentication' },
   { flags: '--password <password>', help: 'password for basic authentication' },
   { flags: '--as <user>', help: 'user to impersonate' },
-  { flags: '--as-group <group>', help: 'group to impersonate; repeatable', repeated: true },
+  repeatable('--as-group <group>', 'group to impersonate'),
   { flags: '--as-uid <uid>', help: 'UID to impersonate' },
-  { flags: '--as-user-extra <key=value>', help: 'user attribute to impersonate; repeatable', repeated: true },
+  repeatable('--as-user-extra <key=value>', 'user attribute to impersonate'),
   { flags: '--certificate-authority <file>', help: 'the CA certificate', completes: 'files' },
   { flags: '--client-certificate <file>', help: 'the client certificate', completes: 'files' },
   { flags: '--client-key <file>', help: 'the client key', completes: 'files' },

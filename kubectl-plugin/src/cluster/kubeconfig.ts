@@ -1,14 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
-import { describeError } from '@runtime-enforcer/api/base/errors';
 import { type Cluster, type Context, KubeConfig, type User } from '@kubernetes/client-node';
+import { describeError } from '@runtime-enforcer/api/base/errors';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
-import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
 import { loadAll } from 'js-yaml';
-import { listOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
+import { listOf, recordOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
 export interface Impersonation {
@@ -166,9 +165,7 @@ function impersonationOf(entry: Unchecked<UserEntry>): Impersonation | undefined
   return {
     user,
     groups: texts(entry['as-groups']),
-    extra: new Map(
-      Object.entries(isJsonObject(extra) ? extra : {}).map(([key, values]) => [key, texts(values)]),
-    ),
+    extra: new Map(Object.entries(recordOf(extra)).map(([key, values]) => [key, texts(values)])),
     ...(uid !== '' && { uid }),
   };
 }

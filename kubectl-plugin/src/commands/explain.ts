@@ -5,20 +5,20 @@ import { findDebugAccess } from '@runtime-enforcer/api/policy/debug-container';
 import { describeLink, recordsOf } from '@runtime-enforcer/api/policy/links';
 import { toCallFacts, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
-import { describeVerdict, type ExecVerdict, judgeExec } from '@runtime-enforcer/api/status/exec-verdict';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { execCaller, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { handlerCommandsOf } from '@runtime-enforcer/api/resources/handler-commands';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
+import { describeVerdict, type ExecVerdict, judgeExec } from '@runtime-enforcer/api/status/exec-verdict';
 import { reportError } from '../base/error-text.ts';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
-import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { nodeOf } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -33,10 +33,10 @@ import {
 } from '../cluster/objects.ts';
 import { containerNames, parseWorkload } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { allowCommand, describeDebugAccess } from '../views/violation-remedies.ts';
 import { uncheckedReason } from '../views/pod-protection.ts';
 import { mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
+import { allowCommand, describeDebugAccess } from '../views/violation-remedies.ts';
 import { groupByWorkload, listWorkloads, toWorkloadObject } from '../views/workload-pods.ts';
 
 /** Files that a violation names, and no list can. */
@@ -191,9 +191,7 @@ async function recallPod(
 
 function parseCaller(text: string | undefined): string | undefined {
   if (text === undefined) return undefined;
-  const parsed = parseWith(execCaller, text);
-  if (parsed.ok) return parsed.value;
-  throw new UsageError(`--caller: ${parsed.errors.map(formatFieldError).join('; ')}`);
+  return validValue(parseWith(execCaller, text), (problems) => new UsageError(`--caller: ${problems}`));
 }
 
 /** The runtime also starts probes and hooks, which only their commands distinguish. */

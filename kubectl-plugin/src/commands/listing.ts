@@ -1,25 +1,9 @@
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { toUsage } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import {
-  getObject,
-  listObjects,
-  type NamedResource,
-  POLICIES,
-  proposalOf,
-  PROPOSALS,
-  storedManagerOf,
-  typeName,
-} from '../cluster/objects.ts';
-import { summarizeProposal } from '../views/proposal-summary.ts';
-import { fetchPodCounts } from '../views/protection-facts.ts';
-import { policyName, proposalName } from '../cluster/resource-names.ts';
-import { listWorkloadObjects } from '../views/workload-pods.ts';
-import { workloadKeyOf } from '../views/workload-rows.ts';
-import type { RunCommand } from '../cluster/command-context.ts';
 import { formatAge } from '../base/duration.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
 import {
@@ -31,9 +15,25 @@ import {
   textOf,
   uncheckedPolicy,
 } from '../base/kube-types.ts';
-import { parseOutputFormat, printObjects, printTable } from '../output/print.ts';
-import type { Column } from '../output/table.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
+import {
+  getObject,
+  listObjects,
+  type NamedResource,
+  POLICIES,
+  proposalOf,
+  PROPOSALS,
+  storedManagerOf,
+  typeName,
+} from '../cluster/objects.ts';
+import { policyName, proposalName } from '../cluster/resource-names.ts';
+import { parseOutputFormat, printObjects, printRows } from '../output/print.ts';
+import type { Column } from '../output/table.ts';
+import { summarizeProposal } from '../views/proposal-summary.ts';
+import { fetchPodCounts } from '../views/protection-facts.ts';
+import { listWorkloadObjects } from '../views/workload-pods.ts';
+import { workloadKeyOf } from '../views/workload-rows.ts';
 
 export const listPolicies: RunCommand = async (...given) => await list(POLICIES, policyColumns, ...given);
 export const listProposals: RunCommand = async (...given) => await list(PROPOSALS, proposalColumns, ...given);
@@ -68,7 +68,7 @@ async function list(
     ? [{ title: 'NAMESPACE', cell: (object) => object.metadata.namespace ?? '' }]
     : [];
   if (format.kind === 'table') {
-    printTable(terminal, format.wide, {
+    printRows(terminal, format, {
       rows: objects,
       columns: [...place, ...(await columns({ client, namespace: scope, objects, now: now() }))],
       headers: !options.flag('no-headers'),
@@ -78,12 +78,7 @@ async function list(
   return EXIT_OK;
 }
 
-async function policyColumns({
-  client,
-  namespace,
-  objects,
-  now,
-}: Listing): Promise<readonly Column<Stored>[]> {
+const policyColumns: Columns = async ({ client, namespace, objects, now }) => {
   const counts = objects.length === 0 ? undefined : await fetchPodCounts(client, namespace);
   const podsOf = ({ metadata: { namespace: own = '', name } }: Stored) =>
     counts === undefined ? '<unknown>' : String(counts.get(toPolicyKey({ namespace: own, name })) ?? 0);
@@ -112,14 +107,9 @@ async function policyColumns({
     ageColumn(now),
     { title: 'STATE', cell: stateOf },
   ];
-}
+};
 
-async function proposalColumns({
-  client,
-  namespace,
-  objects,
-  now,
-}: Listing): Promise<readonly Column<Stored>[]> {
+const proposalColumns: Columns = async ({ client, namespace, objects, now }) => {
   const lists = objects.length === 0 ? [] : await listWorkloadObjects(client, namespace);
   const podSpecs = new Map(
     lists
@@ -147,7 +137,7 @@ async function proposalColumns({
     { title: 'FULL', wide: true, cell: (proposal) => findCondition(proposal, 'Full')?.status ?? '' },
     ageColumn(now),
   ];
-}
+};
 
 const nameColumn: Column<Stored> = { title: 'NAME', cell: ({ metadata }) => metadata.name };
 
@@ -170,10 +160,7 @@ function containerNames(object: KubeObject): string[] {
 }
 
 function pathCount(object: KubeObject): number {
-  return Object.values(uncheckedPolicy(object).spec?.rulesByContainer ?? {})
-    .map(
-      (rules) =>
-        listOf(rules?.executables?.allowed).length + listOf(rules?.executables?.allowedPatterns).length,
-    )
-    .reduce((sum, count) => sum + count, 0);
+  const all = Object.values(uncheckedPolicy(object).spec?.rulesByContainer ?? {});
+  const lists = all.flatMap((rules) => [rules?.executables?.allowed, rules?.executables?.allowedPatterns]);
+  return lists.flatMap((list) => listOf(list)).length;
 }

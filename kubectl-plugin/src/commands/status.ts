@@ -1,21 +1,28 @@
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { rolloutOf } from '@runtime-enforcer/api/status/confirmation';
-import type { PodState } from '@runtime-enforcer/api/status/workload-state';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { fetchServerVersion, findComponents, isReady, nodeOf } from '../cluster/components.ts';
-import { ignoreForbidden, listObjects, NODES, PROPOSALS } from '../cluster/objects.ts';
-import { fetchProtectionFacts } from '../views/protection-facts.ts';
-import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { labelsOf } from '../base/kube-types.ts';
-import { counted, shortList } from '../output/named.ts';
-import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
+import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
+import { fetchServerVersion, findComponents, isReady, nodeOf } from '../cluster/components.ts';
+import { ignoreForbidden, listObjects, NODES, PROPOSALS } from '../cluster/objects.ts';
+import { counted, inNamespace, shortList } from '../output/named.ts';
+import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
 import { STATE_NAMES } from '../output/workload-row.ts';
 import { type JudgedPod, judgePods, policyNamesOf } from '../views/pod-protection.ts';
+import { fetchProtectionFacts } from '../views/protection-facts.ts';
+
+const POD_STATES = [
+  'protected',
+  'monitored',
+  'withoutPolicy',
+  'exempt',
+  'notEnforceable',
+  'unknown',
+] as const;
 
 /** `status`: prints a summary, or with `--pods` one line for each pod with a policy. */
 export const status: RunCommand = async (context, _operands, options) => {
@@ -27,15 +34,13 @@ export const status: RunCommand = async (context, _operands, options) => {
   const judged = judgePods(facts);
   if (options.flag('pods')) {
     const pods = judged.filter(({ isBound }) => isBound);
-    if (isDataFormat(format)) printData(terminal, format, pods.map(plainPod));
-    else {
-      printTable(terminal, format.kind === 'table' && format.wide, {
-        rows: pods,
-        columns: podColumns(context),
-        headers: !options.flag('no-headers'),
-        empty: `No pods with a policy found${namespace === undefined ? '' : ` in namespace ${quote(namespace)}`}.`,
-      });
-    }
+    printRows(terminal, format, {
+      rows: pods,
+      data: pods.map(plainPod),
+      columns: podColumns(context),
+      headers: !options.flag('no-headers'),
+      empty: `No pods with a policy found${inNamespace(namespace)}.`,
+    });
     return EXIT_OK;
   }
   const summary = await summarize(connection.client, namespace, facts, judged);
@@ -68,12 +73,9 @@ async function summarize(
   const sum = (count: (policy: WorkloadPolicy) => number | undefined) =>
     all.reduce((total, policy) => total + (count(policy) ?? 0), 0);
   const rollouts = all.map((policy) => (outage === undefined ? rolloutOf(policy) : 'notConfirmed'));
-  const rolloutCount = (wanted: (typeof rollouts)[number]) =>
-    rollouts.filter((each) => each === wanted).length;
-  const podCount = (state: JudgedPod['enforcement']['state']) =>
-    pods.filter(({ isBound, enforcement }) => isBound && enforcement.state === state).length;
-  const stateCount = (state: PodState) =>
-    pods.filter((pod) => pod.state === state && pod.enforcement.state !== 'finished').length;
+  const enforcements = pods.filter(({ isBound }) => isBound).map(({ enforcement }) => enforcement.state);
+  const states = pods.filter(({ enforcement }) => enforcement.state !== 'finished').map(({ state }) => state);
+  const modes = all.map(({ spec }) => spec.mode);
   return {
     kubernetes: version,
     agents: agents && {
@@ -85,11 +87,8 @@ async function summarize(
     namespace: namespace ?? null,
     policies: {
       all: all.length,
-      protect: all.filter(({ spec }) => spec.mode === 'protect').length,
-      monitor: all.filter(({ spec }) => spec.mode === 'monitor').length,
-      ready: rolloutCount('ready'),
-      failed: rolloutCount('failed'),
-      notConfirmed: rolloutCount('notConfirmed'),
+      ...tally(modes, ['protect', 'monitor']),
+      ...tally(rollouts, ['ready', 'failed', 'notConfirmed']),
     },
     violations: {
       active: sum((policy) => policy.status?.activeViolationCount),
@@ -101,28 +100,17 @@ async function summarize(
       promoting: proposals.filter((proposal) => labelsOf(proposal).has(PROMOTE_LABEL)).length,
     },
     pods: {
-      enforced: podCount('enforced'),
-      notEnforced: podCount('notEnforced'),
-      pending: podCount('pending'),
-      finished: podCount('finished'),
-      protected: stateCount('protected'),
-      monitored: stateCount('monitored'),
-      withoutPolicy: stateCount('withoutPolicy'),
-      exempt: stateCount('exempt'),
-      notEnforceable: stateCount('notEnforceable'),
-      unknown: stateCount('unknown'),
+      ...tally(enforcements, ['enforced', 'notEnforced', 'pending', 'finished']),
+      ...tally(states, POD_STATES),
     },
   };
 }
 
-const SHOWN_STATES = [
-  'protected',
-  'monitored',
-  'withoutPolicy',
-  'exempt',
-  'notEnforceable',
-  'unknown',
-] as const;
+/** How often each key occurs. */
+function tally<Key extends string>(values: readonly string[], keys: readonly Key[]): Record<Key, number> {
+  const counts = keys.map((key) => [key, values.filter((each) => each === key).length]);
+  return Object.fromEntries(counts) as Record<Key, number>;
+}
 
 function summaryText(summary: Summary): string {
   const { agents, controllers, policies, violations, proposals, pods } = summary;
@@ -135,7 +123,7 @@ function summaryText(summary: Summary): string {
   const uncounted =
     unreadablePolicies === undefined ? '' : `; unknown for ${unreadablePolicies} of the policies`;
   const lines: readonly (readonly [string, string])[] = [
-    ['Pods', SHOWN_STATES.map((state) => `${pods[state]} ${STATE_NAMES[state]}`).join(', ')],
+    ['Pods', POD_STATES.map((state) => `${pods[state]} ${STATE_NAMES[state]}`).join(', ')],
     ['Violations', `${violations.active} active, ${violations.total} in total${uncounted}`],
     [
       'Policies',

@@ -1,6 +1,12 @@
 import { readdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import {
+  parsePolicyTest,
+  POLICY_TEST_KIND,
+  type PolicyTest,
+  type PolicyTestCase,
+  runPolicyTest,
+} from '@runtime-enforcer/api/policy/policy-test';
 import {
   API_VERSION,
   CLUSTER_WORKLOAD_POLICY_KIND,
@@ -9,27 +15,22 @@ import {
   WORKLOAD_POLICY_PROPOSAL_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
 import { type ResourceDocument, resourceDocuments } from '@runtime-enforcer/api/resources/policy-document';
-import {
-  parsePolicyTest,
-  POLICY_TEST_KIND,
-  type PolicyTest,
-  type PolicyTestCase,
-  runPolicyTest,
-} from '@runtime-enforcer/api/policy/policy-test';
-import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import type { RunCommand } from '../cluster/command-context.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { readInput, unreadable } from '../base/input-file.ts';
 import { textOf, unchecked } from '../base/kube-types.ts';
-import { junitReport, type TestSuite } from '../output/junit.ts';
-import { counted } from '../output/named.ts';
+import { parseManifest } from '../base/manifest-files.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
 import { policiesFromFile } from '../cluster/policy-file.ts';
+import { junitReport, type TestSuite } from '../output/junit.ts';
+import { counted } from '../output/named.ts';
 
 const YAML = /\.ya?ml$/i;
 const MAX_FILES = 10_000;
@@ -108,7 +109,11 @@ async function suitesOf(file: string, note: Terminal['note']): Promise<readonly 
     // An unknown kind of our group is a misspelt test, which its validation reports.
     if (group === GROUP ? OTHER_KINDS.includes(textOf(kind)) : group !== '' || !isTest) continue;
     const name = textOf(metadata?.name) || shown;
-    const cases = await casesOf(document, file, shown, note).catch((error: unknown) => [notRun(error)]);
+    const run = async () => {
+      const test = parseManifest({ ...document, file: shown }, parsePolicyTest);
+      return runPolicyTest(test, (await policyOfTest(file, test, note)).spec);
+    };
+    const cases = await run().catch((error: unknown) => [notRun(error)]);
     suites.push({ name, file: shown, cases });
   }
   return suites;
@@ -126,21 +131,6 @@ async function documentsOf(file: string, shown: string): Promise<readonly Resour
   const [error] = yaml.errors;
   const place = error === undefined ? shown : `${shown}:${error.line}:${error.column}`;
   throw new PluginError(`${place}: ${error?.message ?? 'invalid YAML'}`, error?.remedy);
-}
-
-async function casesOf(
-  { data, locate }: ResourceDocument,
-  file: string,
-  shown: string,
-  note: Terminal['note'],
-): Promise<readonly PolicyTestCase[]> {
-  const parsed = parsePolicyTest(data);
-  if (parsed.ok) return runPolicyTest(parsed.value, (await policyOfTest(file, parsed.value, note)).spec);
-  const errors = parsed.errors.map((error) => {
-    const { line, column } = locate(error.segments);
-    return `${shown}:${line}:${column}: ${formatFieldError(error)}`;
-  });
-  throw new PluginError(errors.join('\n'));
 }
 
 /** Reports a test that cannot run as a failed case, so that the others still run. */

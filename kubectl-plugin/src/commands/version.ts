@@ -15,8 +15,8 @@ export const version: RunCommand = async ({ terminal, connect }, _operands, opti
     platform: `${process.platform}/${process.arch}`,
   };
   if (options.flag('client')) {
-    if (format.kind === 'table') terminal.write(`Client: ${PRODUCT_VERSION}\n`);
-    else if (format.kind !== 'name') printData(terminal, format, { client });
+    if (isDataFormat(format)) printData(terminal, format, { client });
+    else terminal.write(`Client: ${PRODUCT_VERSION}\n`);
     return EXIT_OK;
   }
   let server = '';

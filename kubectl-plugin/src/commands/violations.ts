@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -20,7 +19,8 @@ import {
 } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { findBuiltInWorkload } from '../cluster/workloads.ts';
-import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
+import { inNamespace } from '../output/named.ts';
+import { isDataFormat, parseOutputFormat, printData, printRows } from '../output/print.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { formatTable } from '../output/table.ts';
 import { ACTION_NAMES } from '../output/words.ts';
@@ -72,7 +72,7 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     return exitCode;
   }
   const shown = { places: true, namespaces: everywhere, reasons: wanted.acknowledged };
-  const where = namespace === undefined ? '' : ` in namespace ${quote(namespace)}`;
+  const where = inNamespace(namespace);
   const latest = wanted.acknowledged ? 'An acknowledgement' : 'A new one';
   const merged = mergeAcrossPolicies(rows);
   const denied = merged.filter(({ record, deniedBy }) => record.action === 'protect' || deniedBy).length;
@@ -80,7 +80,7 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     terminal.note(
       `${denied} ${ACTION_NAMES.protect} (ACTION protect), ${merged.length - denied} ${ACTION_NAMES.monitor} (ACTION monitor).`,
     );
-  printTable(terminal, format.kind === 'table' && format.wide, {
+  printRows(terminal, format, {
     rows: merged,
     columns: violationColumns(now(), rows, shown),
     headers: !options.flag('no-headers'),
@@ -247,14 +247,7 @@ function newestFirst({ record: one }: ViolationRow, { record: other }: Violation
   return Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp) || other.id - one.id;
 }
 
-function plainRow({
-  namespace,
-  policy,
-  record,
-  reason,
-  acknowledgedBy,
-  deniedBy,
-}: ViolationRow): Readonly<Record<string, unknown>> {
+function plainRow({ namespace, policy, record, reason, acknowledgedBy, deniedBy }: ViolationRow): object {
   return {
     namespace,
     policy,

@@ -3,11 +3,12 @@ import { EXIT_OK } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
-import { fetchWorkloadFacts } from '../views/protection-facts.ts';
-import { listWorkloadSteps } from '../plans/workload-steps.ts';
 import { formatCsv } from '../output/csv.ts';
-import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
+import { inNamespace } from '../output/named.ts';
+import { parseOutputFormat, printRows } from '../output/print.ts';
 import { CSV_COLUMNS, STATES, WORKLOAD_COLUMNS, type WorkloadState } from '../output/workload-row.ts';
+import { listWorkloadSteps } from '../plans/workload-steps.ts';
+import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 
 /** `workloads`: lists every workload, the least protected first. */
 export const workloads: RunCommand = async ({ terminal, connect }, _operands, options) => {
@@ -37,15 +38,14 @@ export const workloads: RunCommand = async ({ terminal, connect }, _operands, op
   const rows = states.flatMap((state) => found.filter((row) => row.state === state));
   const headers = !options.flag('no-headers');
   if (format === undefined) terminal.write(formatCsv(rows, CSV_COLUMNS, { headers }));
-  else if (isDataFormat(format)) printData(terminal, format, rows);
   else {
     // Otherwise the state says the same.
     const hasSharedPolicy = rows.some(({ policies }) => policies.some(({ role }) => role !== 'named'));
-    printTable(terminal, format.kind === 'table' && format.wide, {
+    printRows(terminal, format, {
       rows,
       columns: WORKLOAD_COLUMNS.slice(namespace === undefined ? 0 : 1, hasSharedPolicy ? undefined : -1),
       headers,
-      empty: `No workloads found${namespace === undefined ? '' : ` in namespace ${quote(namespace)}`}.`,
+      empty: `No workloads found${inNamespace(namespace)}.`,
     });
   }
   return EXIT_OK;

@@ -6,7 +6,6 @@ import {
   PROMOTE_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { templateOf, type WorkloadResource } from '../cluster/workloads.ts';
 import {
   labelsOf,
   listOf,
@@ -16,6 +15,8 @@ import {
   uncheckedPolicy,
   type Workload,
 } from '../base/kube-types.ts';
+import { withSpec } from '../cluster/objects.ts';
+import { templateOf, type WorkloadResource } from '../cluster/workloads.ts';
 
 /** The API group of Rancher's Runtime Enforcer before 0.9. */
 export const OLD_GROUP = 'security.rancher.io';
@@ -82,8 +83,7 @@ export function withOldPaths(current: KubeObject, old: KubeObject): KubeObject |
       executables: { ...executables, allowed: [...all] },
     });
   }
-  const spec = { ...recordOf(current['spec']), rulesByContainer: Object.fromEntries(rules) };
-  return isChanged ? { ...current, spec } : undefined;
+  return isChanged ? withSpec(current, { rulesByContainer: Object.fromEntries(rules) }) : undefined;
 }
 
 /** The policy that a pod template names by the old label, unless it also has the current one. */

@@ -1,14 +1,14 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { fetchProtectionFacts } from '../views/protection-facts.ts';
-import type { RunCommand } from '../cluster/command-context.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
-import { isDataFormat, parseOutputFormat, printData, printTable } from '../output/print.ts';
-import type { Column } from '../output/table.ts';
+import type { RunCommand } from '../cluster/command-context.ts';
 import { ignoreForbidden, listObjects, statusErrorOf } from '../cluster/objects.ts';
-import { type JudgedPod, podProtections, policyNamesOf } from '../views/pod-protection.ts';
-import { toWorkloadObject } from '../views/workload-pods.ts';
 import { CRON_JOBS } from '../cluster/workloads.ts';
+import { inNamespace } from '../output/named.ts';
+import { parseOutputFormat, printRows } from '../output/print.ts';
+import type { Column } from '../output/table.ts';
+import { type JudgedPod, podProtections, policyNamesOf } from '../views/pod-protection.ts';
+import { fetchProtectionFacts } from '../views/protection-facts.ts';
+import { toWorkloadObject } from '../views/workload-pods.ts';
 
 /** One workload under one policy. */
 interface WorkloadRow {
@@ -55,16 +55,11 @@ export const showProtection: RunCommand = async ({ terminal, connect }, _operand
       compareText(one.kind, other.kind) ||
       compareText(one.policy, other.policy),
   );
-  if (isDataFormat(format)) {
-    printData(terminal, format, sorted);
-    return EXIT_OK;
-  }
-  const where = namespace === undefined ? '' : ` in namespace ${quote(namespace)}`;
-  printTable(terminal, false, {
+  printRows(terminal, format, {
     rows: sorted,
     columns: COLUMNS,
     headers: !options.flag('no-headers'),
-    empty: `No workloads protected by a policy${where}`,
+    empty: `No workloads protected by a policy${inNamespace(namespace)}`,
   });
   return EXIT_OK;
 };

@@ -2,25 +2,10 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import { UsageError } from '../base/plugin-error.ts';
 
-/** A node of a parsed template. */
-type Part =
-  | { readonly kind: 'text'; readonly text: string }
-  | { readonly kind: 'value'; readonly path: readonly Step[] }
-  | { readonly kind: 'range'; readonly path: readonly Step[]; readonly body: readonly Part[] };
-
-type Step =
-  | { readonly kind: 'field'; readonly name: string }
-  | { readonly kind: 'all' }
-  | { readonly kind: 'anywhere'; readonly name: string }
-  | { readonly kind: 'slice'; readonly from: number | undefined; readonly to: number | undefined }
-  | { readonly kind: 'index'; readonly index: number }
-  | { readonly kind: 'filter'; readonly filter: Filter };
-
-interface Filter {
-  readonly path: readonly Step[];
-  readonly operator: '==' | '!=' | '<' | '<=' | '>' | '>=' | 'exists';
-  readonly value: string | number | boolean;
-}
+/** Selects values below one value. */
+type Step = (value: unknown) => readonly unknown[];
+/** Prints a piece of a template. */
+type Part = (data: unknown) => string;
 
 const MAX_TEMPLATE_CHARACTERS = 10_000;
 const FIELD = /^\.((?:\\.|[^.[\]{}()\s\\'"?@*,:=<>!])+)/;
@@ -36,57 +21,45 @@ const SUBSCRIPT = /^\[(?:(\*)|'([^']*)'|"([^"]*)"|(-?\d+)|(-?\d*):(-?\d*))\]/;
  * @throws UsageError if the template is invalid
  */
 export function fillJsonPath(template: string, data: unknown, show: (text: string) => string): string {
-  return evaluate(parseTemplate(template), data, show);
+  return evaluate(parseTemplate(template, show), data);
 }
 
-function evaluate(parts: readonly Part[], data: unknown, show: (text: string) => string): string {
-  return parts
-    .map((part) => {
-      if (part.kind === 'text') return part.text;
-      const values = select(part.path, [data]);
-      if (part.kind === 'range') return values.map((value) => evaluate(part.body, value, show)).join('');
-      return values.map((value) => show(typeof value === 'string' ? value : JSON.stringify(value))).join(' ');
-    })
-    .join('');
+function evaluate(parts: readonly Part[], data: unknown): string {
+  return parts.map((part) => part(data)).join('');
 }
 
 function select(path: readonly Step[], roots: readonly unknown[]): readonly unknown[] {
   let values = roots;
-  for (const step of path) values = values.flatMap((value) => [...next(step, value)]);
+  for (const step of path) values = values.flatMap(step);
   return values;
 }
 
-function next(step: Step, value: unknown): readonly unknown[] {
-  switch (step.kind) {
-    case 'field':
-      return isJsonObject(value) && Object.hasOwn(value, step.name) ? [value[step.name]] : [];
-    case 'all':
-      return Array.isArray(value) ? (value as unknown[]) : isJsonObject(value) ? Object.values(value) : [];
-    case 'index':
-      return Array.isArray(value) ? (value as unknown[]).slice(step.index).slice(0, 1) : [];
-    case 'slice':
-      return Array.isArray(value) ? (value as unknown[]).slice(step.from, step.to) : [];
-    case 'anywhere':
-      return descendants(value).flatMap((each) => [...next({ kind: 'field', name: step.name }, each)]);
-    case 'filter':
-      return next({ kind: 'all' }, value).filter((each) => passes(step.filter, each));
-  }
+function fieldStep(name: string): Step {
+  return (value) => (isJsonObject(value) && Object.hasOwn(value, name) ? [value[name]] : []);
+}
+
+function items(value: unknown): readonly unknown[] {
+  return Array.isArray(value) ? (value as unknown[]) : [];
+}
+
+function children(value: unknown): readonly unknown[] {
+  return isJsonObject(value) ? Object.values(value) : items(value);
 }
 
 function descendants(value: unknown): unknown[] {
-  return [value, ...next({ kind: 'all' }, value).flatMap(descendants)];
+  return [value, ...children(value).flatMap(descendants)];
 }
 
-function passes({ path, operator, value }: Filter, candidate: unknown): boolean {
-  const [found] = select(path, [candidate]);
-  if (operator === 'exists') return found !== undefined;
+/** Without an operator, a filter asks whether the field exists. */
+function passes(found: unknown, operator: string | undefined, value: string | number | boolean): boolean {
+  if (operator === undefined) return found !== undefined;
   if (operator === '==') return found === value;
   if (operator === '!=') return found !== undefined && found !== value;
   if (typeof found !== typeof value || (typeof found !== 'number' && typeof found !== 'string')) return false;
-  return { '<': found < value, '<=': found <= value, '>': found > value, '>=': found >= value }[operator];
+  return { '<': found < value, '<=': found <= value, '>': found > value }[operator] ?? found >= value;
 }
 
-function parseTemplate(template: string): readonly Part[] {
+function parseTemplate(template: string, show: (text: string) => string): readonly Part[] {
   if (template.length > MAX_TEMPLATE_CHARACTERS) {
     throw new UsageError(`the jsonpath template has more than ${MAX_TEMPLATE_CHARACTERS} characters`);
   }
@@ -95,11 +68,12 @@ function parseTemplate(template: string): readonly Part[] {
     template.includes('{') || template === '' ? template : `{${template.replace(/^(?![.[$@])/, '.')}}`;
   const open: { readonly path: readonly Step[]; readonly parts: Part[] }[] = [{ path: [], parts: [] }];
   const current = () => open.at(-1)?.parts ?? [];
+  const format = (value: unknown) => show(typeof value === 'string' ? value : JSON.stringify(value));
   let position = 0;
   while (position < text.length) {
     const brace = text.indexOf('{', position);
     const end = brace < 0 ? text.length : brace;
-    if (end > position) current().push({ kind: 'text', text: unescape(text.slice(position, end)) });
+    if (end > position) current().push(textPart(text.slice(position, end)));
     if (brace < 0) break;
     const close = closingBrace(text, brace);
     const inner = text.slice(brace + 1, close).trim();
@@ -107,13 +81,15 @@ function parseTemplate(template: string): readonly Part[] {
     if (inner === 'end') {
       const range = open.pop();
       if (range === undefined || open.length === 0) throw invalid('{end} without {range}');
-      current().push({ kind: 'range', path: range.path, body: range.parts });
+      const fill = (value: unknown) => evaluate(range.parts, value);
+      current().push((data) => select(range.path, [data]).map(fill).join(''));
     } else if (/^range\s/.test(inner)) {
       open.push({ path: parsePath(inner.slice('range'.length).trim()), parts: [] });
     } else if (/^(["']).*\1$/s.test(inner)) {
-      current().push({ kind: 'text', text: unescape(inner.slice(1, -1)) });
+      current().push(textPart(inner.slice(1, -1)));
     } else {
-      current().push({ kind: 'value', path: parsePath(inner) });
+      const path = parsePath(inner);
+      current().push((data) => select(path, [data]).map(format).join(' '));
     }
   }
   if (open.length > 1) throw invalid('{range} without {end}');
@@ -148,7 +124,7 @@ function parsePath(text: string): readonly Step[] {
 }
 
 function parseStep(rest: string, whole: string): readonly [Step, number] {
-  if (rest.startsWith('.*')) return [{ kind: 'all' }, 2];
+  if (rest.startsWith('.*')) return [children, 2];
   if (rest.startsWith('.[')) {
     const [step, length] = parseStep(rest.slice(1), whole);
     return [step, length + 1];
@@ -157,29 +133,28 @@ function parseStep(rest: string, whole: string): readonly [Step, number] {
   const field = FIELD.exec(isDeep ? rest.slice(1) : rest);
   if (field !== null) {
     const [matched, name = ''] = field;
-    const kind = isDeep ? 'anywhere' : 'field';
-    return [{ kind, name: name.replaceAll(/\\(.)/g, '$1') }, matched.length + (isDeep ? 1 : 0)];
+    const step = fieldStep(name.replaceAll(/\\(.)/g, '$1'));
+    return isDeep
+      ? [(value) => descendants(value).flatMap(step), matched.length + 1]
+      : [step, matched.length];
   }
   const filter = FILTER.exec(rest);
   if (filter !== null) {
     const [matched, path = '', operator, literal = ''] = filter;
-    const parsed: Filter = {
-      path: parsePath(path),
-      operator: (operator as Filter['operator'] | undefined) ?? 'exists',
-      value: parseLiteral(literal),
-    };
-    return [{ kind: 'filter', filter: parsed }, matched.length];
+    const steps = parsePath(path);
+    const isMatch = (each: unknown) => passes(select(steps, [each])[0], operator, parseLiteral(literal));
+    return [(value) => children(value).filter(isMatch), matched.length];
   }
   const subscript = SUBSCRIPT.exec(rest);
   if (subscript === null) throw invalid(`${quote(rest)} in ${quote(whole)}`);
   const [matched, all, single, double, index, from, to] = subscript;
   const bound = (number: string | undefined) =>
     number === undefined || number === '' ? undefined : Number(number);
-  if (all !== undefined) return [{ kind: 'all' }, matched.length];
-  if (index !== undefined) return [{ kind: 'index', index: Number(index) }, matched.length];
+  if (all !== undefined) return [children, matched.length];
+  if (index !== undefined) return [(value) => items(value).slice(Number(index)).slice(0, 1), matched.length];
   const name = single ?? double;
-  if (name !== undefined) return [{ kind: 'field', name }, matched.length];
-  return [{ kind: 'slice', from: bound(from), to: bound(to) }, matched.length];
+  if (name !== undefined) return [fieldStep(name), matched.length];
+  return [(value) => items(value).slice(bound(from), bound(to)), matched.length];
 }
 
 function parseLiteral(text: string): string | number | boolean {
@@ -189,8 +164,8 @@ function parseLiteral(text: string): string | number | boolean {
   return text !== '' && Number.isFinite(number) ? number : text;
 }
 
-function unescape(text: string): string {
-  return text.replaceAll('\\n', '\n').replaceAll('\\t', '\t');
+function textPart(text: string): Part {
+  return () => text.replaceAll('\\n', '\n').replaceAll('\\t', '\t');
 }
 
 function invalid(what: string): UsageError {

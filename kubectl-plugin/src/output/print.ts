@@ -11,6 +11,8 @@ export interface PrintedTable<Row> {
   readonly rows: readonly Row[];
   readonly columns: readonly Column<Row>[];
   readonly headers: boolean;
+  /** For JSON, YAML and JSONPath. The default is the rows. */
+  readonly data?: readonly unknown[];
   /** Printed to standard error if there are no rows. */
   readonly empty: string;
 }
@@ -44,10 +46,11 @@ export function printObjects(
   printData(terminal, format, single ? (items[0] ?? list) : list);
 }
 
-export function printTable<Row>(terminal: Terminal, wide: boolean, table: PrintedTable<Row>): void {
-  const { rows, columns, headers, empty } = table;
-  if (rows.length === 0) terminal.note(empty);
-  else terminal.write(formatTable(rows, columns, { wide, headers }));
+export function printRows<Row>(terminal: Terminal, format: OutputFormat, table: PrintedTable<Row>): void {
+  const { rows, columns, headers, empty, data = rows } = table;
+  if (isDataFormat(format)) printData(terminal, format, data);
+  else if (rows.length === 0) terminal.note(empty);
+  else terminal.write(formatTable(rows, columns, { wide: format.kind === 'table' && format.wide, headers }));
 }
 
 type DataFormat = Readonly<{ kind: 'json' | 'yaml' } | { kind: 'jsonpath'; template: string }>;

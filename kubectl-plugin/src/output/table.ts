@@ -36,16 +36,10 @@ export function formatTable<Row>(
   });
   const pad = (text: string, index: number) =>
     index === shown.length - 1 ? text : text + ' '.repeat((widths[index] ?? 0) - widthOf(text));
-  const lines = cells.map((line, at) =>
-    line
-      .map((text, index) => {
-        const padded = pad(text, index);
-        const row = rows[at];
-        const paint = shown[index]?.paint;
-        return paint === undefined || row === undefined ? padded : paint(padded, row);
-      })
-      .join(GAP),
-  );
+  const lines = rows.map((row, at) => {
+    const padded = (cells[at] ?? []).map(pad);
+    return padded.map((text, index) => shown[index]?.paint?.(text, row) ?? text).join(GAP);
+  });
   if (headers) lines.unshift(shown.map(({ title }, index) => pad(title, index)).join(GAP));
   return lines.map((line) => `${line}\n`).join('');
 }

@@ -1,18 +1,20 @@
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
+import { listOf, ownerOf, textOf, type Unchecked, uncheckedPolicy } from '../../base/kube-types.ts';
+import type { CompletionSource } from '../../base/option-spec.ts';
 import type { Connection } from '../../cluster/connection.ts';
 import {
   getObject,
   listObjects,
   type NamedResource,
+  objectAt,
   PODS,
   POLICIES,
   PROPOSALS,
 } from '../../cluster/objects.ts';
 import { policyName } from '../../cluster/resource-names.ts';
 import { containerNames, templatePolicy, WORKLOADS } from '../../cluster/workloads.ts';
-import { listOf, ownerOf, textOf, uncheckedPolicy } from '../../base/kube-types.ts';
-import type { CompletionSource } from '../../base/option-spec.ts';
 import type { Candidate, Completable } from './command-line.ts';
 
 type ClusterSource = Exclude<CompletionSource, 'contexts' | 'clusters' | 'users' | 'files'>;
@@ -28,6 +30,11 @@ export async function clusterCandidates(
     (await listObjects(client, resource, namespace))
       .filter(({ metadata }) => !operands.includes(metadata.name))
       .map((object) => candidate(object.metadata.name, describe(object)));
+  const [first = '', container = '', ...typed] = operands;
+  const fromPolicy = async (read: (policy: Unchecked<WorkloadPolicy>) => readonly Candidate[]) => {
+    const policy = await objectAt(connection, POLICIES, policyName(first)).get();
+    return read(uncheckedPolicy(policy)).filter(({ word }) => !typed.includes(word));
+  };
   switch (source) {
     case 'policies':
       return await names(POLICIES, (policy) => textOf(uncheckedPolicy(policy).spec?.mode));
@@ -36,50 +43,34 @@ export async function clusterCandidates(
     case 'pods':
       return await names(PODS, (pod) => pod.status?.phase ?? '');
     case 'namespaces':
-      return (await listObjects(client, NAMESPACES, undefined)).map(({ metadata }) =>
-        candidate(metadata.name, ''),
-      );
+      return plain((await listObjects(client, NAMESPACES, undefined)).map(({ metadata }) => metadata.name));
     case 'workloads':
     case 'boundWorkloads':
       return await workloads(connection, source);
-    case 'podContainers': {
-      const pod = await getObject(client, PODS, { namespace, name: operands[0] ?? '' });
-      return containerNames(pod).map((name) => candidate(name, ''));
-    }
+    case 'podContainers':
+      return plain(containerNames(await getObject(client, PODS, { namespace, name: first })));
     case 'policyContainers':
-    case 'allowablePaths':
+      return await fromPolicy(({ spec }) => plain(Object.keys(spec?.rulesByContainer ?? {})));
     case 'allowedPaths':
-    case 'violationIds': {
-      const [name = '', container = '', ...typed] = operands;
-      const policy = await getObject(client, POLICIES, { namespace, name: policyName(name) });
-      return ofPolicy(source, policy, container).filter(({ word }) => !typed.includes(word));
-    }
+      return await fromPolicy(({ spec }) =>
+        plain(listOf(spec?.rulesByContainer?.[container]?.executables?.allowed)),
+      );
+    case 'allowablePaths':
+      return await fromPolicy(({ status }) => {
+        const own = listOf(status?.violations).filter(({ containerName }) => containerName === container);
+        return plain([...new Set(own.map(({ executablePath }) => textOf(executablePath)))]);
+      });
+    case 'violationIds':
+      return await fromPolicy(({ status }) =>
+        listOf(status?.violations).map(({ id, executablePath }) =>
+          candidate(textOf(id), textOf(executablePath)),
+        ),
+      );
   }
 }
 
-function ofPolicy(
-  source: 'policyContainers' | 'allowablePaths' | 'allowedPaths' | 'violationIds',
-  policy: KubeObject,
-  container: string,
-): readonly Candidate[] {
-  const { spec, status } = uncheckedPolicy(policy);
-  const violations = listOf(status?.violations);
-  switch (source) {
-    case 'policyContainers':
-      return Object.keys(spec?.rulesByContainer ?? {}).map((name) => candidate(name, ''));
-    case 'allowedPaths':
-      return listOf(spec?.rulesByContainer?.[container]?.executables?.allowed)
-        .filter((path) => typeof path === 'string')
-        .map((path) => candidate(path, ''));
-    case 'allowablePaths': {
-      const paths = violations
-        .filter((violation) => violation.containerName === container)
-        .map((violation) => textOf(violation.executablePath));
-      return [...new Set(paths)].map((path) => candidate(path, ''));
-    }
-    case 'violationIds':
-      return violations.map((violation) => candidate(textOf(violation.id), textOf(violation.executablePath)));
-  }
+function plain(words: readonly unknown[]): readonly Candidate[] {
+  return words.filter((word) => typeof word === 'string').map((word) => ({ word }));
 }
 
 async function workloads(

@@ -30,14 +30,8 @@ export async function draftImage(
     if (name === undefined)
       warn(terminal, 'the image has no name, so the policy is named "todo"; pass --name');
     const containers = [{ name: options.text('container-name') ?? 'main', image }];
-    return [
-      {
-        name: name ?? 'todo',
-        namespace: options.text('namespace') ?? DEFAULT_NAMESPACE,
-        containers,
-        isLabelled: false,
-      },
-    ];
+    const namespace = options.text('namespace') ?? DEFAULT_NAMESPACE;
+    return [{ name: name ?? 'todo', namespace, containers, isLabelled: false }];
   });
 }
 
