@@ -63,18 +63,13 @@ function takesValue(word: string): boolean {
 
 /** The long names of the boolean flags of the selected command. */
 function switchNames(args: readonly string[], root: CommandSpec): ReadonlySet<string> {
-  const names = new Set<string>();
-  const add = (flags: string): void => {
-    const name = /--[a-z-]+/.exec(flags)?.[0];
-    if (name !== undefined && !/[<[]/.test(flags)) names.add(name);
-  };
-  for (const { flags } of KUBE_FLAGS) add(flags);
+  const options = [...KUBE_FLAGS];
   let command = root;
   for (const [index, arg] of args.entries()) {
     const next = command.subcommands?.find(({ name }) => name === arg);
     if (next === undefined || takesValue(args[index - 1] ?? '')) continue;
     command = next;
-    for (const { flags } of command.options ?? []) add(flags);
+    options.push(...(command.options ?? []));
   }
-  return names;
+  return new Set(options.flatMap(({ flags }) => (/[<[]/.test(flags) ? [] : (/--[a-z-]+/.exec(flags) ?? []))));
 }

@@ -55,7 +55,8 @@ export async function runProgram(
     command.action(async () => {
       const context = openContext(kubeFlags(program.opts()));
       // If the parent command has the same option, commander stores the value there.
-      exitCode = await (await load())(context, command.args, createCommandOptions(command.optsWithGlobals()));
+      const options = createCommandOptions(command.optsWithGlobals());
+      exitCode = (await (await load())(context, command.args, options)) ?? EXIT_OK;
     });
   }
 
@@ -75,22 +76,15 @@ function describeTiers(root: CommandSpec, includesOlder: boolean): string {
     path.split(' ').reduce((spec, word) => spec.subcommands?.find(({ name }) => name === word) ?? spec, root);
   const list = (heading: string, rows: readonly (readonly [string, string])[]) =>
     `\n${heading}:\n${rows.map(([term, text]) => `  ${term.padEnd(23)}  ${text}\n`).join('')}`;
-  return [
-    list(
-      'Everyday commands',
-      EVERYDAY.map((path) => [path, find(path).summary]),
-    ),
-    list(
-      'For git and for experts',
-      Object.entries(EXPERT).map(([purpose, paths]) => [purpose, paths.join(', ')]),
-    ),
-    includesOlder
-      ? list(
-          'Older commands',
-          Object.entries(OLDER).map(([path, next]) => [path, next ? `Use ${next}` : find(path).summary]),
-        )
-      : '\nUse "kubectl runtime-enforcer help --all" to list the older commands too.',
-  ].join('');
+  const everyday = EVERYDAY.map((path) => [path, find(path).summary] as const);
+  const expert = Object.entries(EXPERT).map(([purpose, paths]) => [purpose, paths.join(', ')] as const);
+  const older = Object.entries(OLDER).map(
+    ([path, next]) => [path, next ? `Use ${next}` : find(path).summary] as const,
+  );
+  const rest = includesOlder
+    ? list('Older commands', older)
+    : '\nUse "kubectl runtime-enforcer help --all" to list the older commands too.';
+  return list('Everyday commands', everyday) + list('For git and for experts', expert) + rest;
 }
 
 const FOOTER = `

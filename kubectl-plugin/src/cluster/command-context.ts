@@ -15,12 +15,12 @@ export interface CommandContext {
   readonly interruption: () => AbortSignal;
 }
 
-/** Runs a command. Thrown errors are printed for the user. */
+/** Runs a command. Without an exit code it has succeeded. Thrown errors are printed for the user. */
 export type RunCommand = (
   context: CommandContext,
   operands: readonly string[],
   options: CommandOptions,
-) => Promise<ExitCode>;
+) => Promise<ExitCode | undefined>;
 
 /** The options of a command, by long name. */
 export interface CommandOptions {

@@ -18,12 +18,6 @@ export const MUTATING_WEBHOOKS: Resource = {
   plural: 'mutatingwebhookconfigurations',
 };
 
-/** Whether the product may be installed in a namespace. Without a configuration that names one, it may be in any. */
-function mayHoldProduct(configurations: readonly KubeObject[], namespace: string): boolean {
-  const named = namespacesOf(configurations);
-  return named.length === 0 || named.includes(namespace);
-}
-
 function namespacesOf(configurations: readonly KubeObject[]): readonly string[] {
   return configurations
     .flatMap((each) => listOf(unchecked<V1MutatingWebhookConfiguration>(each).webhooks))
@@ -48,11 +42,15 @@ export async function findComponents(client: ApiClient): Promise<Components> {
 
 /** Both arguments are the objects that {@link PRODUCT_SELECTOR} selects. */
 export function toComponents(labelled: readonly Pod[], configurations: readonly KubeObject[]): Components {
-  const pods = labelled.filter(({ metadata }) => mayHoldProduct(configurations, metadata.namespace ?? ''));
+  const homes = namespacesOf(configurations);
+  // Without a configuration that names a namespace, the product may be installed in any.
+  const pods = labelled.filter(
+    ({ metadata }) => homes.length === 0 || homes.includes(metadata.namespace ?? ''),
+  );
   const select = (name: ComponentName) => pods.filter((pod) => labelsOf(pod).get(COMPONENT_LABEL) === name);
   const [agent, controller] = [select('agent'), select('controller')];
   // A controller that runs outside the cluster has neither a pod nor a Service.
-  const isExpected = controller.length > 0 || namespacesOf(configurations).length > 0;
+  const isExpected = controller.length > 0 || homes.length > 0;
   const outage =
     agent.length + controller.length === 0
       ? 'the cluster has no agent and no controller of Runtime Enforcer'

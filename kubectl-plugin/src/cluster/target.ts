@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
 import type { Context, User } from '@kubernetes/client-node';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { DEFAULT_NAMESPACE } from '@runtime-enforcer/api/resources/api-names';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
-import type { Impersonation, Kubeconfig, KubeconfigCluster } from './kubeconfig.ts';
+import type { Impersonation, Kubeconfig, KubeconfigCluster, KubeconfigUser } from './kubeconfig.ts';
 
 /** The server, identity and namespace of requests. */
 export interface Target {
@@ -66,11 +66,7 @@ function clusterOf(config: Kubeconfig, flags: KubeFlags, context: Context | unde
   };
 }
 
-function userOf(
-  config: Kubeconfig,
-  flags: KubeFlags,
-  context: Context | undefined,
-): { readonly user: User; readonly impersonation?: Impersonation } {
+function userOf(config: Kubeconfig, flags: KubeFlags, context: Context | undefined): KubeconfigUser {
   const name = flags.user ?? context?.user;
   const known = config.users.find(({ user }) => user.name === name);
   if (known === undefined && flags.user !== undefined) throw missingEntry('user', flags.user);
@@ -85,8 +81,7 @@ function userOf(
     ...(clientCertificate !== undefined && { certFile: resolve(clientCertificate), certData: '' }),
     ...(clientKey !== undefined && { keyFile: resolve(clientKey), keyData: '' }),
   };
-  const impersonation = impersonationOf(flags) ?? known?.impersonation;
-  return { user, ...(impersonation && { impersonation }) };
+  return { user, impersonation: impersonationOf(flags) ?? known?.impersonation };
 }
 
 function impersonationOf(flags: KubeFlags): Impersonation | undefined {

@@ -18,7 +18,7 @@ export const bind: RunCommand = createWriteCommand(
       throw new PluginError(`--wait does not support ${custom.kind}`, 'leave it out');
     return await planBinding(
       connection,
-      { resource: custom ?? parseWorkload(operand).resource, name },
+      custom ? { resource: custom, name } : parseWorkload(operand),
       policy,
     );
   },

@@ -41,11 +41,9 @@ interface GivenImage {
 /** `check -f FILE...`: compares policies with workloads and images, without a cluster. Exit code 1 if a check fails. */
 export const check: RunCommand = async ({ terminal, flags }, _operands, options) => {
   const format = outputOf(options, ['text', 'json', 'junit']);
-  const [files, image, container] = [
-    options.texts('filename'),
-    options.text('image'),
-    options.text('container'),
-  ];
+  const files = options.texts('filename');
+  const image = options.text('image');
+  const container = options.text('container');
   if (files.length === 0) throw new UsageError('check needs --filename FILE', 'use -f - for standard input');
   if (image === undefined && container !== undefined) throw new UsageError('--container needs --image');
   const ignored = parseIgnored(options.texts('ignore'));

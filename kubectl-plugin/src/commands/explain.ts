@@ -22,15 +22,7 @@ import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { nodeOf } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
-import {
-  findObject,
-  getObject,
-  ignoreForbidden,
-  listObjects,
-  PODS,
-  POLICIES,
-  policyOf,
-} from '../cluster/objects.ts';
+import { ignoreForbidden, listObjects, objectAt, PODS, POLICIES, policyOf } from '../cluster/objects.ts';
 import { containerNames, parseWorkload } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { uncheckedReason } from '../views/pod-protection.ts';
@@ -148,15 +140,11 @@ function parseSubject(operand: string) {
   return async (connection: Connection, note: (line: string) => void) => {
     const { client, namespace } = connection;
     if (!named) {
-      const place = { namespace, name: podName };
-      const pod = (await findObject(client, PODS, place)) ?? (await recallPod(connection, podName, note));
-      return { pod: pod ?? (await getObject(client, PODS, place)) };
+      const { find, get } = objectAt(connection, { ...PODS, kind: 'Pod' }, podName);
+      return { pod: (await find()) ?? (await recallPod(connection, podName, note)) ?? (await get()) };
     }
     const { resource, name } = named;
-    const { key, template } = toWorkloadObject(
-      await getObject(client, resource, { namespace, name }),
-      resource,
-    );
+    const { key, template } = toWorkloadObject(await objectAt(connection, resource, name).get(), resource);
     const pods = groupByWorkload((await listWorkloads(client, namespace)).of(namespace)).get(key)?.pods ?? [];
     const createdAt = ({ metadata }: Pod) => Date.parse(String(metadata.creationTimestamp)) || 0;
     const [pod = template] = pods.filter(nodeOf).sort((one, other) => createdAt(other) - createdAt(one));
@@ -180,13 +168,9 @@ async function recallPod(
     `warning: pod ${name} no longer exists; a policy of its own counts only if it has a violation of the pod`,
   );
   const own = found.find(({ policy }) => !isImplicit(policy))?.policy.metadata.name;
-  const containers = [...new Set(found.map(({ containerName }) => containerName))].map((each) => ({
-    name: each,
-  }));
-  return {
-    metadata: { name, labels: own === undefined ? {} : { [POLICY_LABEL]: own } },
-    spec: { containers },
-  };
+  const names = new Set(found.map(({ containerName }) => containerName));
+  const labels = own === undefined ? {} : { [POLICY_LABEL]: own };
+  return { metadata: { name, labels }, spec: { containers: Array.from(names, (each) => ({ name: each })) } };
 }
 
 function parseCaller(text: string | undefined): string | undefined {
@@ -220,7 +204,7 @@ async function readPolicies(
     "warning: you may not list policies, so the namespace's default and policies for all pods are not considered",
   );
   if (named === undefined || objectNameError(named, []) !== undefined) return [];
-  const object = await findObject(client, POLICIES, { namespace, name: named });
+  const object = await objectAt({ client, namespace }, POLICIES, named).find();
   return object === undefined ? [] : [policyOf(object)];
 }
 

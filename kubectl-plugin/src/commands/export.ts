@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { promote } from '@runtime-enforcer/api/learning/promotion';
 import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
@@ -9,7 +9,6 @@ import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-erro
 import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { EXIT_OK } from '../base/exit-code.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -47,7 +46,7 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   if (directory === undefined) {
     if (files.length === 0) terminal.note('No policies found.');
     terminal.write(files.map(({ text }) => text).join('---\n'));
-    return EXIT_OK;
+    return;
   }
   try {
     await mkdir(directory, { recursive: true });
@@ -58,7 +57,6 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     });
   }
   terminal.write(`Wrote ${counted(files.length, 'file')} to ${quote(directory)}.\n`);
-  return EXIT_OK;
 };
 
 /** The policy that a promotion in monitor mode would create. Warns and returns undefined if it would fail. */

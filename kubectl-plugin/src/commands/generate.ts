@@ -49,7 +49,6 @@ export const generateForImage: RunCommand = async ({ terminal, flags }, [referen
       );
     },
   );
-  return EXIT_OK;
 };
 
 /**

@@ -5,7 +5,6 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { formatAge } from '../base/duration.ts';
-import { EXIT_OK } from '../base/exit-code.ts';
 import {
   findCondition,
   labelsOf,
@@ -35,9 +34,6 @@ import { fetchPodCounts } from '../views/protection-facts.ts';
 import { listWorkloadObjects } from '../views/workload-pods.ts';
 import { workloadKeyOf } from '../views/workload-rows.ts';
 
-export const listPolicies: RunCommand = async (...given) => await list(POLICIES, policyColumns, ...given);
-export const listProposals: RunCommand = async (...given) => await list(PROPOSALS, proposalColumns, ...given);
-
 interface Listing {
   readonly client: ApiClient;
   /** Undefined for all. */
@@ -48,34 +44,32 @@ interface Listing {
 
 type Columns = (listing: Listing) => Promise<readonly Column<Stored>[]>;
 
-async function list(
-  resource: NamedResource,
-  columns: Columns,
-  ...[{ terminal, connect, now }, operands, options]: Parameters<RunCommand>
-): ReturnType<RunCommand> {
-  const format = parseOutputFormat(options.text('output'));
-  const names = operands.map(resource === POLICIES ? policyName : proposalName);
-  const everywhere = options.flag('all-namespaces');
-  if (everywhere && names.length > 0) throw new UsageError('names cannot be combined with --all-namespaces');
-  const { client, namespace } = await connect();
-  const scope = everywhere ? undefined : namespace;
-  const selector = options.text('selector');
-  const objects =
-    names.length > 0
-      ? await Promise.all(names.map(async (name) => await getObject(client, resource, { namespace, name })))
-      : await listObjects(client, resource, scope, selector);
-  const place: readonly Column<Stored>[] = everywhere
-    ? [{ title: 'NAMESPACE', cell: (object) => object.metadata.namespace ?? '' }]
-    : [];
-  if (format.kind === 'table') {
-    printRows(terminal, format, {
-      rows: objects,
-      columns: [...place, ...(await columns({ client, namespace: scope, objects, now: now() }))],
-      headers: !options.flag('no-headers'),
-      empty: everywhere ? 'No resources found' : `No resources found in namespace ${quote(namespace)}.`,
-    });
-  } else printObjects(terminal, format, { objects, single: names.length === 1, type: typeName(resource) });
-  return EXIT_OK;
+function createListCommand(resource: NamedResource, columns: Columns): RunCommand {
+  return async ({ terminal, connect, now }, operands, options) => {
+    const format = parseOutputFormat(options.text('output'));
+    const names = operands.map(resource === POLICIES ? policyName : proposalName);
+    const everywhere = options.flag('all-namespaces');
+    if (everywhere && names.length > 0)
+      throw new UsageError('names cannot be combined with --all-namespaces');
+    const { client, namespace } = await connect();
+    const scope = everywhere ? undefined : namespace;
+    const selector = options.text('selector');
+    const objects =
+      names.length > 0
+        ? await Promise.all(names.map(async (name) => await getObject(client, resource, { namespace, name })))
+        : await listObjects(client, resource, scope, selector);
+    const place: readonly Column<Stored>[] = everywhere
+      ? [{ title: 'NAMESPACE', cell: (object) => object.metadata.namespace ?? '' }]
+      : [];
+    if (format.kind === 'table') {
+      printRows(terminal, format, {
+        rows: objects,
+        columns: [...place, ...(await columns({ client, namespace: scope, objects, now: now() }))],
+        headers: !options.flag('no-headers'),
+        empty: everywhere ? 'No resources found' : `No resources found in namespace ${quote(namespace)}.`,
+      });
+    } else printObjects(terminal, format, { objects, single: names.length === 1, type: typeName(resource) });
+  };
 }
 
 const policyColumns: Columns = async ({ client, namespace, objects, now }) => {
@@ -138,6 +132,9 @@ const proposalColumns: Columns = async ({ client, namespace, objects, now }) => 
     ageColumn(now),
   ];
 };
+
+export const listPolicies = createListCommand(POLICIES, policyColumns);
+export const listProposals = createListCommand(PROPOSALS, proposalColumns);
 
 const nameColumn: Column<Stored> = { title: 'NAME', cell: ({ metadata }) => metadata.name };
 

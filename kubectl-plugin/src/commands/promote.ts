@@ -16,13 +16,10 @@ export const promote = createWriteCommand(PROMOTING, async ({ terminal, connect 
     deniesDrift: options.flag('deny-drift'),
     policyName: newName === undefined ? undefined : policyName(newName),
     addsDraft: options.flag('add-draft'),
-    amend: async (object, podSpec) =>
-      planAmendments(
-        object,
-        podSpec,
-        options,
-        await compareWithDraft(terminal, proposalOf(object), podSpec, options),
-      ),
+    async amend(object, podSpec) {
+      const drafted = await compareWithDraft(terminal, proposalOf(object), podSpec, options);
+      return planAmendments(object, podSpec, options, drafted);
+    },
   };
   if ([operands.length > 0, options.flag('all'), selector !== undefined].filter(Boolean).length !== 1)
     throw new UsageError('specify exactly one of: proposal names, --all, -l SELECTOR');

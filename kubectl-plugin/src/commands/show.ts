@@ -11,7 +11,6 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { findDoubt } from '@runtime-enforcer/api/status/confirmation';
-import { EXIT_OK } from '../base/exit-code.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import {
@@ -44,7 +43,6 @@ export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operan
     describePolicy(terminal, policy, await fetchPodCounts(client, namespace), now());
     withReadStatus(policy);
   } else printObjects(terminal, format, { objects: [object], single: true, type: typeName(POLICIES) });
-  return EXIT_OK;
 };
 
 export const showProposal: RunCommand = async ({ terminal, connect }, [operand = ''], options) => {
@@ -57,7 +55,6 @@ export const showProposal: RunCommand = async ({ terminal, connect }, [operand =
     describeProposal(terminal, proposal);
     withReadStatus(proposal);
   } else printObjects(terminal, format, { objects: [object], single: true, type: typeName(PROPOSALS) });
-  return EXIT_OK;
 };
 
 function describePolicy(

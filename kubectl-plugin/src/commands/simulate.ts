@@ -19,9 +19,9 @@ import type { Terminal } from '../base/terminal.ts';
 import { modeOf, type RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
-  getObject,
   getPolicy,
   getProposal,
+  objectAt,
   POLICIES,
   policyStatusOf,
   withReadStatus,
@@ -32,6 +32,7 @@ import { policyName } from '../cluster/resource-names.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
+import { ACTION_NAMES } from '../output/words.ts';
 import { readRecording } from '../views/violation-recording.ts';
 import { argumentColumns, callerColumns, describeExecutable } from '../views/violation-table.ts';
 
@@ -59,15 +60,11 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [
     const policy = given?.policy ?? (await getPolicy(await connect(), named ?? ''));
     const { name } = policy.metadata;
     const namespace = files.length > 1 ? given?.writtenNamespace : undefined;
+    const owner = namespace === undefined ? undefined : { namespace, name };
     const execs =
       recording === undefined
         ? await execsOfCluster(connectionFor(given, flags, await connect()), recorded, policy)
-        : readRecording(
-            recorded,
-            recording,
-            namespace === undefined ? undefined : { namespace, name },
-            terminal.note,
-          );
+        : readRecording(recorded, recording, owner, terminal.note);
     const spec = { ...policy.spec, mode: mode ?? policy.spec.mode };
     const isAssumed = execs.some(({ containerName, fileState }) => {
       const { drift, imageFiles } = rulesOf(spec, containerName)?.executables ?? {};
@@ -137,8 +134,7 @@ function printSimulation(terminal: Terminal, simulation: PolicySimulation, heade
   const [action = mode, other] = new Set(
     execs.flatMap(({ decision }) => (decision.outcome === 'violation' ? decision.action : [])),
   );
-  const verb =
-    other === undefined ? { protect: 'denied', monitor: 'reported' }[action] : 'denied or reported';
+  const verb = other === undefined ? ACTION_NAMES[action] : 'denied or reported';
   const { failing = [], others = [] } = Object.groupBy(execs, ({ decision }) =>
     decision.outcome === 'violation' ? 'failing' : 'others',
   );
@@ -171,12 +167,11 @@ async function execsOfCluster(
   }
   // A policy from a file is evaluated on the violations of the cluster's policy with the same name.
   const { violations, acknowledgedViolations } =
-    policy.status ??
-    policyStatusOf(await getObject(connection.client, POLICIES, { namespace: connection.namespace, name }));
+    policy.status ?? policyStatusOf(await objectAt(connection, POLICIES, name).get());
   return execsOfViolations([...violations, ...acknowledgedViolations.map(({ violation }) => violation)]);
 }
 
 function outcomeText(decision: Decision): string {
   if (decision.outcome !== 'violation') return decision.outcome;
-  return `${decision.action === 'protect' ? 'denied' : 'reported'} (${decision.reason})`;
+  return `${ACTION_NAMES[decision.action]} (${decision.reason})`;
 }

@@ -10,10 +10,10 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
-  getObject,
   ignoreForbidden,
   isMissingKind,
   listObjects,
+  objectAt,
   POLICIES,
   policyStatusOf,
 } from '../cluster/objects.ts';
@@ -56,7 +56,9 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   const namespace = everywhere ? undefined : connection.namespace;
   const wanted: Wanted = { policy, namespace, filter, acknowledged: options.flag('acknowledged') };
   const [objects, neighbours, { outage }] = await Promise.all([
-    policiesOf(connection, wanted),
+    policy === undefined
+      ? listObjects(connection.client, POLICIES, namespace)
+      : Promise.all([objectAt(connection, POLICIES, policy).get()]),
     policy === undefined ? [] : listObjects(connection.client, POLICIES, namespace).catch(ignoreForbidden),
     findAgents(connection.client),
   ]);
@@ -135,11 +137,8 @@ function* nextSteps(
     if (policy === undefined) continue;
     const { name, namespace } = policy.metadata;
     const records = shown.map(({ record }) => record);
-    yield* remedyNotes(
-      policy,
-      records,
-      recordsIn.get(namespace)?.map(({ record }) => record),
-    );
+    const blockers = recordsIn.get(namespace)?.map(({ record }) => record);
+    yield* remedyNotes(policy, records, blockers);
     // `workloads` names this command as a next step, so it must name the one after it.
     if (workload !== undefined)
       yield `To acknowledge them without allowing them: kubectl runtime-enforcer policy ack ${name} ${records.map(({ id }) => id).join(' ')} -n ${namespace}`;
@@ -153,20 +152,9 @@ function explainCommand({ namespace, record }: ViolationRow): string {
   const { workloadKind = '', workloadName, podName, containerName, executablePath, loadedAs } = record;
   const type = workloadName && workloadKind !== 'Job' ? findBuiltInWorkload(workloadKind)?.short : undefined;
   const subject = type === undefined ? podName : `${type}/${workloadName}`;
-  const words = [
-    subject,
-    executablePath,
-    ...(loadedAs === 'Library' ? ['--library'] : []),
-    '-c',
-    containerName,
-  ];
-  return `kubectl runtime-enforcer explain ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
-}
-
-async function policiesOf({ client }: Connection, wanted: Wanted): Promise<readonly KubeObject[]> {
-  const { policy: name, namespace } = wanted;
-  if (name === undefined || namespace === undefined) return await listObjects(client, POLICIES, namespace);
-  return [await getObject(client, POLICIES, { namespace, name })];
+  const library = loadedAs === 'Library' ? ['--library'] : [];
+  const words = [subject, executablePath, ...library, '-c', containerName, '-n', namespace];
+  return `kubectl runtime-enforcer explain ${words.map(shellWord).join(' ')}`;
 }
 
 /** Undefined if the status cannot be read. The spec is not read, so a field of a newer version there hides nothing. */

@@ -1,5 +1,4 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { EXIT_OK } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
@@ -48,7 +47,6 @@ export const workloads: RunCommand = async ({ terminal, connect }, _operands, op
       empty: `No workloads found${inNamespace(namespace)}.`,
     });
   }
-  return EXIT_OK;
 };
 
 /** Accepts `without-policy` and `withoutPolicy`, and `not-confirmed` for `unknown`. */

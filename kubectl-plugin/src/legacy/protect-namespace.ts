@@ -5,7 +5,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { labelsOf } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { modeOf } from '../cluster/command-context.ts';
-import { listObjects, objectAt, POLICIES, policyOf } from '../cluster/objects.ts';
+import { objectAt, POLICIES, policyOf } from '../cluster/objects.ts';
 import { namespaceName } from '../cluster/resource-names.ts';
 import { containerNames } from '../cluster/workloads.ts';
 import { named } from '../output/named.ts';
@@ -25,13 +25,12 @@ import {
   previewSpecs,
   type PreviewTarget,
 } from '../plans/protection-preview.ts';
-import { reportPolicy } from '../plans/protection.ts';
+import { type NamespaceState, readNamespaces, reportPolicy } from '../plans/protection.ts';
 import { planNamespaceRelease } from '../plans/unprotection.ts';
 import { awaitPolicy } from '../plans/waits.ts';
-import { findAgents, parsePolicies } from '../views/protection-facts.ts';
+import { findAgents } from '../views/protection-facts.ts';
 import { remedyNotes } from '../views/violation-remedies.ts';
 import { formatViolations } from '../views/violation-table.ts';
-import { listWorkloads } from '../views/workload-pods.ts';
 
 const DEFAULTS = { ...PROTECTING, timeout: '2m' };
 
@@ -51,14 +50,12 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml']);
   const { client } = await context.connect();
   const target = objectAt({ client, namespace }, POLICIES, NAMESPACE_POLICY);
-  const [objects, listed, { productNamespaces }] = await Promise.all([
-    listObjects(client, POLICIES, namespace),
-    listWorkloads(client, namespace),
+  const [state, { productNamespaces }] = await Promise.all([
+    readNamespaces({ client }, namespace).then((stateOf) => stateOf(namespace)),
     findAgents(client),
   ]);
-  const policies = [...parsePolicies(objects).policies.values()];
-  const existing = findOwnPolicy(objects, policies);
-  const plan = planVolumes(listed.of(namespace));
+  const existing = findOwnPolicy(state);
+  const plan = planVolumes(state);
   const change = (current: KubeObject): KubeObject => withVolumePlan(current, plan, mode);
   const body = change(existing ?? createNamespacePolicy(namespace));
   const policy = policyOf(body);
@@ -66,9 +63,9 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
   const { allowed = [], allowedPatterns = [] } = policy.spec.defaultRules?.executables ?? {};
   const inPolicy = new Set([...allowed, ...allowedPatterns]);
   const scripts = [...plan.paths, ...plan.patterns].filter((entry) => inPolicy.has(entry));
-  const preview = { ...listed.of(namespace), policy, policies };
+  const preview = { ...state, policy };
   const risks = scripts.flatMap((entry) => plan.risks.get(entry) ?? []);
-  const hidden = listed.forbidden.map(
+  const hidden = state.forbidden.map(
     (plural) => `you may not list ${plural}, so scripts on their volumes are not allowed`,
   );
   const previous = existing && policyOf(existing);
@@ -105,10 +102,7 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
 });
 
 /** Throws a PluginError if another policy is the default, or has the name for another purpose. */
-function findOwnPolicy(
-  objects: readonly KubeObject[],
-  policies: readonly WorkloadPolicy[],
-): KubeObject | undefined {
+function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | undefined {
   const current = findNamespaceDefault(policies)?.metadata;
   if (current !== undefined && current.name !== NAMESPACE_POLICY) {
     throw new PluginError(

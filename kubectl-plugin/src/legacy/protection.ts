@@ -1,5 +1,4 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { EXIT_OK } from '../base/exit-code.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { ignoreForbidden, listObjects, statusErrorOf } from '../cluster/objects.ts';
 import { CRON_JOBS } from '../cluster/workloads.ts';
@@ -61,7 +60,6 @@ export const showProtection: RunCommand = async ({ terminal, connect }, _operand
     headers: !options.flag('no-headers'),
     empty: `No workloads protected by a policy${inNamespace(namespace)}`,
   });
-  return EXIT_OK;
 };
 
 function rowsOf(pod: JudgedPod): readonly WorkloadRow[] {

@@ -48,11 +48,9 @@ export async function compareWithDraft(
     for (const [path, source] of missing) note(`  ${path} (${source})`);
     for (const warning of warnings) note(`  warning: ${warning}`);
     if (!isAdding) continue;
-    additions.set(
-      container,
-      missing.map(([path]) => path),
-    );
-    for (const risk of describeRisks({ allowed: additions.get(container) ?? [] })) note(`  warning: ${risk}`);
+    const allowed = missing.map(([path]) => path);
+    additions.set(container, allowed);
+    for (const risk of describeRisks({ allowed })) note(`  warning: ${risk}`);
   }
   return additions;
 }

@@ -56,13 +56,13 @@ export interface Protection {
   readonly show?: ((objects: readonly KubeObject[]) => void) | undefined;
 }
 
-interface NamespaceState extends NamespaceWorkloads {
+export interface NamespaceState extends NamespaceWorkloads {
   readonly name: string;
   /** The policies as they are stored, including those that cannot be parsed. */
   readonly objects: readonly KubeObject[];
   readonly policies: readonly WorkloadPolicy[];
-  /** Why the preview is incomplete. */
-  readonly gaps: readonly string[];
+  /** The resources that the user may not list. */
+  readonly forbidden: readonly string[];
 }
 
 /** One policy that `protect` writes. */
@@ -185,17 +185,15 @@ export function describeNext(mode: PolicyMode, scope: string, where: string): re
 }
 
 /** Reads one namespace, or all if it is undefined. */
-async function readNamespaces({ client }: Connection, namespace: string | undefined) {
+export async function readNamespaces({ client }: Pick<Connection, 'client'>, namespace: string | undefined) {
   const [all, { of, forbidden }] = await Promise.all([
     listObjects(client, POLICIES, namespace),
     listWorkloads(client, namespace),
   ]);
-  const gaps =
-    forbidden.length > 0 ? [`you may not list ${forbidden.join(', ')}, so the preview is incomplete`] : [];
   const byNamespace = Map.groupBy(all, ({ metadata }) => metadata.namespace);
   return (name: string): NamespaceState => {
     const objects = byNamespace.get(name) ?? [];
-    return { ...of(name), name, objects, gaps, policies: [...parsePolicies(objects).policies.values()] };
+    return { ...of(name), name, objects, forbidden, policies: [...parsePolicies(objects).policies.values()] };
   };
 }
 
@@ -278,9 +276,12 @@ async function planWrites(
       ? ['No violation is recorded that protect mode would deny.']
       : [];
   const isBlind = changes.length < denying.length;
+  const gaps = targets.flatMap(({ forbidden }) =>
+    forbidden.length > 0 ? `you may not list ${forbidden.join(', ')}, so the preview is incomplete` : [],
+  );
   const preview = {
     notes: [
-      ...toWarnings(targets.flatMap(({ gaps }) => gaps)),
+      ...toWarnings(gaps),
       ...previewSpecs(targets, (await findAgents(client)).productNamespaces),
       ...toWarnings(losses),
       ...toWarnings(

@@ -66,23 +66,17 @@ export function completable(words: readonly string[], root: CommandSpec): Comple
     return { ...given, prefix, candidates: optionCandidates(command, used) };
   }
   command = impliedBy(prefix, command);
-  const candidates = operands.length > 0 ? [] : subcommandCandidates(command);
-  const operand = command.operands?.[operands.length] ?? repeatedOperand(command);
+  const candidates =
+    operands.length > 0
+      ? []
+      : (command.subcommands ?? []).map(({ name, summary }) => ({ word: name, description: summary }));
+  const operand = command.operands?.[operands.length] ?? command.operands?.find(({ repeated }) => repeated);
   return { ...given, prefix, candidates, ...(operand?.completes && { source: operand.completes }) };
 }
 
 function impliedBy(word: string, command: CommandSpec): CommandSpec {
   const implied = command.subcommands?.find(({ name }) => name === command.implied);
   return implied !== undefined && word.includes('/') ? implied : command;
-}
-
-function repeatedOperand({ operands = [] }: CommandSpec) {
-  const last = operands.at(-1);
-  return last?.repeated === true ? last : undefined;
-}
-
-function subcommandCandidates({ subcommands = [] }: CommandSpec): Candidate[] {
-  return subcommands.map(({ name, summary }) => ({ word: name, description: summary }));
 }
 
 function optionCandidates(command: CommandSpec, used: ReadonlySet<string>): Candidate[] {
