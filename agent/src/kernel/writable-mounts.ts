@@ -80,6 +80,25 @@ export function findWritableMounts(
   return ids.length > WRITABLE_MOUNTS_MAX || ids.includes(0) ? undefined : ids;
 }
 
+/** The mount points of the read-only volumes that move when the container renames a directory above them. */
+export function findMovableVolumes(mounts: readonly Mount[]): readonly string[] {
+  const byMountPoint = new Map(mounts.map((mount) => [mount.mountPoint, mount]));
+  const isMovable = ({ mountPoint }: Mount): boolean => {
+    // A mount point itself cannot be renamed. Another directory can, if the nearest mount above it is writable.
+    let hasDirectory = false;
+    for (let path = mountPoint; path.length > 1;) {
+      path = posix.dirname(path);
+      const above = byMountPoint.get(path);
+      if (hasDirectory && above?.options.includes('rw') === true) return true;
+      hasDirectory = above === undefined;
+    }
+    return false;
+  };
+  return mounts
+    .filter((mount) => isReadOnlyVolume(mount) && isMovable(mount))
+    .map(({ mountPoint }) => Buffer.from(mountPoint, 'latin1').toString());
+}
+
 /**
  * Follows an absolute path through the links and mounts of the host. Undefined if it leads nowhere.
  * @param readLink returns undefined for another kind of file, and throws for a missing one

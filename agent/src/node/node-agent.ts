@@ -9,6 +9,7 @@ import { CONTAINER_STATES, enforcedForAllPods, namedPolicy, ownPolicy } from '..
 import type { LateContainer } from '../containers/container-binder.ts';
 import { CONTAINER_LOG_DIRECTORY } from '../containers/kubelet-discovery.ts';
 import { isOwnPod, readAgentPod } from '../containers/own-pods.ts';
+import { readMounts } from '../kernel/mount-info.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
@@ -19,6 +20,7 @@ import { createContainerWatch, type PodSource } from './container-watch.ts';
 import { createCounterReading } from './counter-reading.ts';
 import { createEnforcementWatch } from './enforcement-watch.ts';
 import type { KernelHandles } from './kernel-side.ts';
+import { createMovableVolumeCheck } from './movable-volumes.ts';
 import { createOversizedPods } from './oversized-list.ts';
 import { createPolicyApplier, type PolicyApplier } from './policy-applier.ts';
 import type { PolicyExistence } from './refusals.ts';
@@ -88,8 +90,10 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
     failures,
     pathBytesMax: enforcer.attachment.pathBytesMax,
   });
+  const checkVolumes = createMovableVolumeCheck({ policy, readMounts, log });
   const onBoundLate = (container: LateContainer): void => {
     notices.boundLate?.(container);
+    void checkVolumes(container);
     processCheck.add(container);
   };
 
@@ -224,6 +228,8 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
       async startContainer(pod, container, deadline) {
         containerWatch.remember([pod]);
         await handlers.startContainer(pod, container, deadline);
+        const bound = binder.container(container.id);
+        if (bound !== undefined) void checkVolumes(bound);
       },
     },
   });
@@ -251,7 +257,10 @@ export function createNodeAgent(parts: NodeAgentParts): NodeAgent {
       onBoundLate,
       onMonitorWindow: () => clock.schedule(0),
       onImplicitChanged: parts.onImplicitChanged,
-      onChanged: (container, key, previous) => processCheck.addChanged(container, key, previous),
+      onChanged(container, key, previous) {
+        processCheck.addChanged(container, key, previous);
+        void checkVolumes(container);
+      },
       onRebound: handlers.reportProblems,
     }),
     observe() {

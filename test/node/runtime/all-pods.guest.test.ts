@@ -21,7 +21,7 @@ function forAllPods(name: string, executables: object): PolicySpec {
 }
 
 const CLUSTER = { ...forAllPods('cluster', ONLY_IMAGES), labels: { [CLUSTER_POLICY_LABEL]: 'only-images' } };
-const NAMESPACE = forAllPods('all', { ...ONLY_IMAGES, denied: ['/usr/bin/i*'] });
+const NAMESPACE = forAllPods('all', { ...ONLY_IMAGES, denied: ['/usr/bin/i*', '/srv/tools/marker'] });
 const WEAK: PolicySpec = {
   name: 'weak',
   namespace,
@@ -91,7 +91,11 @@ enforcedSuite('policies for all pods', (suite) => {
         {
           name: 'main',
           command,
-          mounts: [...mounts, { hostPath: layers, containerPath: '/layers', readonly: true }],
+          mounts: [
+            ...mounts,
+            { hostPath: layers, containerPath: '/layers', readonly: true },
+            { hostPath: '/var/lib/all-pods/tools', containerPath: '/srv/tools', readonly: true },
+          ],
         },
         { name: 'writer', command, mounts: mounts.map((mount) => ({ ...mount, readonly: false })) },
       ];
@@ -103,6 +107,11 @@ enforcedSuite('policies for all pods', (suite) => {
       await mustRun(cri, pod, 'main', ['/usr/bin/cp', '/opt/test/marker', COPY]);
       const layer = (await upperLayerOf(pod)).replace(layers, '/layers');
       await mustBeDenied(cri, pod, 'main', [`${layer}${COPY}`]);
+    });
+
+    it('warn about a denied program on a volume that a rename can move', async () => {
+      await mustBeDenied(cri, pod, 'main', ['/srv/tools/marker']);
+      await suite.enforcer.agent.waitForText(['"podName":"layers"', '"mountPoints":["/srv/tools"]']);
     });
 
     it('known gap: a file runs that a second container wrote to a read-only volume', async () => {

@@ -1,0 +1,44 @@
+import { reachesInto, type PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
+import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { BoundContainer } from '../base/bound-container.ts';
+import { nextTurn } from '../base/event-loop.ts';
+import { createPacer } from '../base/pacer.ts';
+import type { Mount } from '../kernel/mount-info.ts';
+import { findMovableVolumes } from '../kernel/writable-mounts.ts';
+
+/**
+ * Creates a function that warns if a container can change the path of a denied or restricted program on a read-only
+ * volume. The kernel cannot detect that rename, because it leaves no trace in the overlay.
+ */
+export function createMovableVolumeCheck(parts: {
+  readonly policy: (key: string) => WorkloadPolicy | undefined;
+  readonly readMounts: (pid: number) => readonly Mount[] | undefined;
+  readonly log: Logger;
+}): (container: BoundContainer) => Promise<void> {
+  const pace = createPacer();
+  return async ({ namespace, podName, containerName, pid, policies }) => {
+    for (const { key } of policies) {
+      const spec = parts.policy(key)?.spec;
+      const rules = spec && rulesOf(spec, containerName)?.executables;
+      const entries = [...(rules?.denied ?? []), ...(rules?.allowedInScripts ?? [])];
+      if (rules?.readOnlyVolumes !== 'Allow' || entries.length === 0) continue;
+      // The runtime must not wait for this.
+      await nextTurn();
+      await pace();
+      const mountPoints: string[] = [];
+      for (const mountPoint of findMovableVolumes(parts.readMounts(pid) ?? [])) {
+        await pace();
+        if (entries.some((entry) => reachesInto(entry as PathPattern, mountPoint)))
+          mountPoints.push(mountPoint);
+      }
+      if (mountPoints.length === 0) continue;
+      parts.log.warn(
+        { namespace, podName, containerName, policy: key, mountPoints },
+        'container can lift denied and allowedInScripts for a volume by renaming the directory above it; ' +
+          'mount the volume directly below /, or set readOnlyRootFilesystem',
+      );
+    }
+  };
+}
