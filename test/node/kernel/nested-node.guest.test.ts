@@ -2,6 +2,7 @@ import { deepStrictEqual, ok, strictEqual } from 'node:assert/strict';
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile, stat } from 'node:fs/promises';
+import { release } from 'node:os';
 import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import type { ExecEvent } from '@runtime-enforcer/agent/kernel/enforcer';
@@ -88,7 +89,9 @@ describe('a node that is a container', () => {
 describe('a node without securityfs', () => {
   it('finds out whether the BPF LSM is active', async () => {
     const isActive = (await readFile(`${SECURITYFS}/lsm`, 'utf8')).includes('bpf');
-    strictEqual(isActive, !(await readFile('/proc/cmdline', 'utf8')).includes(' lsm='));
+    const isLeftOut = (await readFile('/proc/cmdline', 'utf8')).includes(' lsm=');
+    // Debian's Linux 5.10 does not activate it by default.
+    strictEqual(isActive, !isLeftOut && !release().startsWith('5.10.'));
     await run('umount', [SECURITYFS]);
     try {
       const { facts, usable } = probe();
