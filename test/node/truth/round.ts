@@ -93,5 +93,7 @@ async function converge(
     failing = failing.filter((_, index) => found[index]?.length !== 0);
     if (failing.length === 0 || isLast || (await isFutile?.()) === true) return found.flat();
     await sleep(POLL_MS * Math.min(round, 3));
+    // The checks of reports ask the ledger, and a report may arrive after the denials.
+    if (!failing.includes(checkRecords)) await checkRecords(scene);
   }
 }
