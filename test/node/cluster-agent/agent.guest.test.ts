@@ -11,7 +11,6 @@ import { eventually } from '../../harness/runner/eventually.ts';
 import { mustBeDenied, mustRun } from '../../harness/runtime/expectations.ts';
 import { removePod, restartContainer, runPod, type Pod } from '../../harness/runtime/pod.ts';
 import { stormCounts } from '../../harness/runtime/storm.ts';
-import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { forwardHostPorts, type HostPorts } from './host-network.ts';
 import { reportedOccurrences, reportedViolation, withObserver } from './observer.ts';
 import {
@@ -297,69 +296,68 @@ describe('the agent in a cluster', () => {
     await mustBeDenied(cri, pod, 'main', ['/usr/bin/id']);
   });
 
-  if (IS_WHOLE_SUITE)
-    it('hands the node over and back under load, without a gap and with exact violation counts', async () => {
-      const rules = { main: { executables: { allowed: ['/bin/sh', PAUSE, STORM] } } };
-      await create(POLICIES, {
-        apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
-        kind: 'WorkloadPolicy',
-        metadata: { name: 'storm' },
-        spec: { mode: 'protect', rulesByContainer: rules },
-      });
-      await agent.waitFor({ msg: 'policy loaded', policy: 'shop/storm' });
-      const pod = await runWebPod('eeeee', `exec ${PAUSE}`, { [POLICY_LABEL]: 'storm' });
-      const total = { ran: 0, denied: 0, other: 0 };
-      const over = new AbortController();
-      const storm = (async () => {
-        while (!over.signal.aborted) {
-          const output = await mustRun(cri, pod, 'main', [
-            STORM,
-            '--seconds',
-            String(STORM_SECONDS),
-            FORBIDDEN,
-          ]);
-          const counts = stormCounts(output, FORBIDDEN);
-          for (const name of ['ran', 'denied', 'other'] as const) total[name] += counts[name];
-        }
-      })();
-      storm.catch(() => undefined);
-      await eventually('the first agent reports the storm', async () =>
-        (await reportedOccurrences(PORTS.grpc, FORBIDDEN)) > 0 ? true : undefined,
-      );
-
-      const successor = await start(OTHER_AGENT_POD, OTHER_PORTS);
-      try {
-        const { status, text } = await probe('/readyz');
-        assert.deepEqual([status, (await probe('/healthz')).status], [503, 200]);
-        assert.match(text, new RegExp(OTHER_AGENT_POD));
-        await eventually('the successor is ready', async () =>
-          (await probe('/readyz', OTHER_PORTS)).status === 200 ? true : undefined,
-        );
-        over.abort();
-        await storm;
-        const { denied, ...passed } = total;
-        assert.deepEqual(passed, { ran: 0, other: 0 });
-        assert.ok(denied > 100, `only ${denied} attempts`);
-        let reported = 0;
-        await eventually(
-          () =>
-            `all ${denied} denials are reported, not ${reported}; the first agent's warnings: ${warnings()}`,
-          async () => {
-            reported = await reportedOccurrences(OTHER_PORTS.grpc, FORBIDDEN);
-            return reported >= denied ? true : undefined;
-          },
-        );
-        assert.equal(reported, denied);
-      } finally {
-        over.abort();
-        await successor.signal('SIGTERM');
-      }
-      assert.equal(successor.exitCode, 0);
-      await eventually('the first agent has the node again', async () =>
-        (await probe('/readyz')).status === 200 ? true : undefined,
-      );
-      await mustBeDenied(cri, pod, 'main', [FORBIDDEN]);
+  it('hands the node over and back under load, without a gap and with exact violation counts', async () => {
+    const rules = { main: { executables: { allowed: ['/bin/sh', PAUSE, STORM] } } };
+    await create(POLICIES, {
+      apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'storm' },
+      spec: { mode: 'protect', rulesByContainer: rules },
     });
+    await agent.waitFor({ msg: 'policy loaded', policy: 'shop/storm' });
+    const pod = await runWebPod('eeeee', `exec ${PAUSE}`, { [POLICY_LABEL]: 'storm' });
+    const total = { ran: 0, denied: 0, other: 0 };
+    const over = new AbortController();
+    const storm = (async () => {
+      while (!over.signal.aborted) {
+        const output = await mustRun(cri, pod, 'main', [
+          STORM,
+          '--seconds',
+          String(STORM_SECONDS),
+          FORBIDDEN,
+        ]);
+        const counts = stormCounts(output, FORBIDDEN);
+        for (const name of ['ran', 'denied', 'other'] as const) total[name] += counts[name];
+      }
+    })();
+    storm.catch(() => undefined);
+    await eventually('the first agent reports the storm', async () =>
+      (await reportedOccurrences(PORTS.grpc, FORBIDDEN)) > 0 ? true : undefined,
+    );
+
+    const successor = await start(OTHER_AGENT_POD, OTHER_PORTS);
+    try {
+      const { status, text } = await probe('/readyz');
+      assert.deepEqual([status, (await probe('/healthz')).status], [503, 200]);
+      assert.match(text, new RegExp(OTHER_AGENT_POD));
+      await eventually('the successor is ready', async () =>
+        (await probe('/readyz', OTHER_PORTS)).status === 200 ? true : undefined,
+      );
+      over.abort();
+      await storm;
+      const { denied, ...passed } = total;
+      assert.deepEqual(passed, { ran: 0, other: 0 });
+      assert.ok(denied > 100, `only ${denied} attempts`);
+      let reported = 0;
+      await eventually(
+        () =>
+          `all ${denied} denials are reported, not ${reported}; the first agent's warnings: ${warnings()}`,
+        async () => {
+          reported = await reportedOccurrences(OTHER_PORTS.grpc, FORBIDDEN);
+          return reported >= denied ? true : undefined;
+        },
+      );
+      assert.equal(reported, denied);
+    } finally {
+      over.abort();
+      await successor.signal('SIGTERM');
+    }
+    assert.equal(successor.exitCode, 0);
+    await eventually('the first agent has the node again', async () =>
+      (await probe('/readyz')).status === 200 ? true : undefined,
+    );
+    await mustBeDenied(cri, pod, 'main', [FORBIDDEN]);
+  });
 
   it('is not ready after a release, and exits within the grace period', async () => {
     const released = await runAgentCommand(['release']);

@@ -7,7 +7,6 @@ import { type ControlPlane, startControlPlane } from '../../harness/control-plan
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { type Grants, requestToken } from '../../harness/control-plane/service-account.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
-import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
 import { agentPayload } from '../../harness/runtime/agent-payload.ts';
 import { collectorCertificates, startCollector, type Collector } from '../../harness/telemetry/collector.ts';
 import type { PayloadItem } from '../../harness/vm/guest-initramfs.ts';
@@ -38,10 +37,6 @@ const VALID_MS = 3_600_000;
  * The cluster-agent suite: the shipped agent and debugger in a guest, with an API server and a collector on the host.
  */
 export const run: RunSuite = async (report, scope) => {
-  if (scope === 'part')
-    report.note(
-      'the debugger, a handover, and a runtime that cannot send its list, run by name: npm test -- cluster-agent',
-    );
   const payload = await agentPayload();
   const directory = await createRunDirectory();
   const debuggerBundle = join(directory, 'debugger');
@@ -60,7 +55,6 @@ export const run: RunSuite = async (report, scope) => {
         containerd: true,
         cpus: guestCpus(scope),
         network: 'user',
-        env: { [SCOPE_VARIABLE]: scope },
         payload: [
           ...payload,
           ...(await servicesPayload(plane, collector)),
@@ -69,7 +63,7 @@ export const run: RunSuite = async (report, scope) => {
           ...(await observerCertificates(authority)),
         ],
         // `agent` is last because it releases the node.
-        files: [...(scope === 'whole' ? ['debugger', 'oversized-list'] : []), 'agent'].map((suite) =>
+        files: ['debugger', 'oversized-list', 'agent'].map((suite) =>
           join(import.meta.dirname, `${suite}.guest.test.ts`),
         ),
         timeoutMs: GUEST_BUDGET_MS,

@@ -35,10 +35,12 @@ interface Boot {
 /** The suites that `npm test` runs on each kernel. */
 const ON_EACH = ['decisions', 'containers'];
 /** The suites that `npm test` adds on the oldest kernel. Before Linux 6.2, the image check uses other code. */
-const ON_OLDEST = ['rules', 'drift', 'several-policies', 'conditions'];
+const ON_OLDEST = ['drift'];
+/** The test on the host compares the rules for all combinations, so `npm test` runs these on one kernel. */
+const RULES = ['rules', ...ON_OLDEST, 'several-policies', 'conditions'];
 /** The suites that `npm test` adds on the kernel of Debian's stable release. */
 const ON_STABLE = [
-  ...ON_OLDEST,
+  ...RULES,
   'outcomes',
   'evasion',
   'disguises',
@@ -87,7 +89,7 @@ const BOOTS: readonly Boot[] = [
     title: `the program as clang 19 of Debian 13 builds it, on Linux ${STABLE}`,
     guest: { kernel: STABLE },
     clang: 'clang-19',
-    suites: [...ON_EACH, ...ON_OLDEST, 'disguises'],
+    suites: [...ON_EACH, ...RULES, 'disguises'],
   },
   {
     title: 'cgroups of version 1 and 2, on Linux 6.1',
