@@ -67,7 +67,7 @@ export const NODES: TypedResource<Node> = { group: '', version: 'v1', plural: 'n
 /** Without it, an earlier CRD would silently drop fields such as `allPods` and `extendsDefault`. */
 const STRICT = { fieldValidation: 'Strict' };
 
-export function withKind(resource: Resource, kind: string): KindResource {
+function withKind(resource: Resource, kind: string): KindResource {
   return { ...resource, kind, singular: kind.toLowerCase() };
 }
 

@@ -10,10 +10,10 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
+  getObject,
   ignoreForbidden,
   isMissingKind,
   listObjects,
-  objectAt,
   POLICIES,
   policyStatusOf,
 } from '../cluster/objects.ts';
@@ -58,7 +58,7 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   const [objects, neighbours, { outage }] = await Promise.all([
     policy === undefined
       ? listObjects(connection.client, POLICIES, namespace)
-      : Promise.all([objectAt(connection, POLICIES, policy).get()]),
+      : getObject(connection.client, POLICIES, { namespace, name: policy }).then((object) => [object]),
     policy === undefined ? [] : listObjects(connection.client, POLICIES, namespace).catch(ignoreForbidden),
     findAgents(connection.client),
   ]);
