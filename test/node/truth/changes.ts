@@ -131,7 +131,7 @@ export async function changePods(scene: Scene): Promise<string> {
     return `restart the container of ${name}`;
   }
   if (names.length < MAX_PODS)
-    return `start ${await startPod(scene, pick(scene.draw, [POLICY_NAMES.workload, undefined]))}`;
+    return `start ${await startPod(scene, scene.draw(2) === 0 ? POLICY_NAMES.workload : undefined)}`;
   const name = names.at(-1) ?? '';
   await stopPod(scene, name);
   return `stop ${name}`;
