@@ -17,20 +17,26 @@ const STORM_S = 4;
 const switchFtrace = async (value: '0' | '1'): Promise<void> =>
   await writeFile('/proc/sys/kernel/ftrace_enabled', value);
 
+async function isSwitchRefused(): Promise<boolean> {
+  const [attempt] = await Promise.allSettled([switchFtrace('0')]);
+  await switchFtrace('1');
+  return attempt.status === 'rejected';
+}
+
 describe('an attached program that the kernel does not call', () => {
   /** Old kernels neither attach a program while ftrace is off, nor let anybody switch it off afterwards. */
   let isImpossible: boolean;
+  /** Linux 7.3 keeps the file, but never switches ftrace off. */
+  let isAlwaysOn: boolean;
 
   before(async () => {
+    isAlwaysOn = await isSwitchRefused();
     const kernel = await openKernel();
-    isImpossible = await switchFtrace('0').then(
-      () => false,
-      () => true,
-    );
-    await switchFtrace('1');
+    isImpossible = await isSwitchRefused();
     await kernel.stop();
     const version = parseKernelVersion(release());
-    ok(version !== undefined && (!isImpossible || !isAtLeast(version, 6, 12)), release());
+    ok(version !== undefined, release());
+    ok(isAlwaysOn ? isAtLeast(version, 7, 0) : !isImpossible || !isAtLeast(version, 6, 12), release());
   });
   afterEach(async () => await switchFtrace('1'));
 
@@ -42,6 +48,13 @@ describe('an attached program that the kernel does not call', () => {
 
   for (const kind of inScope(attachments())) {
     it(`is found by ${kind}, whether it was attached before or after ftrace was switched off`, async () => {
+      if (isAlwaysOn) {
+        const kernel = await openKernel(kind);
+        await rejects(switchFtrace('0'));
+        strictEqual(await kernel.enforcer.selfTest(), undefined);
+        await kernel.stop();
+        return;
+      }
       await switchFtrace('0');
       if (isImpossible) {
         const { attachment } = probe(kind);
@@ -83,7 +96,7 @@ describe('an attached program that the kernel does not call', () => {
     watch.start();
     try {
       if (isImpossible) {
-        await rejects(switchFtrace('0'), { code: 'EBUSY' });
+        await rejects(switchFtrace('0'), { code: isAlwaysOn ? 'ENOTSUP' : 'EBUSY' });
         return;
       }
       await switchFtrace('0');

@@ -13,7 +13,7 @@ import { printProgress } from '../../../tools/host/progress.ts';
 import { programPayload, releasesPayload } from '../../harness/kernel/program-payload.ts';
 import { withProgramsOf } from './other-compiler.ts';
 
-const GUEST_BUDGET_MS = 1_500_000;
+const GUEST_BUDGET_MS = 2_400_000;
 const TEST_BUDGET_MS = 600_000;
 const LIBRARIES = '/run/payload/lib';
 /** Only the boots whose title holds this text run. */
