@@ -1,24 +1,18 @@
 import type { ExecOrigin } from '../resources/exec-origin.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { isMultiCall, namesPosixShell, namesShell } from '../policy/known-programs.ts';
+import { simpleCommandsOf, withoutQuotes } from '../policy/shell-command.ts';
+import { HOOKS, PROBES } from '../resources/handler-commands.ts';
 import { MAX_HOOK_COMMAND_CHARACTERS, MAX_HOOK_COMMANDS } from '../resources/limits.ts';
 import { isObject } from '../schema/validators.ts';
 
 /** Limit on the containers read from one list; far above any real pod. */
 const MAX_PARTS = 1_000;
-const PROBES = ['livenessProbe', 'readinessProbe', 'startupProbe'] as const;
-const HOOKS = ['postStart', 'preStop'] as const;
 const CONTAINER_LISTS = ['containers', 'initContainers'] as const;
 
 /** `python3` is a link to `python3.12`. */
 const VERSION = /^[-.0-9]+$/;
 
-/** Only this much of an inline script is read. */
-const MAX_SCRIPT_CHARACTERS = 4_096;
-/** A comment, a redirection with its target, an operator, or a word with its quotations. */
-const SHELL_TOKEN = /#.*|[\d&]?[<>]+&? *[^\s;&|()]*|[;&|()\n`]|(?:"[^"]*"|'[^']*'|\\.|[^\s;&|()<>`"'\\])+/g;
-/** Words that are followed by a command. */
-const BEFORE_COMMAND = /^(?:if|then|elif|else|while|until|do|exec|time|[!{]|\w+=.*)$/s;
 const BUILTINS = new Set(
   '. : [ [[ } $ break case cd command continue done echo esac eval exit export false fi for kill local printf pwd read return set shift source test trap true type ulimit umask unset wait'.split(
     ' ',
@@ -88,18 +82,9 @@ export function programsOfCommand([program, ...rest]: readonly unknown[]): strin
 
 /** The first word of each simple command. Misses commands within quotations and those that other programs start. */
 function* programsOfScript(script: string): Generator<string> {
-  let isFirst = true;
-  for (const [token] of script
-    .slice(0, MAX_SCRIPT_CHARACTERS)
-    .replaceAll('\\\n', ' ')
-    .matchAll(SHELL_TOKEN)) {
-    if (/^(?:#|[\d&]?[<>])/.test(token)) continue;
-    if (/^[;&|()\n`]$/.test(token)) isFirst = token !== ')';
-    else if (isFirst && !BEFORE_COMMAND.test(token)) {
-      isFirst = false;
-      const word = token.replaceAll(/["']/g, '');
-      if (word !== '' && !BUILTINS.has(word)) yield word;
-    }
+  for (const { words, isAfterParenthesis } of simpleCommandsOf(script)) {
+    const word = withoutQuotes(words[0] ?? '');
+    if (!isAfterParenthesis && word !== '' && !BUILTINS.has(word)) yield word;
   }
 }
 

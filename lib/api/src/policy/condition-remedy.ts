@@ -6,7 +6,7 @@ import { parseMarkedEntry, type ListEntry, type Settings } from '../resources/ru
 import { isCovered, isRestrictedPath } from './matcher.ts';
 import { listablePath, toCallFacts, UNKNOWN_ARGUMENT, type RecordedExec } from './recorded-exec.ts';
 import { isLauncher, isShell } from './known-programs.ts';
-import { isOpenShell } from './shell-command.ts';
+import { kindOfCommand } from './shell-command.ts';
 
 /**
  * The changes that may let an exec pass under rules with conditions, from narrow to wide. None of them opens a shell
@@ -60,8 +60,11 @@ function toCommand(exec: RecordedExec): AllowedCommand | string {
     return 'the policy does not record arguments, so give its command to explain after "--", or set violationArguments: Record to see it';
   if (command.includes(UNKNOWN_ARGUMENT) || findCommandProblem({ command }) !== undefined)
     return 'its command is too long for allowedCommands, or is not text; move it into a script of the image';
-  if (isOpenShell({ command }, exec.executablePath))
+  const kind = kindOfCommand({ command }, exec.executablePath);
+  if (kind === 'input')
     return 'its command is a shell that runs whatever it is given, so listing it would lift the conditions';
+  if (kind === 'unknown')
+    return 'its arguments do not show what it runs, so it may be a shell; if it is none, add it to allowedCommands with policy set';
   return { command, ...(caller !== RUNTIME && { startedBy: 'Anyone' }) };
 }
 

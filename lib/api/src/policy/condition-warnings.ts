@@ -50,8 +50,7 @@ function mistakeIn(entry: AllowedCommand): string | undefined {
   if (command.length === 1 && command.join().includes(' -'))
     return 'is a single argument; write each argument as an item of the list';
   const bytes = commandBytes(command);
-  if (bytes > PORTABLE_COMMAND_BYTES)
-    return `has ${bytes} bytes; nodes before Linux 5.11 take at most ${PORTABLE_COMMAND_BYTES}`;
-  const variable = startedBy === 'Anyone' ? undefined : /\$\([A-Z_][A-Z0-9_]*\)/.exec(command.join(' '))?.[0];
-  return variable && `contains ${variable}; the kubelet expands it in a probe, so list its value`;
+  return bytes > PORTABLE_COMMAND_BYTES
+    ? `has ${bytes} bytes; nodes before Linux 5.11 take at most ${PORTABLE_COMMAND_BYTES}`
+    : undefined;
 }

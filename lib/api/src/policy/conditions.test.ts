@@ -231,6 +231,17 @@ describe('the remedy', () => {
       { caller: 'Runtime', arguments: ['sh', '-c', 'clear; (bash || sh)'] },
       'runs whatever it is given',
     ],
+    [
+      SHELL,
+      { caller: 'Runtime', arguments: ['sh', '-i', '-c', 'TERM=xterm sh'] },
+      'runs whatever it is given',
+    ],
+    [
+      '/usr/bin/env',
+      { caller: 'Runtime', arguments: ['env', 'LINES=50', 'bash'] },
+      'runs whatever it is given',
+    ],
+    [SHELL, { caller: 'Runtime', arguments: ['sh', '-c', 'exec $SHELL'] }, 'may be a shell'],
     [SHELL, { caller: SERVER, arguments: ID, argumentsTruncated: true }, 'too long'],
   ])('for %s with %j', (executablePath, facts, expected) => {
     const exec = { containerName: 'app', executablePath, fileState: 'Image', ...facts } as const;
@@ -307,7 +318,8 @@ it.each<[object, string | undefined]>([
   [{ allowedCommands: [{ command: ['sh', '-c'], moreArguments: true }] }, 'a shell that runs anything'],
   [{ allowedCommands: [{ command: ['pg_isready -q'] }] }, 'a single argument'],
   [{ allowedCommands: [{ command: ['x'.repeat(506)] }] }, 'before Linux 5.11'],
-  [{ allowedCommands: [{ command: ['ping', '$(HOST)'] }] }, 'the kubelet expands it'],
+  [{ allowedCommands: [{ command: ['ping', '$(HOST)'] }] }, undefined],
+  [{ allowedCommands: [{ command: ['env', 'TERM=xterm', 'bash'] }] }, 'a shell that runs anything'],
 ])('warns about conditions that do less than they seem to (%#)', (changes, warning) => {
   expect([...pathWarnings(specOf(changes))]).toEqual(
     warning === undefined ? [] : [expect.stringContaining(warning)],

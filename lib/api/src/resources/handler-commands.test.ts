@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { handlerCommandsOf } from './handler-commands.ts';
+import { handlerCommandsOf, specWithHooks } from './handler-commands.ts';
 
 const exec = (...command: readonly unknown[]) => ({ exec: { command } });
 
@@ -33,3 +33,22 @@ it.each([null, [], { env: 1, lifecycle: [], readinessProbe: { exec: { command: '
     expect(handlerCommandsOf(container).size).toBe(0);
   },
 );
+
+it('gives each backup hook to the container that it names, or else to the first', () => {
+  const annotations = {
+    'pre.hook.backup.velero.io/command': '["/sbin/fsfreeze", "--freeze", "/data"]',
+    'post.hook.backup.velero.io/command': '/bin/thaw',
+    'post.hook.backup.velero.io/container': 'tools',
+    'post.hook.restore.velero.io/command': '[broken',
+    'post.hook.restore.velero.io/container': 'missing',
+  };
+  const containers = [
+    { name: 'db', lifecycle: { preStop: { exec: { command: ['drain'] } } } },
+    { name: 'tools' },
+  ];
+  const spec = specWithHooks({ metadata: { annotations }, spec: { containers } });
+  expect(spec?.containers.map((each) => [...handlerCommandsOf(each).values()])).toEqual([
+    [['drain'], ['/sbin/fsfreeze', '--freeze', '/data']],
+    [['/bin/thaw']],
+  ]);
+});

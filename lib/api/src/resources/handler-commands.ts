@@ -1,11 +1,18 @@
 import { isObject } from '../schema/validators.ts';
 
-const PROBES = ['startupProbe', 'readinessProbe', 'livenessProbe'] as const;
-const HOOKS = ['postStart', 'preStop'] as const;
+export const PROBES = ['startupProbe', 'readinessProbe', 'livenessProbe'] as const;
+/** Annotations of a pod. Velero runs their commands through the exec API. */
+const BACKUP_HOOKS = [
+  'hook.backup.velero.io/command',
+  'pre.hook.backup.velero.io/command',
+  'post.hook.backup.velero.io/command',
+  'post.hook.restore.velero.io/command',
+] as const;
+export const HOOKS = ['postStart', 'preStop', ...BACKUP_HOOKS] as const;
 /** Linux starts no program with a longer argument. Repeated references could otherwise exhaust the memory. */
 const MAX_EXPANDED_CHARACTERS = 131_072;
 
-/** The field of a container, or of its `lifecycle`, that has a probe or hook. */
+/** The field of a container or of its `lifecycle`, or the annotation, that has a probe or hook. */
 export type HandlerName = (typeof PROBES)[number] | (typeof HOOKS)[number];
 
 /**
@@ -30,6 +37,42 @@ export function handlerCommandsOf(container: unknown): ReadonlyMap<HandlerName, 
     ...HOOKS.map((name) => [name, wordsOf(fieldOf(fieldOf(container, 'lifecycle'), name))] as const),
   ];
   return new Map<HandlerName, readonly string[]>(commands.filter(([, words]) => words.length > 0));
+}
+
+/**
+ * The spec of an untrusted pod or pod template, with the backup hooks of its annotations among the `lifecycle` hooks of
+ * their containers. A hook that names no container runs in the first.
+ */
+export function specWithHooks<Spec>(pod: {
+  readonly metadata?: unknown;
+  readonly spec?: Spec;
+}): Spec | undefined {
+  const annotationOf = (name: string): string => textOf(fieldOf(fieldOf(pod.metadata, 'annotations'), name));
+  const hooks = BACKUP_HOOKS.filter((name) => annotationOf(name) !== '');
+  if (hooks.length === 0 || !isObject(pod.spec)) return pod.spec;
+  const containers = itemsOf(pod.spec['containers']).map((container, index) => {
+    const own = hooks.filter((name) => {
+      const wanted = annotationOf(name.replace(/command$/, 'container'));
+      return wanted === '' ? index === 0 : wanted === fieldOf(container, 'name');
+    });
+    if (!isObject(container)) return container;
+    const { lifecycle } = container;
+    const added = own.map((name) => [name, { exec: { command: parseHook(annotationOf(name)) } }] as const);
+    return {
+      ...container,
+      lifecycle: { ...(isObject(lifecycle) && lifecycle), ...Object.fromEntries(added) },
+    };
+  });
+  return { ...pod.spec, containers };
+}
+
+/** A JSON array, or else the name of a program. */
+function parseHook(text: string): unknown {
+  try {
+    return text.startsWith('[') ? JSON.parse(text) : [text];
+  } catch {
+    return [text];
+  }
 }
 
 /** Kubernetes replaces `$(NAME)` if the pod defines the variable, and `$$` by `$`. */
