@@ -52,6 +52,14 @@ async function follow(cluster: FakeCluster, text: string) {
 }
 
 describe('a violation of a condition', () => {
+  it('without arguments gets the command that records them, until the policy does', async () => {
+    const cluster = clusterWith([{ reason: 'Caller', caller: SERVER }]);
+    const { stderr } = await cluster.run('violations');
+    expect(stderr).toContain(`To record the next command of ${SHELL}: `);
+    await follow(cluster, stderr);
+    expect((await cluster.run('violations')).stderr).not.toContain('To record');
+  });
+
   it.each([
     ['violations', 'monitor'],
     [`explain db-0 ${SHELL}`, 'protect'],

@@ -1,7 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import { describeRemedy, findAdvice, findRemedy } from '@runtime-enforcer/api/policy/remedy';
+import {
+  describeRemedy,
+  describeWritable,
+  findAdvice,
+  findRemedy,
+  needsArguments,
+} from '@runtime-enforcer/api/policy/remedy';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
@@ -60,7 +66,9 @@ export function planRemedies(
     if (remedy.kind === 'allowed') return [];
     const subject = `${container}: ${executablePath || 'further violations'}`;
     const obstacle = remedy.kind === 'none' ? `: ${remedy.why}` : findObstacle(violation, remedy.settings);
-    const known = findAdvice(violation);
+    const known =
+      findAdvice(violation) ??
+      (remedy.kind === 'change' ? describeWritable(violation, remedy.settings) : undefined);
     if (known !== undefined) advice.add(`${container}: ${known}`);
     if (obstacle !== undefined) unresolved.add(`${subject}${obstacle}`);
     return remedy.kind === 'change' && obstacle === undefined
@@ -195,10 +203,16 @@ export function remedyNotes(
     return remedy?.kind === 'change' && consentFor(remedy.settings) === 'none';
   });
   const advice = Map.groupBy(violations, findAdvice);
+  const unread = violations.filter((each) => needsArguments(policy.spec, each));
   const paths = (some: readonly ViolationRecord[]) =>
     shortList([...new Set(some.map(({ executablePath }) => executablePath))]);
   return [
     ...Array.from(advice).flatMap(([text, some]) => (text === undefined ? [] : [`${paths(some)}: ${text}`])),
+    ...Array.from(
+      Map.groupBy(unread, ({ containerName }) => containerName),
+      ([container, some]) =>
+        `To record the next command of ${paths(some)}: ${remedyCommand(policy, container, { violationArguments: 'Record' })}`,
+    ),
     ...(narrow.length === 0
       ? []
       : [`To allow ${paths(narrow)}, if intended: ${fromViolationsCommand(policy, narrow)}`]),

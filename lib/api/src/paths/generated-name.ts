@@ -18,17 +18,21 @@ const WORDS = /^[A-Z]?[a-z]+(?:[A-Z][a-z]{2,})*(?:[A-Z]{3,}|\d{1,3})?$/;
 /**
  * A pattern that also matches the next name, if a part of the path is generated at each start.
  * @param file `isCreated`: the container wrote it. `hasSiblings`: a generated directory holds more files that are needed.
+ * `isOnWritableVolume`: its directories are then judged like those of temporary files.
  */
 export function generatedPattern(
   path: ExecutablePath,
-  file: { readonly isCreated: boolean; readonly hasSiblings: boolean },
+  file: { readonly isCreated: boolean; readonly hasSiblings: boolean; readonly isOnWritableVolume?: boolean },
 ): PathPattern | undefined {
   // A tenant's file name must not become a wildcard, and an escape must not be cut.
   if (/[*\\]/.test(path)) return undefined;
   const seen = lookedUpInVolume(path).path;
   let directory = '';
   const names = seen.split('/').map((name, index, all) => {
-    const isTemporary = TEMPORARY_DIRECTORY.test(directory) || (file.isCreated && index === all.length - 1);
+    // The first directory is at or above the volume's mount point.
+    const isWritten =
+      index === all.length - 1 ? file.isCreated : file.isOnWritableVolume === true && index > 1;
+    const isTemporary = isWritten || TEMPORARY_DIRECTORY.test(directory);
     directory += `${name}/`;
     return withWildcard(name, isTemporary);
   });
@@ -40,6 +44,27 @@ export function generatedPattern(
     .map((each) => parsePathPattern(each.join('/')))
     .flatMap((parsed) => (parsed.ok ? [parsed.value] : []))
     .find((pattern) => !isBroad(pattern) && findPattern([pattern], seen) !== undefined);
+}
+
+/**
+ * A pattern for a path that differs from a listed one in one component, other than the first. Two programs of one
+ * directory are no such pair, unless their names have the same length and the same start up to a separator.
+ */
+export function siblingPattern(path: ExecutablePath, listed: readonly string[]): PathPattern | undefined {
+  if (/[*\\]/.test(path)) return undefined;
+  const names = lookedUpInVolume(path).path.split('/');
+  for (const entry of listed) {
+    const others = entry.split('/');
+    const [at = 0, second] = names.flatMap((name, index) => (name === others[index] ? [] : [index]));
+    if (entry.includes('*') || others.length !== names.length || at < 2 || second !== undefined) continue;
+    const [name = '', other = ''] = [names[at], others[at]];
+    const common = name.split('').findIndex((character, index) => character !== other[index]);
+    const prefix = /^.*[._-]/s.exec(name.slice(0, common < 0 ? undefined : common))?.[0] ?? '';
+    if (at === names.length - 1 && (prefix === '' || name.length !== other.length)) continue;
+    const pattern = parsePathPattern(names.with(at, `${prefix}*`).join('/'));
+    if (pattern.ok && !isBroad(pattern.value)) return pattern.value;
+  }
+  return undefined;
 }
 
 /** Replaces everything from the first generated part to the last. */

@@ -50,6 +50,20 @@ describe('findRemedy', () => {
   it.each<[string, Partial<RecordedExec>, object | string]>([
     ['/tools/run', { fileState: 'Volume' }, { allowed: ['/tools/run'] }],
     [`/work/${UUID}/run`, { fileState: 'Volume' }, { allowedPatterns: ['/work/*/run'] }],
+    [
+      '/workspace/run.hDGJpo/ci/build.sh',
+      { fileState: 'Volume' },
+      { allowedPatterns: ['/workspace/run.*/ci/build.sh'] },
+    ],
+    [
+      `/git/.worktrees/${'3f9a'.repeat(10)}/job`,
+      { fileState: 'Volume' },
+      { allowedPatterns: ['/git/.worktrees/*/job'] },
+    ],
+    ['/builds/48213/run', { fileState: 'Volume' }, { allowedPatterns: ['/builds/*/run'] }],
+    ['/builds/48213/run', { fileState: 'Volume' }, 'is on a volume that the container can write to'],
+    ['/builds/48213/run', { fileState: 'Volume', readOnlyVolume: true }, { allowed: ['/builds/48213/run'] }],
+    ['/builds/48213/run', {}, { allowed: ['/builds/48213/run'] }],
     ['/tmp/a.so (deleted)', { ...library, reason: 'Unlinked' }, { allowedLibraries: ['/tmp/a.so'] }],
     ['/memfd:vmem', { ...library, fileState: 'Volume', reason: 'Memfd' }, { memoryFiles: 'Allow' }],
     [`/${'x'.repeat(240)}.so`, library, { libraries: 'Allow', memoryFiles: 'Deny' }],
@@ -61,6 +75,22 @@ describe('findRemedy', () => {
     const exec = { containerName: 'app', executablePath, ...facts };
     if (typeof expected === 'string') expect(describeRemedy(exec)).toContain(expected);
     else expect(findRemedy(IMAGE_ONLY, exec)).toEqual({ kind: 'change', settings: expected });
+  });
+
+  it.each([
+    ['/work/run.abcdef/build.sh', '/work/run.ghijkl/build.sh', '/work/run.*/build.sh'],
+    ['/work/main/build.sh', '/work/fix/build.sh', '/work/*/build.sh'],
+    ['/work/job.abcdef', '/work/job.ghijkl', '/work/job.*'],
+    ['/work/bin/build', '/work/bin/miner', undefined],
+    ['/work/main/build.sh', '/work/fix/test.sh', undefined],
+    ['/one/build.sh', '/two/build.sh', undefined],
+  ])('with %s listed, gives %s on a volume the pattern %s', (listed, executablePath, pattern) => {
+    const spec = specOf({ drift: 'Deny', allowed: [listed] });
+    const settings = pattern === undefined ? { allowed: [executablePath] } : { allowedPatterns: [pattern] };
+    expect(findRemedy(spec, { containerName: 'app', executablePath, fileState: 'Volume' })).toEqual({
+      kind: 'change',
+      settings,
+    });
   });
 
   it('lets the matcher allow the exec, also under the next generated name', () => {

@@ -1,10 +1,11 @@
-import { generatedPattern } from '../paths/generated-name.ts';
+import { generatedPattern, siblingPattern } from '../paths/generated-name.ts';
 import { findPattern, type PathPattern } from '../paths/path-pattern.ts';
 import { formatCommand } from '../resources/allowed-command.ts';
 import { extendRules, withExecutables, type ExecutableRules } from '../resources/container-rules.ts';
 import { isChanged } from '../resources/file-state.ts';
 import { isConditionReason } from '../resources/violation.ts';
 import {
+  entriesOf,
   hasConditions,
   isEnabled,
   parseMarkedEntry,
@@ -80,10 +81,12 @@ export function findRemedy(spec: DecidingSpec, violation: RecordedExec): Remedy 
     const entry = findDenied(rules?.executables, exec) ?? exec.executablePath;
     return none(`the entry ${entry} of denied forbids it, whatever else allows it`);
   }
-  const settings = candidates(exec, rules?.executables).find((executables) => {
-    const rulesByContainer = new Map([[exec.containerName, extendRules(rules, { executables })]]);
-    return decideRecorded({ ...spec, rulesByContainer }, exec).outcome !== 'violation';
-  });
+  const settings = candidates(exec, rules?.executables, listingsOf(violation, rules?.executables)).find(
+    (executables) => {
+      const rulesByContainer = new Map([[exec.containerName, extendRules(rules, { executables })]]);
+      return decideRecorded({ ...spec, rulesByContainer }, exec).outcome !== 'violation';
+    },
+  );
   if (settings !== undefined) return { kind: 'change', settings };
   const { reason } = decision;
   const condition = isConditionReason(reason)
@@ -96,11 +99,8 @@ export function findRemedy(spec: DecidingSpec, violation: RecordedExec): Remedy 
 }
 
 /** From narrow to wide. */
-function candidates(exec: RecordedExec, current: ExecutableRules | undefined): Settings[] {
-  const listings =
-    current && hasConditions(current)
-      ? conditionalCandidates(exec, current, listingsOf(exec))
-      : listingsOf(exec);
+function candidates(exec: RecordedExec, current: ExecutableRules | undefined, plain: Settings[]): Settings[] {
+  const listings = current && hasConditions(current) ? conditionalCandidates(exec, current, plain) : plain;
   // Otherwise the checks of mapped files would follow drift.
   const drift: Settings = {
     drift: 'Allow',
@@ -117,12 +117,25 @@ function candidates(exec: RecordedExec, current: ExecutableRules | undefined): S
   ];
 }
 
-function listingsOf(exec: RecordedExec): Settings[] {
+/** Only a record that has the state of its file can show this. */
+function isOnWritableVolume({ fileState, readOnlyVolume }: RecordedExec): boolean {
+  return fileState === 'Volume' && readOnlyVolume !== true;
+}
+
+function listingsOf(exec: RecordedExec, current: ExecutableRules | undefined): Settings[] {
   const path = listablePath(exec);
   if (path === undefined) return [];
   const isLibrary = exec.loadedAs === 'Library';
-  const file = { isCreated: exec.fileState === 'Created', hasSiblings: isLibrary };
-  const pattern = exec.fileState === 'Image' ? undefined : generatedPattern(path, file);
+  const file = {
+    isCreated: exec.fileState === 'Created',
+    hasSiblings: isLibrary,
+    isOnWritableVolume: isOnWritableVolume(exec),
+  };
+  const lists = isLibrary ? (['allowedLibraries'] as const) : (['allowed', 'allowedInScripts'] as const);
+  const siblings =
+    file.isCreated || file.isOnWritableVolume ? lists.flatMap((name) => entriesOf(current, name)) : [];
+  const pattern =
+    exec.fileState === 'Image' ? undefined : (generatedPattern(path, file) ?? siblingPattern(path, siblings));
   const program: Settings = pattern === undefined ? { allowed: [path] } : { allowedPatterns: [pattern] };
   // In allowedLibraries a star is always a wildcard.
   const library = parseMarkedEntry(pattern ?? path);
@@ -166,6 +179,28 @@ export function describeOpenings(settings: Settings): string[] {
   ];
 }
 
+/** If a remedy adds a pattern for a file on a writable volume: what that means, as a clause. */
+export function describeWritable(exec: RecordedExec, settings: Settings): string | undefined {
+  const { allowedPatterns = [], allowedLibraries = [], allowedInScripts = [] } = settings;
+  const pattern = [...allowedPatterns, ...allowedLibraries, ...allowedInScripts].find((each) =>
+    each.includes('*'),
+  );
+  return pattern !== undefined && isOnWritableVolume(exec)
+    ? `${pattern} is on a volume that the container can write to`
+    : undefined;
+}
+
+/** Whether a violation of a condition lacks only its arguments for a remedy. */
+export function needsArguments(spec: DecidingSpec, exec: RecordedExec): boolean {
+  const isRecording = isEnabled(rulesOf(spec, exec.containerName)?.executables, 'violationArguments');
+  return (
+    isConditionReason(exec.reason) &&
+    exec.arguments === undefined &&
+    !isRecording &&
+    findRemedy(spec, exec).kind === 'none'
+  );
+}
+
 /** How to change the application instead of the policy, if the cause is a known one. */
 export function findAdvice(exec: RecordedExec): string | undefined {
   return KNOWN_CAUSES.find(({ matches }) => matches(exec))?.advice;
@@ -185,7 +220,10 @@ export function describeRemedy(exec: RecordedExec, policy?: DecidingSpec): strin
   if (remedy.kind === 'none') return remedy.why;
   if (Object.keys(remedy.settings).join() === 'allowed') return undefined;
   const advice = findAdvice(exec);
-  const openings = describeOpenings(remedy.settings);
+  const openings = [
+    ...describeOpenings(remedy.settings),
+    describeWritable(exec, remedy.settings) ?? [],
+  ].flat();
   const change = `${formatSettings(remedy.settings)}${openings.length > 0 ? `, at the cost that ${openings.join(' and ')}` : ''}`;
   return `${describeCause(spec, exec, remedy.settings)}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
 }
