@@ -1,4 +1,5 @@
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -137,7 +138,7 @@ function createWorkloadLookup(client: ApiClient, customWorkloads: readonly Workl
     if (claim === undefined) return createRejection('bare', 'the pod has no controller');
     const kind = podOwnerKind(claim) ?? customOwnerKind(claim, customWorkloads);
     if (kind === undefined) return unsupported(claim);
-    const commands = hookCommands(pod['spec']);
+    const commands = hookCommands(specWithHooks({ metadata: pod.metadata, spec: pod['spec'] }));
 
     const verify = async (
       claimed: OwnerClaim,

@@ -1,4 +1,5 @@
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
+import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -45,7 +46,8 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
       const label = fieldAt(each, [...path, 'metadata', 'labels', POLICY_LABEL]);
       return typeof label === 'string' ? label : undefined;
     });
-    const podSpec = fieldAt(object, [...path, 'spec']);
+    const [metadata, spec] = ['metadata', 'spec'].map((field) => fieldAt(object, [...path, field]));
+    const podSpec = specWithHooks({ metadata, spec });
     const containers = [...containersOf(podSpec).keys()];
     const warnings = [
       ...(await describeDenials({ namespace, workload: { kind, name }, label: after, podSpec }, signal)),

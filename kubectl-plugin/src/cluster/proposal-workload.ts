@@ -1,25 +1,30 @@
+import { findUndeclaredPrograms } from '@runtime-enforcer/api/learning/call-graph';
 import type { LearnedPath } from '@runtime-enforcer/api/learning/learned-paths';
-import { unusedPaths } from '@runtime-enforcer/api/learning/learning-coverage';
-import type { RunningPod } from '@runtime-enforcer/api/learning/learning-coverage';
+import { type RunningPod, unusedPaths } from '@runtime-enforcer/api/learning/learning-coverage';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
+import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import { customKind } from '@runtime-enforcer/api/resources/workload-type';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { isFinished, type PodSpec } from '../base/kube-types.ts';
+import { isFinished, labelsOf, type Pod, type PodSpec } from '../base/kube-types.ts';
 import { parseDuration } from '../base/duration.ts';
 import type { Connection } from './connection.ts';
 import { findCustomWorkload } from './custom-workloads.ts';
 import { findObject, ignoreForbidden, listObjects, PODS } from './objects.ts';
-import { templateOf, WORKLOADS } from './workloads.ts';
+import { containerNames, templateOf, WORKLOADS } from './workloads.ts';
 
 /** Kubernetes cuts the prefix of a generated pod name to this length. */
 const POD_NAME_PREFIX_MAX = 58;
 
-/** The pod spec of a proposal's workload; undefined if the workload is missing or the user may not read it. */
+/**
+ * The pod spec of a proposal's workload; undefined if the workload is missing or the user may not read it. If the
+ * agents saw other probes than the template has, admission has changed them, and it is that of the newest pod.
+ */
 export async function findPodSpec(
-  { client, namespace }: Connection,
-  { metadata }: WorkloadPolicyProposal,
+  connection: Connection,
+  proposal: WorkloadPolicyProposal,
 ): Promise<PodSpec | undefined> {
+  const [{ client, namespace }, { metadata }] = [connection, proposal];
   const workload = metadata.ownerReferences[0] ?? workloadOfProposal(metadata.name);
   const custom = workload && customKind(workload);
   const resource =
@@ -30,25 +35,39 @@ export async function findPodSpec(
   const object = await findObject(client, resource, { namespace, name: workload.name }).catch(
     ignoreForbidden,
   );
-  return (object && templateOf(object, resource).spec) ?? undefined;
+  if (object === undefined) return undefined;
+  const template = templateOf(object, resource);
+  const spec = specWithHooks(template) ?? undefined;
+  const isComplete = (given: unknown): boolean =>
+    containerNames(template).every((name) => findUndeclaredPrograms(proposal, name, given).length === 0);
+  if (isComplete(spec)) return spec;
+  const pods = (await listPods(connection, proposal).catch(ignoreForbidden)) ?? [];
+  const newest = pods
+    .filter((pod) => [...labelsOf(template)].every(([key, value]) => labelsOf(pod).get(key) === value))
+    .filter((pod) => containerNames(pod).length > 0 && isComplete(specWithHooks(pod)))
+    .sort((one, other) => createdMsOf(one) - createdMsOf(other))
+    .at(-1);
+  return newest === undefined ? spec : specWithHooks(newest);
 }
 
 /** The unfinished pods that are named after a proposal's workload. May include those of a workload with a longer name. */
-async function listRunningPods(
-  { client, namespace }: Connection,
-  proposal: WorkloadPolicyProposal,
-): Promise<readonly RunningPod[]> {
+async function listPods({ client, namespace }: Connection, proposal: WorkloadPolicyProposal): Promise<Pod[]> {
   const prefix = proposalWorkload(proposal)?.name.slice(0, POD_NAME_PREFIX_MAX) ?? '';
-  return (await listObjects(client, PODS, namespace))
-    .filter((pod) => pod.metadata.name.startsWith(prefix) && !isFinished(pod))
-    .map((pod) => {
-      const createdMs = Date.parse(pod.metadata.creationTimestamp ?? '') || 0;
-      // A container that is not running is still starting.
-      const starts = (pod.status?.containerStatuses ?? []).map(
-        (status) => Date.parse(status.state?.running?.startedAt ?? '') || Number.POSITIVE_INFINITY,
-      );
-      return { name: pod.metadata.name, createdMs, startedMs: Math.max(createdMs, ...starts) };
-    });
+  const pods = await listObjects(client, PODS, namespace);
+  return pods.filter((pod) => pod.metadata.name.startsWith(prefix) && !isFinished(pod));
+}
+
+function createdMsOf({ metadata }: Pod): number {
+  return Date.parse(metadata.creationTimestamp ?? '') || 0;
+}
+
+function toRunningPod(pod: Pod): RunningPod {
+  const createdMs = createdMsOf(pod);
+  // A container that is not running is still starting.
+  const starts = (pod.status?.containerStatuses ?? []).map(
+    (status) => Date.parse(status.state?.running?.startedAt ?? '') || Number.POSITIVE_INFINITY,
+  );
+  return { name: pod.metadata.name, createdMs, startedMs: Math.max(createdMs, ...starts) };
 }
 
 /** @param unusedFor the value of `--unused-for` */
@@ -59,5 +78,5 @@ export async function findUnused(
   now: Date,
 ): Promise<readonly LearnedPath[]> {
   const sinceMs = now.getTime() - parseDuration(unusedFor, '--unused-for');
-  return unusedPaths(proposal, await listRunningPods(connection, proposal), sinceMs);
+  return unusedPaths(proposal, (await listPods(connection, proposal)).map(toRunningPod), sinceMs);
 }

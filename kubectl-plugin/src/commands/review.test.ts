@@ -141,6 +141,55 @@ it.each(['proposal review deploy-web', 'promote deploy-web --no-wait'])(
   },
 );
 
+/** A proposal that can be restricted: `first` starts the server. The Deployment has this container. */
+function createRestrictableCluster(first: string, container: object, status: object = {}) {
+  const { cluster, rules } = createLearnedCluster();
+  const processes = [{ executablePath: '/usr/bin/node', time: daysAgo(1) }];
+  const observations = [
+    observed(first, 1, { firstProcess: true, callers: [{ caller: 'FirstProgram' }], processes }),
+    observed('/usr/bin/node', 1, { callers: [{ caller: first }] }),
+  ];
+  cluster.put(PROPOSALS, {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicyProposal',
+    metadata: { name: 'deploy-web' },
+    spec: { rulesByContainer: { app: { executables: { allowed: [first, '/usr/bin/node'] } } } },
+    status: { observations, ...status },
+  });
+  const spec = { containers: [{ name: 'app', image: EXAMPLE_IMAGE, ...container }] };
+  const template = { metadata: { labels: { app: 'web' } }, spec };
+  cluster.put(parseWorkload('deploy/web').resource, { metadata: { name: 'web' }, spec: { template } });
+  return { cluster, rules };
+}
+
+it.each([
+  [['promote deploy-web --no-wait --restrict --add-draft']],
+  [['proposal review deploy-web --add-draft', 'promote deploy-web --no-wait --restrict']],
+])('%j restricts what only the draft has, with its interpreter', async (lines) => {
+  const command = ['bash', '-c', '[ -d /data/db ] || /install; exec node'];
+  const { cluster, rules } = createRestrictableCluster('/usr/bin/bash', { command });
+  const image = await writeImage([BASE_FILES, { install: '#!/bin/sh\nfind /data' }]);
+  for (const line of lines) await cluster.run(`${line} --image-src file --image-archive ${image}`);
+  expect(rules()['allowed']).toEqual(['/usr/bin/node']);
+  expect(new Set(rules()['allowedInScripts'] as string[])).toEqual(
+    new Set(['/usr/bin/bash', '/install', '/usr/bin/dash', '/usr/bin/find']),
+  );
+});
+
+it('lists the probe that admission gave the pods, or warns if there is no pod', async () => {
+  const probeOf = (...command: string[]) => ({ readinessProbe: { exec: { command } } });
+  const commands = [{ command: '/loader', executablePath: '/loader' }];
+  const status = { hookCommands: [{ containerName: 'app', commands }] };
+  const { cluster, rules } = createRestrictableCluster('/loader', probeOf('/ping'), status);
+  expect((await cluster.run('proposal review deploy-web')).stderr).toContain(
+    'its pods ran probes or hooks with /loader',
+  );
+  const spec = { containers: [{ name: 'app', ...probeOf('/loader', '/ping') }] };
+  cluster.put(PODS, { metadata: { name: 'web-2', labels: { app: 'web' } }, spec });
+  await cluster.run('promote deploy-web --no-wait --restrict');
+  expect(rules()['allowedCommands']).toEqual([{ command: ['/loader', '/ping'] }]);
+});
+
 it('promote --name requests only a valid name', async () => {
   const { cluster, stored } = createLearnedCluster();
   expect((await cluster.run(`promote deploy-web --no-wait --name ${'x'.repeat(64)}`)).code).not.toBe(0);

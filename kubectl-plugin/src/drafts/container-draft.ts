@@ -3,7 +3,6 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import type { PodTemplate } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { listExecutables } from '../image/executables.ts';
 import { resolvePath } from '../image/file-tree.ts';
@@ -11,7 +10,7 @@ import type { ImageReader } from '../image/image-reader.ts';
 import { type ContainerView, createContainerView, isOnVolume } from './exec-analysis/container-view.ts';
 import { findStarts, type Start, type Starts } from './exec-analysis/find-starts.ts';
 import { formatGap, type Gap } from './exec-analysis/gap.ts';
-import { containersOf, type WorkloadContainer } from './manifest-workloads.ts';
+import type { WorkloadContainer } from './manifest-workloads.ts';
 import { readVolumeImages } from './exec-analysis/volumes.ts';
 
 /** Istio's injector replaces this image. */
@@ -48,17 +47,6 @@ export async function analyzeContainer(reader: ImageReader, source: WorkloadCont
 
 export function analyze(view: ContainerView): Analysis {
   return { view, ...findStarts(view) };
-}
-
-/** Drafts what each container of a pod starts. Throws a PluginError as {@link analyzeContainer} does. */
-export async function draftTemplate(
-  template: PodTemplate,
-  reader: ImageReader,
-): Promise<ReadonlyMap<string, ContainerDraft>> {
-  const drafts = new Map<string, ContainerDraft>();
-  for (const source of containersOf(template))
-    drafts.set(source.name, draftContainer(await analyzeContainer(reader, source), 'starts'));
-  return drafts;
 }
 
 export function draftContainer({ view, starts, failures, gaps }: Analysis, extent: Extent): ContainerDraft {

@@ -28,7 +28,7 @@ const deploy = (container: object, name = 'web') =>
 async function run(command: string, ...files: readonly string[]) {
   const defaults = { entrypoint: ['/start'], command: ['a'] };
   const image = await writeImage(
-    [BASE_FILES, programs('busybox chown cp sleep supervisord'), FILES],
+    [BASE_FILES, programs('busybox chown cp gzip sleep supervisord tar'), FILES],
     defaults,
   );
   const inputs = files.map((file) => `-f ${file}`).join(' ');
@@ -49,6 +49,50 @@ async function draft(...containers: readonly object[]) {
 }
 
 describe('generate workload --restrict', () => {
+  it('lists a probe that is too long by its first arguments, and says what stays open', async () => {
+    const manifests = writeManifests(deploy(probe('bash', '-c', 'b\n'.repeat(600))));
+    const { code, stdout, stderr } = await run('generate workload --restrict', manifests);
+    expect([code, stdout]).toEqual([
+      0,
+      expect.stringMatching(/command: \[bash, "-c"\]\n +moreArguments: true/),
+    ]);
+    expect(stderr).toContain(
+      'its readinessProbe is too long to compare, so kubectl exec may run every command',
+    );
+  });
+
+  it('lists a variable that the kubelet does not expand as it is, without a warning', async () => {
+    const { rules } = await draft({ ...probe('b', '$(DB_USER)'), envFrom: [{ secretRef: { name: 'db' } }] });
+    expect(rules['allowedCommands']).toEqual([{ command: ['b', '$(DB_USER)'] }]);
+  });
+
+  it('lists the backup hooks of the annotations, and check demands them', async () => {
+    const annotations = { 'pre.hook.backup.velero.io/command': '["/usr/bin/b", "--freeze"]' };
+    const template = exampleTemplate([{}]);
+    const manifests = writeManifests(
+      exampleDeployment({ ...template, metadata: { ...template.metadata, annotations } }),
+    );
+    const { stdout } = await run('generate workload --restrict', manifests);
+    expect(stdout).toContain('command: [/usr/bin/b, "--freeze"]');
+    const without = writeTestFile('policy.yaml', (await draft({})).stdout);
+    expect((await run('check', manifests, without)).stdout).toContain('pre.hook.backup.velero.io/command');
+  });
+
+  it('has the shell through which tar starts its compressor', async () => {
+    const { rules } = await draft({ command: ['bash', '-ec', 'tar -czf /backup/a.tgz /etc; exec a'] });
+    expect(rules['allowedInScripts']).toEqual(expect.arrayContaining(['dash', 'gzip', 'tar']));
+  });
+
+  it('names a script that stays open because an argument has its name', async () => {
+    const { stderr } = await run(
+      'generate workload --restrict',
+      writeManifests(deploy({ command: ['a', '/start'] })),
+    );
+    expect(stderr).toContain(
+      'the script /start stays open to the application, because /usr/bin/a may start it',
+    );
+  });
+
   it('restricts what start-up, probes and hooks need, with their interpreters', async () => {
     const { stdout, stderr } = await draft({
       ...probe('sh', '-c', 'b "$(PORT)", # c'),
@@ -111,7 +155,7 @@ describe('generate workload --restrict', () => {
   });
 
   it.each([
-    [1, '', 'move it into a script of the image'],
+    [0, '', 'to close that, move it into a script'],
     [2, ' --all', '--restrict and --all cannot be combined'],
   ])('exits with %i for a long probe%s', async (code, flag, message) => {
     const manifest = writeManifests(deploy(probe('b', 'x'.repeat(600), 'y'.repeat(600))));

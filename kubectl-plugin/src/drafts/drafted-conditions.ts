@@ -1,4 +1,6 @@
 import { basename } from 'node:path/posix';
+import { describeFinding } from '@runtime-enforcer/api/learning/condition-texts';
+import { findLongCommands, toHandlerEntry } from '@runtime-enforcer/api/learning/proposed-conditions';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isMultiCall, isShell, isWrapper, namesShell } from '@runtime-enforcer/api/policy/known-programs';
 import {
@@ -6,10 +8,13 @@ import {
   findCommandProblem,
   uniqueCommands,
 } from '@runtime-enforcer/api/resources/allowed-command';
-import type { Analysis } from './container-draft.ts';
+import type { PodSpec } from '../base/kube-types.ts';
+import type { ImageReader } from '../image/image-reader.ts';
+import { type Analysis, analyzeContainer, draftContainer } from './container-draft.ts';
 import { handlersOf } from './exec-analysis/container-view.ts';
 import type { Call } from './exec-analysis/find-starts.ts';
 import { PASSIVE, SCRIPT_TOOLS } from './exec-analysis/program-names.ts';
+import { containersOf } from './manifest-workloads.ts';
 
 const ONLY_HELPERS =
   'the entrypoint runs only scripts and common tools; its main process is restricted too, and may start each of them';
@@ -45,11 +50,12 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
       else if (!open.has(call.path)) open.set(call.path, call);
     }
   }
+  const handlers = containers.flatMap(({ view }) => handlersOf(view));
   const changed = containers.flatMap(({ starts }) => starts).find(({ change }) => change !== undefined);
   return {
     restricted: new Set(calls.map(({ path }) => path).filter((path) => !open.has(path))),
     commands: uniqueCommands([
-      ...containers.flatMap(({ view }) => handlersOf(view)).map(([, command]) => ({ command })),
+      ...handlers.map(([, command]) => toHandlerEntry(command)),
       ...texts
         .filter(({ path }) => !open.has(path))
         .map(({ command }): AllowedCommand => ({ command, startedBy: 'Anyone' })),
@@ -58,6 +64,7 @@ export function draftConditions(containers: readonly Analysis[]): DraftedConditi
     warnings: [
       ...(open.size === 0 ? [ONLY_HELPERS] : []),
       ...open.values().flatMap(describeOpenShell),
+      ...findLongCommands(handlers).map(describeFinding),
       ...(changed?.change === undefined ? [] : [describeDrift(changed.path, changed.change.place)]),
     ],
   };
@@ -70,12 +77,29 @@ function isHelper({ command: [program = '', applet = ''], isScript }: Call): boo
 }
 
 function describeOpenShell(call: Call): readonly string[] {
-  const { path, caller, command, place, origin } = call;
-  if (!isShell(path)) return [];
-  const cause = isHelper(call) ? `${caller} starts it` : `it also runs as ${command[0] ?? ''}`;
-  return [`${place || origin}: the shell ${path} stays open to the application, because ${cause}`];
+  const { path, caller, command, place, origin, isScript } = call;
+  if (!isShell(path) && !isScript) return [];
+  const cause = isHelper(call)
+    ? `${caller} ${isScript ? 'may start' : 'starts'} it`
+    : `it also runs as ${command[0] ?? ''}`;
+  const kind = isScript ? 'script' : 'shell';
+  return [`${place || origin}: the ${kind} ${path} stays open to the application, because ${cause}`];
 }
 
 function describeDrift(path: string, place: string): string {
   return `${place}: it writes ${path}, so the draft lacks drift: Deny; the application can then replace a restricted program`;
+}
+
+/** Drafts each container of a pod, with the calls among its restricted programs. Throws as `analyzeContainer` does. */
+export async function draftPod(spec: PodSpec, reader: ImageReader) {
+  const drafts = [];
+  for (const source of containersOf({ spec })) {
+    const analysis = await analyzeContainer(reader, source);
+    const restricted: ReadonlySet<string> = draftConditions([analysis]).restricted;
+    const calls = analysis.calls.filter(
+      ({ caller, path, isInterpreter }) => !isInterpreter && restricted.has(caller) && restricted.has(path),
+    );
+    drafts.push({ container: source.name, calls, ...draftContainer(analysis, 'starts') });
+  }
+  return drafts;
 }

@@ -6,6 +6,7 @@ import {
   POLICY_LABEL,
   WORKLOAD_POLICY_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
+import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands';
 import { SHORT_KINDS } from '@runtime-enforcer/api/resources/workload';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
@@ -93,7 +94,7 @@ export function containersOf(
   podOrTemplate: PodTemplate,
   configMaps: ContainerSource['configMaps'] = new Map(),
 ): readonly WorkloadContainer[] {
-  const podSpec = podOrTemplate.spec ?? {};
+  const podSpec = specWithHooks(podOrTemplate) ?? {};
   return CONTAINER_LISTS.flatMap((list) =>
     listOf(podSpec[list]).map((container) => ({
       name: textOf(container.name),

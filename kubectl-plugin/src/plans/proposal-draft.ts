@@ -1,6 +1,5 @@
 import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
 import type { ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
-import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isCovered } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -9,18 +8,19 @@ import type { PodSpec } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { CommandOptions } from '../cluster/command-context.ts';
+import type { DraftAddition } from '../views/proposal-findings.ts';
 
 /**
  * With `--compare-draft` or `--add-draft`, drafts the workload from its images and prints what only the draft has.
- * Returns those paths by container if they are to be added.
+ * Returns what is to be added.
  */
 export async function compareWithDraft(
   terminal: Terminal,
   { metadata, spec }: WorkloadPolicyProposal,
   podSpec: PodSpec | undefined,
   options: CommandOptions,
-): Promise<ReadonlyMap<string, readonly ExecutablePath[]>> {
-  const additions = new Map<string, readonly ExecutablePath[]>();
+): Promise<readonly DraftAddition[]> {
+  const additions: DraftAddition[] = [];
   const isAdding = options.flag('add-draft');
   if (!isAdding && !options.flag('compare-draft')) return additions;
   if (podSpec === undefined)
@@ -28,18 +28,18 @@ export async function compareWithDraft(
       `the workload of proposal ${quote(metadata.name)} is missing, or you may not read it`,
     );
   // Loaded only here, because the other uses of these commands read no image.
-  const [{ draftTemplate }, { parseImageOptions }, { withImageReader }] = await Promise.all([
-    import('../drafts/container-draft.ts'),
+  const [{ draftPod }, { parseImageOptions }, { withImageReader }] = await Promise.all([
+    import('../drafts/drafted-conditions.ts'),
     import('../image/image-options.ts'),
     import('../image/image-reader.ts'),
   ]);
   const drafts = await withImageReader(
     parseImageOptions(options, { sources: ['registry'] }),
     terminal,
-    async (reader) => await draftTemplate({ spec: podSpec }, reader),
+    async (reader) => await draftPod(podSpec, reader),
   );
   const note = (line: string): void => terminal.note(escapeUnprintable(line));
-  for (const [container, { paths, warnings }] of drafts) {
+  for (const { container, paths, warnings, calls } of drafts) {
     const rules = spec.rulesByContainer.get(container)?.executables;
     const missing = [...paths].filter(([path]) => !isCovered(rules, path));
     note(
@@ -49,7 +49,7 @@ export async function compareWithDraft(
     for (const warning of warnings) note(`  warning: ${warning}`);
     if (!isAdding) continue;
     const allowed = missing.map(([path]) => path);
-    additions.set(container, allowed);
+    additions.push({ container, paths: allowed, calls });
     for (const risk of describeRisks({ allowed })) note(`  warning: ${risk}`);
   }
   return additions;
@@ -61,8 +61,8 @@ export function volumeGaps(containers: readonly ContainerCoverage[]): readonly s
     .filter(({ persistentMounts }) => persistentMounts.length > 0)
     .map(({ containerName, persistentMounts }) =>
       escapeUnprintable(
-        `container ${containerName} keeps data in ${persistentMounts.join(', ')}; if it was learned on a filled volume, ` +
-          'its first start on an empty one may need more programs. --compare-draft lists those of its image, and --add-draft adds them',
+        `container ${containerName} keeps data in ${persistentMounts.join(', ')}; its first start on an empty volume, and a later ` +
+          'run on a filled one, may each need programs that learning did not see. --compare-draft lists those of its image, and --add-draft adds them',
       ),
     );
 }

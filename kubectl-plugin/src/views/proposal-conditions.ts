@@ -1,5 +1,6 @@
 import {
   describeClosed,
+  describeInterpreters,
   conditionWarnings,
   listSome,
   TREE_TITLES,
@@ -47,6 +48,7 @@ export function treeNotes(container: ContainerConditions): readonly string[] {
     ...parts.flatMap((part) => [`  ${TREE_TITLES[part]}`, ...toLines(tree[part], '  ')]),
     ...(inBoth.length === 0 ? [] : [escapeUnprintable(ambiguity)]),
     ...closingNotes(container),
+    ...describeInterpreters(container),
     ...conditionWarnings(container).map((warning) => `  with --restrict: ${warning}`),
   ];
 }

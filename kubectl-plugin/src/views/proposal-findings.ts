@@ -1,5 +1,7 @@
+import type { Call } from '@runtime-enforcer/api/learning/call-graph';
 import { listSome } from '@runtime-enforcer/api/learning/condition-texts';
 import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
+import { withDraftedCalls } from '@runtime-enforcer/api/learning/drafted-calls';
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns, type ReviewedPattern } from '@runtime-enforcer/api/learning/pattern-review';
 import type { Concern } from '@runtime-enforcer/api/learning/proposal-review';
@@ -121,18 +123,24 @@ export interface Amendments {
   readonly apply: (object: KubeObject) => KubeObject;
 }
 
-/** @param drafted further paths to add, by container */
+/** The paths that only the draft of a container has, and who starts its restricted programs. */
+export interface DraftAddition {
+  readonly container: string;
+  readonly paths: readonly ExecutablePath[];
+  readonly calls: readonly Call[];
+}
+
 export function planAmendments(
   current: KubeObject,
   podSpec: unknown,
   options: CommandOptions,
-  drafted: ReadonlyMap<string, readonly ExecutablePath[]>,
+  drafted: readonly DraftAddition[],
 ): Amendments {
   const edits: RuleChange[] = [];
   const added = new Set<string>();
   const apply = (object: KubeObject): KubeObject =>
-    edits.length === 0 ? object : editProposal(object, edits).object;
-  for (const [container, paths] of drafted) {
+    edits.length === 0 ? object : withDraftedCalls(editProposal(object, edits).object, drafted);
+  for (const { container, paths } of drafted) {
     if (paths.length === 0) continue;
     edits.push({ container, verb: 'allow', settings: { allowed: paths }, addsContainer: true });
     added.add(`${counted(paths.length, 'path')} of the draft to container ${container}`);

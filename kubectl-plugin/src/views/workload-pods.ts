@@ -1,3 +1,4 @@
+import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import {
@@ -59,8 +60,11 @@ export interface WorkloadPods {
 export function toWorkloadObject(object: Workload, resource: WorkloadResource): WorkloadObject {
   const { name, namespace = '', labels = {} } = object.metadata;
   const key = `${resource.kind}/${name}`;
-  const { metadata, spec } = templateOf(object, resource);
-  const template = { metadata: { ...metadata, name: key, namespace }, spec } as Pod;
+  const written = templateOf(object, resource);
+  const template = {
+    metadata: { ...written.metadata, name: key, namespace },
+    spec: specWithHooks(written),
+  } as Pod;
   return {
     key,
     owner: toWorkloadKey(controllerOf(object)),

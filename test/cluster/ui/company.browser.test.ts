@@ -298,7 +298,7 @@ describe('the proposals', () => {
 
   it('show who starts what and the gap of a volume, and are promoted with conditions', async () => {
     const { page, see, dialog, inspect } = await open('view=proposal&namespace=reviews&name=sts-db');
-    await see('keeps data in /var/lib/postgresql; if it was learned on a filled volume');
+    await see('keeps data in /var/lib/postgresql; its first start on an empty volume');
     const part = (name: string) => page.getByRole('group', { name, exact: true });
     await see('/usr/sbin/gosu', part('start-up'));
     await see("sh -c 'pg_isready -U postgres'", part('probes and hooks'));

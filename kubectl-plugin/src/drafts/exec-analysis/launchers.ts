@@ -75,9 +75,11 @@ function findPossibleCommands(invocation: Invocation): readonly (readonly string
   // Busybox decompresses by itself.
   if (name === 'tar' && basename(file.path) === name) {
     const flags = args.filter((word, index) => (index === 0 ? /^-?\w+$/ : /^-\w+$/).test(word)).join('');
+    // GNU tar starts its compressor through the shell when it creates an archive.
+    const shell = flags.includes('c') || args.includes('--create') ? ['/bin/sh', '-c'] : [];
     return COMPRESSORS.filter(
       ({ flag, word }) => flags.includes(flag) || args.some((each) => word.test(each)),
-    ).map(({ program }) => [program]);
+    ).map(({ program }) => [...shell, program]);
   }
   if (name !== 'find') return undefined;
   return args.flatMap((word, index) => {

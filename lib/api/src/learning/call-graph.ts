@@ -10,7 +10,7 @@ import type {
   WorkloadPolicyProposal,
 } from '../resources/workload-policy-proposal.ts';
 import { runsText } from './callers.ts';
-import { containersOf, isProgramOf, programsOfCommand } from './hook-command.ts';
+import { containersOf, hookCommands, isProgramOf, programsOfCommand } from './hook-command.ts';
 
 /** A program with one of its callers. A caller is a file: for a script, its interpreter. */
 export interface Call extends ObservedCaller {
@@ -34,6 +34,19 @@ export function calledBy(wanted: string, observations: readonly Observation[]): 
   return observations
     .filter(({ callers }) => callers?.some(({ caller }) => caller === wanted))
     .map(({ executablePath }) => executablePath);
+}
+
+/** The programs of probes and hooks that the agents saw in a container's pods, and that `podSpec` does not name. */
+export function findUndeclaredPrograms(
+  { status }: WorkloadPolicyProposal,
+  container: string,
+  podSpec: unknown,
+): string[] {
+  const declared = hookCommands(podSpec).get(container);
+  const reported = status?.hookCommands?.find(({ containerName }) => containerName === container);
+  return (reported?.commands ?? [])
+    .map(({ command }) => command)
+    .filter((word) => declared?.includes(word) === false);
 }
 
 export function handlersOf(proposal: WorkloadPolicyProposal, container: string, podSpec: unknown): Handlers {

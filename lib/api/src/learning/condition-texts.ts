@@ -8,6 +8,7 @@ import type { ConditionFinding, ContainerConditions, Obstacle } from './proposed
 // What the plugin, its page and the agent print about proposed conditions. All texts are safe to print.
 
 const SHOWN_PATHS = 3;
+const RECORDED = 'Violations record their arguments, which can hold secrets.';
 
 export const TREE_TITLES = {
   startUp: 'start-up',
@@ -33,7 +34,16 @@ export function describeConditions(container: ContainerConditions): string[] {
     : [
         `In protect mode, ${closed}.`,
         ...commands.map((each) => `  This command stays allowed: ${formatCommand(each)}`),
+        ...describeInterpreters(container),
+        ...(container.executables?.violationArguments === 'Record' ? [`  ${RECORDED}`] : []),
       ];
+}
+
+/** An indented line for each interpreter that conditions leave to the application. */
+export function describeInterpreters({ executables }: ContainerConditions): string[] {
+  return (executables?.allowed ?? [])
+    .filter((path) => dangerOf(path)?.class === 'interpreter')
+    .map((path) => escapeUnprintable(`  ${path} stays allowed: the application can run any code with it.`));
 }
 
 /** Why a container gets no conditions, or what they leave open or may break. */
@@ -72,7 +82,7 @@ const SHELL_CAUSES = {
   launcher: 'and the application may start that',
 } as const;
 
-function describeFinding(finding: ConditionFinding): string {
+export function describeFinding(finding: ConditionFinding): string {
   switch (finding.kind) {
     case 'noApplication':
       return 'the application was not identified among the running processes, so only shells, launchers and probes are restricted';
@@ -81,7 +91,11 @@ function describeFinding(finding: ConditionFinding): string {
     case 'inputShell':
       return `${formatCommand(finding)} starts a shell that reads its input, so the application and kubectl exec can still run script programs through it`;
     case 'longCommand':
-      return `a probe or hook is too long to compare, so kubectl exec may run every command that begins with ${formatCommand(finding)}`;
+      return `its ${finding.handler} is too long to compare, so kubectl exec may run every command that begins with ${formatCommand({ command: finding.command })}; to close that, move it into a script`;
+    case 'writableScript':
+      return `${formatCommand(finding)} reads a file that the container can write, so the application can run any script program through it`;
+    case 'undeclared':
+      return `its pods ran probes or hooks with ${listSome(finding.programs)}, which the pod spec does not have; if admission changes their commands, those are denied`;
     case 'keepsRunning':
       return `a process keeps running ${finding.paths.join(', ')}, and may start every script program; if that is the application, conditions do not confine it`;
     case 'leftOut':

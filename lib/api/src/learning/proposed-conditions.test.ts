@@ -202,6 +202,28 @@ describe('a proposal that was edited', () => {
   });
 });
 
+describe('what stays open is named', () => {
+  const notesOf = (chain: Chain): string => {
+    const restriction = restrictProposal(learnChain(chain), podSpecOf(chain));
+    return restriction.ok ? restriction.notes.join('\n') : '';
+  };
+  const execs = parseExecs('FirstProgram /bin/dash\n/bin/dash /bin/python3.13');
+  const python: Chain = { execs, running: ['/bin/python3.13'] };
+
+  it("the application's interpreter", () => {
+    expect(notesOf(python)).toContain('/bin/python3.13 stays allowed: the application can run any code');
+  });
+
+  it('a listed text that reads a writable file, and that arguments are recorded', () => {
+    const chain = withExecs(python, '/bin/python3.13 /bin/dash . /tmp/env.sh; report');
+    expect(notesOf(chain)).toMatch(
+      /record their arguments[^]*env\.sh; report"\] reads a file that the container can write/,
+    );
+    expect(propose(chain).executables?.violationArguments).toBe('Record');
+    expect(propose(python).executables?.violationArguments).toBeUndefined();
+  });
+});
+
 describe('restrictProposal', () => {
   const problemsOf = (proposal: WorkloadPolicyProposal, podSpec: unknown): string => {
     const restriction = restrictProposal(proposal, podSpec);

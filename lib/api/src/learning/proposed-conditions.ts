@@ -1,10 +1,11 @@
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { findPattern } from '../paths/path-pattern.ts';
 import { isLauncher, isShell } from '../policy/known-programs.ts';
-import { isOpenShell } from '../policy/shell-command.ts';
+import { isOpenShell, simpleCommandsOf, withoutQuotes } from '../policy/shell-command.ts';
 import { allowedCommand, uniqueCommands, type AllowedCommand } from '../resources/allowed-command.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
+import { handlerCommandsOf } from '../resources/handler-commands.ts';
 import {
   MAX_COMMANDS_PER_CONTAINER,
   MAX_OBSERVED_PROCESSES,
@@ -22,6 +23,7 @@ import {
   calledBy,
   commandsStarting,
   declaredCalls,
+  findUndeclaredPrograms,
   handlersOf,
   observationsOf,
   type Handlers,
@@ -30,7 +32,8 @@ import {
   reachFrom,
   withoutPersonalCalls,
 } from './call-graph.ts';
-import { isRestrictable, mayBeApplication, mergeProcesses, UNKNOWN_CALLER } from './callers.ts';
+import { isRestrictable, mayBeApplication, mergeProcesses, runsText, UNKNOWN_CALLER } from './callers.ts';
+import { draftedCallsOf } from './drafted-calls.ts';
 import { containersOf } from './hook-command.ts';
 import { listedPaths } from './learned-paths.ts';
 import { createProgramTree, type ProgramTree } from './program-tree.ts';
@@ -53,7 +56,9 @@ export type ConditionFinding =
       readonly neededBy: string;
       readonly cause: 'varies' | 'notRecorded' | 'outside' | 'launcher';
     }
-  | { readonly kind: 'inputShell' | 'longCommand'; readonly command: readonly string[] }
+  | { readonly kind: 'inputShell' | 'writableScript'; readonly command: readonly string[] }
+  | { readonly kind: 'longCommand'; readonly handler: string; readonly command: readonly string[] }
+  | { readonly kind: 'undeclared'; readonly programs: readonly string[] }
   | {
       readonly kind: 'leftOut' | 'unattributed' | 'unknownCaller' | 'keepsRunning' | 'writable';
       readonly paths: readonly ExecutablePath[];
@@ -75,6 +80,8 @@ interface ContainerFacts {
   readonly listed: readonly ExecutablePath[];
   readonly observations: readonly Observation[];
   readonly handlers: Handlers;
+  /** What only the draft of its image knows. */
+  readonly drafted: readonly Call[];
 }
 
 /**
@@ -87,13 +94,21 @@ export function proposeConditions(
 ): readonly ContainerConditions[] {
   const containers = containersOf(podSpec);
   return [...proposal.spec.rulesByContainer].map(([containerName, { executables: rules }]) => {
+    const listed = listedPaths(rules);
     const facts: ContainerFacts = {
       rules,
-      listed: listedPaths(rules),
+      listed,
+      drafted: draftedCallsOf(proposal, containerName, listed),
       observations: observationsOf(proposal, containerName),
       handlers: handlersOf(proposal, containerName, podSpec),
     };
-    const { tree, executables, findings } = deriveConditions(facts);
+    const { tree, executables, findings: derived } = deriveConditions(facts);
+    const programs = findUndeclaredPrograms(proposal, containerName, podSpec);
+    const findings: ConditionFinding[] = [
+      ...derived,
+      ...findLongCommands(handlerCommandsOf(containers.get(containerName))),
+      ...(programs.length > 0 ? [{ kind: 'undeclared', programs } as const] : []),
+    ];
     const missingSpec = containers.size === 0 ? 'noPodSpec' : 'injected';
     const obstacle = findObstacle(
       facts,
@@ -125,14 +140,15 @@ function findObstacle(
 }
 
 function deriveConditions(facts: ContainerFacts) {
-  const { rules, listed, observations, handlers } = facts;
+  const { rules, listed, observations, handlers, drafted } = facts;
   const isMatched = (path: ExecutablePath): boolean =>
     !listed.includes(path) && findPattern(rules.allowedPatterns, path) !== undefined;
   const observed = observations
     .filter(({ executablePath: path }) => listed.includes(path) || isMatched(path))
     .flatMap(({ executablePath: path, callers = [] }) => callers.map((each) => toCall(path, each)));
   const declared = declaredCalls(handlers, listed);
-  const kept = [...withoutPersonalCalls(observed, handlers), ...declared];
+  // Of equal calls the last one stays, and only an observed one has texts.
+  const kept = [...drafted, ...withoutPersonalCalls(observed, handlers), ...declared];
   const calls = [...new Map(kept.map((each) => [callKey(each), each])).values()];
   const programs = programsOf(calls);
   const ownPrograms = programsOf(calls.filter(({ outside }) => outside !== true));
@@ -176,6 +192,7 @@ function deriveConditions(facts: ContainerFacts) {
     (entry) => isPattern(entry) || !(open.has(entry) || leftOut.includes(entry)),
   );
   const allowedInScripts = [...new Set([...keptInScripts, ...restricted])];
+  const hasTexts = observed.some(({ commands, textVaries }) => commands !== undefined || textVaries === true);
   const { allowedInScripts: _previous, ...others } = rules;
   const executables: ExecutableRules = {
     ...others,
@@ -183,6 +200,8 @@ function deriveConditions(facts: ContainerFacts) {
     ...(allowedInScripts.length > 0 && { allowedInScripts }),
     ...(allowedCommands.length > 0 && { allowedCommands }),
     unlistedCommands: 'Deny',
+    // The agents record texts anyway. With the arguments of a violation, a text that learning missed can be listed.
+    ...(hasTexts && { violationArguments: rules.violationArguments ?? 'Record' }),
     // Otherwise a program could rename its file to a restricted path.
     drift: 'Deny',
     // `drift` would deny libraries too, of which learning knows nothing.
@@ -196,9 +215,7 @@ function deriveConditions(facts: ContainerFacts) {
     ...texts
       .filter((entry) => isOpenShell(entry))
       .map(({ command }) => ({ kind: 'inputShell', command }) as const),
-    ...ofHandlers
-      .filter(({ moreArguments }) => moreArguments === true)
-      .map(({ command }) => ({ kind: 'longCommand', command }) as const),
+    ...texts.filter(readsWritableScript).map(({ command }) => ({ kind: 'writableScript', command }) as const),
     ...(
       [
         ['keepsRunning', [...running].filter((path) => restricted.has(path) && isShell(path))],
@@ -235,12 +252,30 @@ function isListable(entry: AllowedCommand): boolean {
 }
 
 /** A command that the kernel cannot compare as a whole is listed by its first arguments. */
-function toHandlerEntry(command: readonly string[]): AllowedCommand {
+export function toHandlerEntry(command: readonly string[]): AllowedCommand {
   const prefixes = Array.from({ length: MAX_PREFIX_ARGUMENTS }, (_, dropped) => ({
     command: command.slice(0, MAX_PREFIX_ARGUMENTS - dropped),
     moreArguments: true,
   }));
   return [{ command }, ...prefixes].find(isListable) ?? { command };
+}
+
+/** The probes and hooks that {@link toHandlerEntry} can list only by their first arguments. */
+export function findLongCommands(
+  handlers: Iterable<readonly [string, readonly string[]]>,
+): ConditionFinding[] {
+  return Array.from(handlers).flatMap(([handler, whole]) => {
+    const { command, moreArguments } = toHandlerEntry(whole);
+    return moreArguments === true ? [{ kind: 'longCommand', handler, command } as const] : [];
+  });
+}
+
+/** Whether an inline script reads further commands from a directory in which every user can write. */
+function readsWritableScript({ command }: AllowedCommand): boolean {
+  return simpleCommandsOf(command.at(-1) ?? '').some(({ words }) => {
+    const [program = '', ...args] = words.map(withoutQuotes);
+    return (program === '.' || program === 'source' || runsText(program)) && args.some(isWorldWritable);
+  });
 }
 
 function toOpenShell({ path, caller, outside, textVaries }: Call): ConditionFinding {

@@ -1,0 +1,54 @@
+import { type ExecutablePath, parseExecutablePath } from '../paths/executable-path.ts';
+import { GROUP } from '../resources/api-names.ts';
+import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
+import { isObject } from '../schema/validators.ts';
+import type { Call } from './call-graph.ts';
+import { isRestrictable, runsText } from './callers.ts';
+
+/**
+ * Proposal annotation that `--add-draft` writes: as JSON by container and caller, the programs that the draft's scripts
+ * start. Without a caller, conditions would have to leave such a program open to the application.
+ */
+export const DRAFTED_CALLS_ANNOTATION = `${GROUP}/drafted-calls`;
+
+/** A stored proposal with the annotation. Without drafts, it stays as it is. */
+export function withDraftedCalls<Proposal extends { readonly metadata: { readonly annotations?: object } }>(
+  proposal: Proposal,
+  drafts: readonly { readonly container: string; readonly calls: readonly Call[] }[],
+): Proposal {
+  if (drafts.length === 0) return proposal;
+  const containers = drafts.map(({ container, calls }) => {
+    const callers = Array.from(
+      Map.groupBy(calls, ({ caller }) => caller),
+      ([caller, own]) => [caller, [...new Set(own.map(({ path }) => path))]] as const,
+    );
+    return [container, Object.fromEntries(callers)] as const;
+  });
+  const { metadata } = proposal;
+  const value = JSON.stringify(Object.fromEntries(containers));
+  return {
+    ...proposal,
+    metadata: { ...metadata, annotations: { ...metadata.annotations, [DRAFTED_CALLS_ANNOTATION]: value } },
+  };
+}
+
+/** The drafted calls of a container among the `listed` programs and their interpreters. Ignores what is malformed. */
+export function draftedCallsOf(
+  { metadata }: WorkloadPolicyProposal,
+  container: string,
+  listed: readonly ExecutablePath[],
+): Call[] {
+  let containers: unknown;
+  try {
+    containers = JSON.parse(metadata.annotations.get(DRAFTED_CALLS_ANNOTATION) ?? '{}');
+  } catch {
+    return [];
+  }
+  const callers = isObject(containers) ? containers[container] : undefined;
+  return Object.entries(isObject(callers) ? callers : {}).flatMap(([text, paths]) => {
+    const caller = parseExecutablePath(text);
+    if (!caller.ok || !isRestrictable(text) || !Array.isArray(paths)) return [];
+    if (!listed.includes(caller.value) && !runsText(text)) return [];
+    return listed.filter((path) => paths.includes(path)).map((path) => ({ caller: caller.value, path }));
+  });
+}
