@@ -6,6 +6,12 @@ import {
   reviewProposal,
   WARNINGS,
 } from '@runtime-enforcer/api/learning/proposal-review';
+import {
+  CONCERN_TEXTS,
+  ruleWarnings,
+  suggestionNotes,
+  volumeGaps,
+} from '@runtime-enforcer/api/learning/proposal-texts';
 import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -19,16 +25,9 @@ import { findBuiltInWorkload } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
-import { compareWithDraft, volumeGaps } from '../plans/proposal-draft.ts';
+import { compareWithDraft } from '../plans/proposal-draft.ts';
 import { treeNotes } from '../views/proposal-conditions.ts';
-import {
-  coverageNotes,
-  dangerNotes,
-  planAmendments,
-  ruleWarnings,
-  suggestionNotes,
-  CONCERN_TEXTS,
-} from '../views/proposal-findings.ts';
+import { coverageNotes, dangerNotes, planAmendments } from '../views/proposal-findings.ts';
 import { summarizeProposal } from '../views/proposal-summary.ts';
 
 /** `proposal review`: prints the evidence and concerns for each path, and what learning missed. Exit code 3 on warnings. */

@@ -1,3 +1,4 @@
+import { describeGaps, volumeGaps } from '@runtime-enforcer/api/learning/proposal-texts';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
@@ -12,7 +13,7 @@ import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { templateOf, templatePolicy } from '../cluster/workloads.ts';
 import { activeCondition, isFinished, labelsOf, ownerOf, type Pod, textsOf } from '../base/kube-types.ts';
-import { describeCoverage, describeGaps } from '../views/proposal-findings.ts';
+import { describeCoverage } from '../views/proposal-findings.ts';
 import {
   type Cause,
   type ClusterFacts,
@@ -231,15 +232,13 @@ function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding
         const gaps = describeGaps(container);
         const message = `${describeCoverage(container)}: ${gaps.join('; ')}`;
         const note = { check: 'learning-gaps', severity: 'note', subject } as const;
-        const { containerName, persistentMounts } = container;
-        const volumes =
-          `container ${containerName} keeps data in ${persistentMounts.join(', ')}; if it was learned on a filled volume, ` +
-          'its first start on an empty one may need more programs';
         return [
           ...(gaps.length === 0 ? [] : [{ ...note, message, repair }]),
-          ...(persistentMounts.length === 0
-            ? []
-            : [{ ...note, message: volumes, repair: `${repair} --compare-draft` }]),
+          ...volumeGaps([container]).map((text) => ({
+            ...note,
+            message: text,
+            repair: `${repair} --compare-draft`,
+          })),
         ];
       },
     );

@@ -6,8 +6,15 @@ import {
   PROMOTION_FAILED_CONDITION,
   proposalWorkload,
   shortName,
+  withDriftDenied,
 } from '@runtime-enforcer/api/learning/promotion';
 import { reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
+import {
+  describeGaps,
+  ruleWarnings,
+  suggestionNotes,
+  volumeGaps,
+} from '@runtime-enforcer/api/learning/proposal-texts';
 import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import {
   POLICY_LABEL,
@@ -39,16 +46,8 @@ import { findPodSpec } from '../cluster/proposal-workload.ts';
 import { counted, named } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { closingNotes, withConditions } from '../views/proposal-conditions.ts';
-import {
-  type Amendments,
-  coverageNotes,
-  describeGaps,
-  ruleWarnings,
-  suggestionNotes,
-} from '../views/proposal-findings.ts';
+import { type Amendments, coverageNotes } from '../views/proposal-findings.ts';
 import { type Plan, PLUGIN, saying, toWarnings, type Wait } from './plan.ts';
-import { volumeGaps } from './proposal-draft.ts';
-import { withDriftDenied } from './workload-steps.ts';
 
 /** How long the controller may take to replace the failure of a previous attempt. */
 const RETRY_MS = 2_000;

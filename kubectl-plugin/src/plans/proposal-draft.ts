@@ -1,5 +1,4 @@
 import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
-import type { ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { isCovered } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -53,16 +52,4 @@ export async function compareWithDraft(
     for (const risk of describeRisks({ allowed })) note(`  warning: ${risk}`);
   }
   return additions;
-}
-
-/** Learning cannot have seen what a container runs only on an empty volume. Safe to print. */
-export function volumeGaps(containers: readonly ContainerCoverage[]): readonly string[] {
-  return containers
-    .filter(({ persistentMounts }) => persistentMounts.length > 0)
-    .map(({ containerName, persistentMounts }) =>
-      escapeUnprintable(
-        `container ${containerName} keeps data in ${persistentMounts.join(', ')}; its first start on an empty volume, and a later ` +
-          'run on a filled one, may each need programs that learning did not see. --compare-draft lists those of its image, and --add-draft adds them',
-      ),
-    );
 }

@@ -1,9 +1,9 @@
-import { promote, restrictProposal } from '@runtime-enforcer/api/learning/promotion';
+import { promote, restrictProposal, withDriftDenied } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { type PolicyMode, withExecutables } from '@runtime-enforcer/api/resources/container-rules';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
@@ -108,20 +108,6 @@ export function findStepBack(workload: WorkloadDetails, mode: 'monitor' | undefi
   if (isLabelled) return automatic([...relaxing, 'unbind'], policy, remarks);
   const actions = [...relaxing, ...(progress && blocker === undefined ? (['wait'] as const) : [])];
   return actions.length === 0 ? undefined : automatic(actions, policy, remarks);
-}
-
-/** The proposal with `drift: Deny` for each container that does not set the field. */
-export function withDriftDenied(
-  proposal: WorkloadPolicyProposal,
-  { restricts = false }: StepOptions,
-): WorkloadPolicyProposal {
-  const entries = Array.from(proposal.spec.rulesByContainer, ([name, rules]) => {
-    const { drift = 'Deny', libraries } = rules.executables;
-    // Conditions leave libraries unchecked, unless the proposal asks for more.
-    const keepsLibraries = restricts && libraries === undefined && rules.executables.drift === undefined;
-    return [name, withExecutables(rules, { drift, ...(keepsLibraries && { libraries: 'Allow' }) })] as const;
-  });
-  return { ...proposal, spec: { rulesByContainer: new Map(entries) } };
 }
 
 /** The executables of active violations that protect mode would deny. For acknowledged ones, that is intended. */

@@ -3,11 +3,9 @@ import { listSome } from '@runtime-enforcer/api/learning/condition-texts';
 import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
 import { withDraftedCalls } from '@runtime-enforcer/api/learning/drafted-calls';
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
-import { reviewPatterns, type ReviewedPattern } from '@runtime-enforcer/api/learning/pattern-review';
-import type { Concern } from '@runtime-enforcer/api/learning/proposal-review';
+import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
+import { describeGaps } from '@runtime-enforcer/api/learning/proposal-texts';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
-import { entriesOf, isPattern, SWITCHES } from '@runtime-enforcer/api/resources/rule-settings';
-import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { formatAge } from '../base/duration.ts';
@@ -18,16 +16,6 @@ import { counted } from '../output/named.ts';
 import { editProposal, type RuleChange } from '../rules/rule-edits.ts';
 
 // The findings that `proposal review`, `promote` and `doctor` share. All texts are safe to print.
-
-export const CONCERN_TEXTS = {
-  dangerous: 'dangerous',
-  interactive: 'only from kubectl exec',
-  writable: 'in a world-writable directory',
-  once: 'seen once',
-  oneNode: 'on one node only',
-  noEvidence: 'no evidence',
-  unused: 'unused',
-} as const satisfies Record<Concern, string>;
 
 /** One line for each reason why some of the paths are dangerous to allow, with a source. */
 export function dangerNotes(paths: readonly string[]): readonly string[] {
@@ -45,74 +33,11 @@ export function describeCoverage({ containerName, observedMs, pods, morePods }: 
   return `container ${containerName} was learned from ${morePods ? 'at least ' : ''}${counted(pods, 'pod')} over ${formatAge(observedMs)}`;
 }
 
-/** What `protect` mode may deny because learning missed it. */
-export function describeGaps({ startSeen, full, missingCommands }: ContainerCoverage): readonly string[] {
-  return [
-    ...(startSeen ? [] : ['no start was seen; restart the workload before promoting']),
-    ...(full ? ['the proposal was full, so executables may be missing'] : []),
-    ...missingCommands.map(({ command, executablePath }) =>
-      executablePath === undefined
-        ? `the probe or hook command "${command}" could not be resolved; check that its file is allowed`
-        : `the probe or hook command "${command}" never ran; --hook-commands adds ${executablePath}`,
-    ),
-  ].map(escapeUnprintable);
-}
-
 export function coverageNotes(containers: readonly ContainerCoverage[]): readonly string[] {
   return containers.flatMap((each) => [
     describeCoverage(each),
     ...describeGaps(each).map((gap) => `  warning: ${gap}`),
   ]);
-}
-
-export function suggestionNotes(patterns: readonly ReviewedPattern[]): readonly string[] {
-  return patterns.flatMap((each) => {
-    if (each.replaces === undefined) return [];
-    const { containerName, pattern, replaces } = each;
-    const line = `container ${containerName}: --patterns would replace ${listSome(replaces)} with ${pattern}`;
-    return [line, ...risksOf(each).map((risk) => `  warning: it ${risk}`)].map(escapeUnprintable);
-  });
-}
-
-/** Warnings about everything in a proposal that allows more than single paths. */
-export function ruleWarnings(
-  { spec, status }: WorkloadPolicyProposal,
-  patterns: readonly ReviewedPattern[],
-): readonly string[] {
-  return [...spec.rulesByContainer].flatMap(([name, { mode, executables }]) => {
-    const hostFiles = (status?.observations ?? [])
-      .filter((each) => each.containerName === name && each.foreignRoot === true)
-      .map(({ executablePath }) => executablePath);
-    const warnings = patterns
-      .filter((each) => each.containerName === name && each.replaces === undefined)
-      .flatMap((each) => risksOf(each).map((risk) => `the pattern ${each.pattern} ${risk}`));
-    if (executables.foreignRoot === 'Allow')
-      warnings.push(
-        `foreignRoot: Allow is dangerous, because it allows every program of the host; seen: ${listSome(hostFiles) || 'none'}`,
-      );
-    else if (hostFiles.length > 0)
-      warnings.push(`it ran host files (${listSome(hostFiles)}), which need foreignRoot: Allow`);
-    if (executables.imageFiles === 'All')
-      warnings.push('imageFiles: All allows every program of the image, not only the listed ones');
-    if (executables.allowedLibraries !== undefined)
-      warnings.push(
-        `allowedLibraries lets it load code that is not from the image: ${listSome(executables.allowedLibraries)}`,
-      );
-    const inScripts = entriesOf(executables, 'allowedInScripts').filter(isPattern);
-    if (inScripts.length > 0)
-      warnings.push(`allowedInScripts lets scripts run all that matches ${listSome(inScripts)}`);
-    if (executables.violationArguments === 'Record')
-      warnings.push(`with violationArguments: Record, ${SWITCHES.violationArguments.opens}`);
-    if (mode !== undefined) warnings.push(`it stays in ${mode} mode, whatever the mode of the policy`);
-    return warnings.map((warning) => escapeUnprintable(`container ${name}: ${warning}`));
-  });
-}
-
-/** Why a pattern allows more than intended. Each text continues "the pattern". */
-export function risksOf({ broad, writable }: ReviewedPattern): string[] {
-  if (broad) return ['allows nearly every program'];
-  const places = writable.map((directory) => (directory === '/' ? 'the root file system' : directory));
-  return places.length === 0 ? [] : [`matches files that the container can create in ${places.join(', ')}`];
 }
 
 /** The changes that `--add-draft`, `--hook-commands` and `--patterns` make to a proposal. */

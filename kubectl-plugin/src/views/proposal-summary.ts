@@ -1,12 +1,12 @@
 import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
+import { CONCERN_TEXTS, ruleWarnings } from '@runtime-enforcer/api/learning/proposal-texts';
 import { proposeConditions } from '@runtime-enforcer/api/learning/proposed-conditions';
 import { isLauncher } from '@runtime-enforcer/api/policy/known-programs';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { descendantsOf } from './proposal-conditions.ts';
-import { CONCERN_TEXTS, ruleWarnings } from './proposal-findings.ts';
 
 /**
  * The findings of `proposal review` in a few words each. A proposal with any needs a look.

@@ -9,18 +9,18 @@ import { learningCoverage } from '@runtime-enforcer/api/learning/learning-covera
 import { type ReviewedPattern, reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import { PROMOTION_FAILED_CONDITION } from '@runtime-enforcer/api/learning/promotion';
 import { type ReviewedPath, reviewProposal, WARNINGS } from '@runtime-enforcer/api/learning/proposal-review';
+import {
+  CONCERN_TEXTS,
+  describeGaps,
+  risksOf,
+  ruleWarnings,
+  volumeGaps,
+} from '@runtime-enforcer/api/learning/proposal-texts';
 import type {
   Observation,
   WorkloadPolicyProposal,
 } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { volumeGaps } from '../../plans/proposal-draft.ts';
-import {
-  CONCERN_TEXTS,
-  describeCoverage,
-  describeGaps,
-  risksOf,
-  ruleWarnings,
-} from '../../views/proposal-findings.ts';
+import { describeCoverage } from '../../views/proposal-findings.ts';
 import type { NamespaceModel } from './namespace-model.ts';
 import { workloadKeyOf } from '../../views/workload-rows.ts';
 import { summarizeProposal } from '../../views/proposal-summary.ts';

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
+import { POLICY_MODES, type PolicyMode, withExecutables } from '../resources/container-rules.ts';
 import { type FieldError, formatFieldError, quote, type Parsed } from '../schema/field-error.ts';
 import {
   EVIDENCE_ANNOTATION,
@@ -180,4 +180,18 @@ export function restrictProposal(proposal: WorkloadPolicyProposal, podSpec: unkn
     notes,
     isPartial: warnings.length > 0,
   };
+}
+
+/** The proposal with `drift: Deny` for each container that does not set the field. */
+export function withDriftDenied(
+  proposal: WorkloadPolicyProposal,
+  { restricts }: { readonly restricts: boolean },
+): WorkloadPolicyProposal {
+  const entries = Array.from(proposal.spec.rulesByContainer, ([name, rules]) => {
+    const { drift = 'Deny', libraries } = rules.executables;
+    // Conditions leave libraries unchecked, unless the proposal asks for more.
+    const keepsLibraries = restricts && libraries === undefined && rules.executables.drift === undefined;
+    return [name, withExecutables(rules, { drift, ...(keepsLibraries && { libraries: 'Allow' }) })] as const;
+  });
+  return { ...proposal, spec: { rulesByContainer: new Map(entries) } };
 }

@@ -1,0 +1,94 @@
+import { entriesOf, isPattern, SWITCHES } from '../resources/rule-settings.ts';
+import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
+import { escapeUnprintable } from '../schema/printable-text.ts';
+import { listSome } from './condition-texts.ts';
+import type { ContainerCoverage } from './learning-coverage.ts';
+import type { ReviewedPattern } from './pattern-review.ts';
+import type { Concern } from './proposal-review.ts';
+
+// What a proposal may lack, and what it allows beyond single paths. All texts are safe to print.
+
+export const CONCERN_TEXTS = {
+  dangerous: 'dangerous',
+  interactive: 'only from kubectl exec',
+  writable: 'in a world-writable directory',
+  once: 'seen once',
+  oneNode: 'on one node only',
+  noEvidence: 'no evidence',
+  unused: 'unused',
+} as const satisfies Record<Concern, string>;
+
+/** What `protect` mode may deny because learning missed it. */
+export function describeGaps({ startSeen, full, missingCommands }: ContainerCoverage): readonly string[] {
+  return [
+    ...(startSeen ? [] : ['no start was seen; restart the workload before promoting']),
+    ...(full ? ['the proposal was full, so executables may be missing'] : []),
+    ...missingCommands.map(({ command, executablePath }) =>
+      executablePath === undefined
+        ? `the probe or hook command "${command}" could not be resolved; check that its file is allowed`
+        : `the probe or hook command "${command}" never ran; --hook-commands adds ${executablePath}`,
+    ),
+  ].map(escapeUnprintable);
+}
+
+/** Learning cannot have seen what a container runs only on an empty volume. Safe to print. */
+export function volumeGaps(containers: readonly ContainerCoverage[]): readonly string[] {
+  return containers
+    .filter(({ persistentMounts }) => persistentMounts.length > 0)
+    .map(({ containerName, persistentMounts }) =>
+      escapeUnprintable(
+        `container ${containerName} keeps data in ${persistentMounts.join(', ')}; its first start on an empty volume, and a later ` +
+          'run on a filled one, may each need programs that learning did not see. --compare-draft lists those of its image, and --add-draft adds them',
+      ),
+    );
+}
+
+export function suggestionNotes(patterns: readonly ReviewedPattern[]): readonly string[] {
+  return patterns.flatMap((each) => {
+    if (each.replaces === undefined) return [];
+    const { containerName, pattern, replaces } = each;
+    const line = `container ${containerName}: --patterns would replace ${listSome(replaces)} with ${pattern}`;
+    return [line, ...risksOf(each).map((risk) => `  warning: it ${risk}`)].map(escapeUnprintable);
+  });
+}
+
+/** Warnings about everything in a proposal that allows more than single paths. */
+export function ruleWarnings(
+  { spec, status }: WorkloadPolicyProposal,
+  patterns: readonly ReviewedPattern[],
+): readonly string[] {
+  return [...spec.rulesByContainer].flatMap(([name, { mode, executables }]) => {
+    const hostFiles = (status?.observations ?? [])
+      .filter((each) => each.containerName === name && each.foreignRoot === true)
+      .map(({ executablePath }) => executablePath);
+    const warnings = patterns
+      .filter((each) => each.containerName === name && each.replaces === undefined)
+      .flatMap((each) => risksOf(each).map((risk) => `the pattern ${each.pattern} ${risk}`));
+    if (executables.foreignRoot === 'Allow')
+      warnings.push(
+        `foreignRoot: Allow is dangerous, because it allows every program of the host; seen: ${listSome(hostFiles) || 'none'}`,
+      );
+    else if (hostFiles.length > 0)
+      warnings.push(`it ran host files (${listSome(hostFiles)}), which need foreignRoot: Allow`);
+    if (executables.imageFiles === 'All')
+      warnings.push('imageFiles: All allows every program of the image, not only the listed ones');
+    if (executables.allowedLibraries !== undefined)
+      warnings.push(
+        `allowedLibraries lets it load code that is not from the image: ${listSome(executables.allowedLibraries)}`,
+      );
+    const inScripts = entriesOf(executables, 'allowedInScripts').filter(isPattern);
+    if (inScripts.length > 0)
+      warnings.push(`allowedInScripts lets scripts run all that matches ${listSome(inScripts)}`);
+    if (executables.violationArguments === 'Record')
+      warnings.push(`with violationArguments: Record, ${SWITCHES.violationArguments.opens}`);
+    if (mode !== undefined) warnings.push(`it stays in ${mode} mode, whatever the mode of the policy`);
+    return warnings.map((warning) => escapeUnprintable(`container ${name}: ${warning}`));
+  });
+}
+
+/** Why a pattern allows more than intended. Each text continues "the pattern". */
+export function risksOf({ broad, writable }: ReviewedPattern): string[] {
+  if (broad) return ['allows nearly every program'];
+  const places = writable.map((directory) => (directory === '/' ? 'the root file system' : directory));
+  return places.length === 0 ? [] : [`matches files that the container can create in ${places.join(', ')}`];
+}
