@@ -1,6 +1,6 @@
 import type { Call } from '@runtime-enforcer/api/learning/call-graph';
 import { listSome } from '@runtime-enforcer/api/learning/condition-texts';
-import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
+import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { withDraftedCalls } from '@runtime-enforcer/api/learning/drafted-calls';
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
 import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';

@@ -1,5 +1,5 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { dangerOf } from '@runtime-enforcer/api/learning/dangerous-executables';
+import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { describeOpenings, describeRemedy, findRemedy } from '@runtime-enforcer/api/policy/remedy';

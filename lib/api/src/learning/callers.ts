@@ -11,7 +11,7 @@ import { isPattern, parseMarkedEntry } from '../resources/rule-settings.ts';
 import type { ObservedCaller, ObservedProcess } from '../resources/workload-policy-proposal.ts';
 import { isLauncher, isShell } from '../policy/known-programs.ts';
 import { isOpenShell } from '../policy/shell-command.ts';
-import { dangerOf } from './dangerous-executables.ts';
+import { dangerOf } from '../policy/dangerous-executables.ts';
 import { programsOfCommand } from './hook-command.ts';
 
 /** A caller has no path that a policy can restrict, or the callers exceed a limit. It replaces all programs. */

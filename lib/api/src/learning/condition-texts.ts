@@ -1,7 +1,7 @@
 import { formatCommand } from '../resources/allowed-command.ts';
 import { entriesOf } from '../resources/rule-settings.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
-import { dangerOf } from './dangerous-executables.ts';
+import { dangerOf } from '../policy/dangerous-executables.ts';
 import type { ProgramTree } from './program-tree.ts';
 import type { ConditionFinding, ContainerConditions, Obstacle } from './proposed-conditions.ts';
 

@@ -9,7 +9,7 @@ import { isRestrictable, runsText } from './callers.ts';
  * Proposal annotation that `--add-draft` writes: as JSON by container and caller, the programs that the draft's scripts
  * start. Without a caller, conditions would have to leave such a program open to the application.
  */
-export const DRAFTED_CALLS_ANNOTATION = `${GROUP}/drafted-calls`;
+const DRAFTED_CALLS_ANNOTATION = `${GROUP}/drafted-calls`;
 
 /** A stored proposal with the annotation. Without drafts, it stays as it is. */
 export function withDraftedCalls<Proposal extends { readonly metadata: { readonly annotations?: object } }>(

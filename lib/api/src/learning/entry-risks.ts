@@ -1,6 +1,6 @@
 import { isBroad } from '../paths/pattern-suggestion.ts';
 import { isPattern, type Settings } from '../resources/rule-settings.ts';
-import { dangerOf } from './dangerous-executables.ts';
+import { dangerOf } from '../policy/dangerous-executables.ts';
 import { isWorldWritable } from './proposal-review.ts';
 
 /** The warnings for entries that are about to be allowed, whichever command or page adds them. */

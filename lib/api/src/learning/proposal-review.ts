@@ -1,4 +1,4 @@
-import { dangerOf, type Danger } from './dangerous-executables.ts';
+import { dangerOf, type Danger } from '../policy/dangerous-executables.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { FULL_CONDITION, listedPaths, observationsOfRules, type LearnedPath } from './learned-paths.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';

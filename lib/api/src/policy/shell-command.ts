@@ -1,4 +1,4 @@
-import { dangerOf } from '../learning/dangerous-executables.ts';
+import { dangerOf } from './dangerous-executables.ts';
 import type { AllowedCommand } from '../resources/allowed-command.ts';
 import { isLauncher, isMultiCall, namesShell, parseWrapperCall } from './known-programs.ts';
 
@@ -40,7 +40,7 @@ export function withoutQuotes(word: string): string {
 /**
  * Who decides what a command runs.
  * - `fixed`: its arguments do, through every wrapper, shell and inline script among them.
- * - `input`: whoever writes to its standard input, or adds arguments.
+ * - `input`: its standard input does, or the arguments that may follow.
  * - `unknown`: a variable, `eval`, or a form that this function cannot read.
  */
 export type CommandKind = (typeof KINDS)[number];
@@ -112,11 +112,11 @@ function kindOfScript(script: string, depth: number): CommandKind {
     ),
   );
   // The tokens hide a substitution that stands within quotation marks.
-  const quoted = Array.from(
-    script.matchAll(SHELL_TOKEN),
-    ([token]) => /(?:\$\(|`)(.*)[)`]/s.exec(token)?.[1],
-  );
-  return widest([...commands, ...quoted.flatMap((inner) => (inner ? [kindOfScript(inner, depth - 1)] : []))]);
+  const quoted = Array.from(script.matchAll(SHELL_TOKEN), ([token]) => {
+    const start = token.startsWith('#') ? -1 : token.search(/\$\(|`./s);
+    return start < 0 ? 'fixed' : kindOfScript(token.slice(start + 1), depth - 1);
+  });
+  return widest([...commands, ...quoted]);
 }
 
 function widest(kinds: readonly CommandKind[]): CommandKind {

@@ -1,4 +1,4 @@
-import { dangerOf } from '../learning/dangerous-executables.ts';
+import { dangerOf } from '../policy/dangerous-executables.ts';
 import { isChanged } from '../resources/file-state.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 
