@@ -28,6 +28,7 @@ it.each<[readonly string[], CommandKind]>([
   [['sh', '-c', 'exec $SHELL'], 'unknown'],
   [['sh', '-c', 'read line; eval "$line"'], 'unknown'],
   [['sh', '-c', '$(cat)'], 'unknown'],
+  [['sh', '-c', 'id; '.repeat(100)], 'unknown'],
   [['script', '-qc', 'bash -l', '/dev/null'], 'unknown'],
   [['/secrets/loader', 'sh'], 'unknown'],
   [['xargs', 'nice', 'id'], 'unknown'],

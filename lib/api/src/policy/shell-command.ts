@@ -6,6 +6,8 @@ import { isLauncher, isMultiCall, namesShell, parseWrapperCall } from './known-p
 const MAX_SCRIPT_CHARACTERS = 4_096;
 /** Wrappers, shells and substitutions within one another. */
 const MAX_DEPTH = 8;
+/** Operators and substitutions of a script. Bounds the work that the commands of one policy cause at admission. */
+const MAX_OPERATORS = 64;
 /** A comment, a redirection with its target, an operator, or a word with its quotations. */
 const SHELL_TOKEN = /#.*|[\d&]?[<>]+&? *[^\s;&|()]*|[;&|()\n`]|(?:"[^"]*"|'[^']*'|\\.|[^\s;&|()<>`"'\\])+/g;
 /** Words that are followed by a command. */
@@ -104,7 +106,8 @@ function kindOfShell(args: readonly string[], depth: number): CommandKind {
 }
 
 function kindOfScript(script: string, depth: number): CommandKind {
-  if (depth <= 0 || script.length > MAX_SCRIPT_CHARACTERS) return 'unknown';
+  const isComplex = script.split(/[;&|(\n`]+/, MAX_OPERATORS + 1).length > MAX_OPERATORS;
+  if (depth <= 0 || isComplex || script.length > MAX_SCRIPT_CHARACTERS) return 'unknown';
   const commands = Array.from(simpleCommandsOf(script), ({ words }) =>
     kindOf(
       words.map((word) => withoutQuotes(word).replaceAll('\\', '')),
