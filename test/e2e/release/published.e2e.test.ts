@@ -186,7 +186,11 @@ it('signs the images, the chart and the checksums with the key, and with no othe
 });
 
 it('installs the pushed chart with no image value, from which the node pulls the images by digest', async () => {
-  await run('helm uninstall runtime-enforcer -n runtime-enforcer --wait --cascade foreground');
+  await run('helm uninstall runtime-enforcer -n runtime-enforcer --wait');
+  // Helm returns while the pods still terminate, even with `--cascade foreground`.
+  await expect
+    .poll(async () => await started().operator.kubectl('get pods -o name'), { timeout: LIMIT_MS })
+    .toBe('');
   await removeProductImages();
   // Like a node that is a container.
   const { node } = started().cluster;
