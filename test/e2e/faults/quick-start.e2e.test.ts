@@ -48,7 +48,7 @@ afterAll(async () => {
 it('has sections with commands', () => {
   expect(SECTIONS.length).toBeGreaterThan(5);
   expect(TROUBLESHOOTING.length).toBeGreaterThan(3);
-  expect(BREAK_GLASS.map(({ title }) => title)).toEqual(['Stop the denials']);
+  expect(BREAK_GLASS.map(({ title }) => title)).toEqual(['Open a workload for an hour', 'Stop the denials']);
 });
 
 it.each(PLAYED)('$title', async (section) => {
