@@ -261,7 +261,8 @@ describe('the agent in a cluster', () => {
       metadata: { name: 'later' },
       spec: { mode: 'protect', rulesByContainer: rules },
     });
-    await agent.waitFor({ msg: 'policy not needed on this node', policy: 'shop/later' });
+    // The refused pod still needs it.
+    await agent.waitFor({ msg: 'policy loaded', policy: 'shop/later' });
     const pod = await runWebPod('ddddd', `exec ${PAUSE}`, { [POLICY_LABEL]: 'later' });
     await mustBeDenied(cri, pod, 'main', ['/usr/bin/ls']);
   });
