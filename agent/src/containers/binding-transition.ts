@@ -97,7 +97,7 @@ function choose(held: Parameters<typeof transition>[0], event: ContainerEvent & 
   const policies = choices.map((choice): HeldPolicy => {
     const same = rules.find(({ key }) => key === choice.key);
     // An inherited rule has its own ID, and keeping that keeps the slot and its counters.
-    if (same !== undefined && (choice.use === undefined || same.use?.stale === false))
+    if (same !== undefined && (choice.use === undefined || isSameRule(same.use, choice.use)))
       return { ...same, role: choice.role };
     if (choice.use !== undefined) return choice;
     const predecessor = rules.find((rule) => isSameLevel(rule, choice));
@@ -124,6 +124,11 @@ function choose(held: Parameters<typeof transition>[0], event: ContainerEvent & 
     };
   }
   return { state: isComplete ? 'enforced' : 'waiting', policies, ...pending };
+}
+
+/** `stale` judges by the image that was known when the rule was taken, so it misses a later report of the image. */
+function isSameRule(held: RuleReference | undefined, wanted: RuleReference): boolean {
+  return held?.stale === false && held.exceptionRule === wanted.exceptionRule;
 }
 
 /** Why the kernel cannot apply a rule to the container in this slot, if it cannot. */

@@ -42,9 +42,9 @@ export function createConvergence(
     inherited.takeOver(known);
     const held = phase === 'starting' ? undefined : entries.get(known.containerId);
     if (held !== undefined && isSandboxed(held)) throw new NotEnforceableError(held.problem ?? '');
-    // A container that was discovered without the runtime has the labels of the API server, and may lack an image.
+    // A container that was discovered without the runtime has the labels of the API server.
     if (held !== undefined && (held.facts.cgroupId !== 0n || held.slot !== undefined))
-      return { ...held.facts, labels: known.labels, image: known.image || held.facts.image };
+      return { ...held.facts, labels: known.labels, image: known.image };
     const found = await locator.locate(known, phase === 'starting' ? phase : 'running');
     return found && inherited.takeOver(found);
   };
@@ -82,9 +82,11 @@ export function createConvergence(
     }
   };
 
-  return async (known: ContainerFacts, phase: Phase, report: ReconcileReport): Promise<readonly Error[]> => {
-    const { containerId, containerName, podName, namespace } = known;
+  return async (given: ContainerFacts, phase: Phase, report: ReconcileReport): Promise<readonly Error[]> => {
+    const { containerId, containerName, podName, namespace } = given;
     const previous = entries.get(containerId);
+    // A scan may lack the image that the runtime has reported, and exceptions depend on it.
+    const known = { ...given, image: given.image || (previous?.facts.image ?? '') };
     const isDamaged = previous?.slot !== undefined && !slots.holds(previous.slot);
     const found = await locate(known, phase).catch(toError);
     const choices = found === undefined ? [] : await choosePolicies(table, implicit, known);

@@ -189,6 +189,40 @@ it('calls a container not enforceable under conditions if its first process is u
   expect(agent.inKernel(example)?.policy).toBeGreaterThan(0);
 });
 
+describe('an exception for an image', () => {
+  const EXCEPTED = defaultPolicy('base', 2026, {
+    exceptions: [{ image: 'example', executables: { allowed: ['/web'] } }],
+  });
+  const withImage = (example: ExampleContainer, image: string): ExampleContainer => ({
+    ...example,
+    container: { ...example.container, image },
+  });
+
+  it.each([true, false])('outlasts a scan that does not know the image (learning: %s)', async (learning) => {
+    const agent = await createExampleAgent({ learning });
+    const example = await start('app');
+    const scan = () => agent.binder.bindRunning([example.pod], [withImage(example, '').container]);
+    await agent.reconcile(example);
+    await scan();
+    await agent.apply(EXCEPTED);
+    expect(agent.enforced(example)).toEqual(['/web', '/base']);
+    await scan();
+    expect(agent.enforced(example)).toEqual(['/web', '/base']);
+  });
+
+  it('follows the image that is reported later', async () => {
+    const agent = await createExampleAgent();
+    const example = await start('app');
+    await agent.apply(EXCEPTED);
+    await agent.reconcile(withImage(example, ''));
+    expect(agent.enforced(example)).toEqual(['/base']);
+    await agent.reconcile(example);
+    expect(agent.enforced(example)).toEqual(['/web', '/base']);
+    await agent.reconcile(withImage(example, 'other:1'));
+    expect(agent.enforced(example)).toEqual(['/base']);
+  });
+});
+
 describe('a container whose root is no overlay', () => {
   const DRIFT = { executables: { drift: 'Deny' } };
 

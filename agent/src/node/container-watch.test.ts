@@ -9,6 +9,7 @@ import type { NriPodSandbox } from '../nri/messages.ts';
 import {
   createContainerWatch,
   type ContainerWatch,
+  type PodFacts,
   type PodSource,
   type ReadPod,
 } from './container-watch.ts';
@@ -124,6 +125,19 @@ describe('without a connection to the runtime', () => {
     await createCgroup('app');
     await createLink('app');
     await expect.poll(() => kernel.binder.container(id('app'))?.policies[0]?.key).toBe('shop/web');
+  });
+
+  it('binds a container of a cached pod at once, and again when it has read the image', async () => {
+    const answer = Promise.withResolvers<PodFacts>();
+    const bindRunning = vi.spyOn(kernel.binder, 'bindRunning');
+    const images = () => bindRunning.mock.calls.map(([, containers]) => containers[0]?.image);
+    start(() => answer.promise);
+    watch.remember([pod]);
+    await createCgroup('app');
+    await createLink('app');
+    await expect.poll(images).toEqual(['']);
+    answer.resolve({ labels: pod.labels, images: new Map([['app', 'shop/web:1']]) });
+    await expect.poll(images).toEqual(['', 'shop/web:1']);
   });
 
   it.each([0, 5_000])(

@@ -32,6 +32,13 @@ const PARALLEL = 8;
 /** Size of the caches of pods and containers from NRI. */
 const CACHE_SIZE = 4_096;
 
+/** A container that a scan has identified. */
+interface FoundContainer {
+  readonly names: ContainerNames;
+  readonly pod: NriPodSandbox;
+  readonly container: NriContainer;
+}
+
 export interface PodFacts {
   readonly labels: ReadonlyMap<string, string>;
   /** By container name. */
@@ -177,13 +184,33 @@ export function createContainerWatch(parts: {
     return [pod, facts.images.get(names.containerName) ?? ''];
   };
 
+  const inParallel = async <T>(items: readonly T[], action: (item: T) => Promise<unknown>): Promise<void> => {
+    const waiting = [...items];
+    const work = async (): Promise<void> => {
+      for (let next = waiting.shift(); next !== undefined && !stopping.signal.aborted; next = waiting.shift())
+        await action(next);
+    };
+    await Promise.all(Array.from({ length: PARALLEL }, work));
+  };
+
+  /** Exceptions can name the image. The container is bound first, because it runs unchecked until then. */
+  const bindWithImage = async ({ names, pod, container }: FoundContainer): Promise<void> => {
+    const lacksImage = (): boolean => binder.container(container.id)?.image === '';
+    if (!lacksImage()) return;
+    const facts = await podSource.readPod?.(names, stopping.signal).catch((err: unknown) => {
+      log.warn({ err, containerId: container.id }, "failed to get a container's image from its pod");
+    });
+    const image = facts?.images.get(container.name);
+    if (image !== undefined && lacksImage())
+      onReport(await binder.bindRunning([pod], [{ ...container, image }]));
+  };
+
   /** Returns the cgroups that could not be identified, and whether a pod request failed. */
   const bind = async (
     cgroups: readonly PodCgroup[],
   ): Promise<{ readonly unnamed: readonly PodCgroup[]; readonly isUnread: boolean }> => {
-    const found: { readonly pod: NriPodSandbox; readonly container: NriContainer }[] = [];
+    const found: FoundContainer[] = [];
     const unnamed: PodCgroup[] = [];
-    const waiting = [...cgroups];
     let problem: unknown;
     const lookUp = async (cgroup: PodCgroup): Promise<void> => {
       const named = await namesOf(cgroup.containerId);
@@ -207,15 +234,9 @@ export function createContainerWatch(parts: {
         pid: process.pid,
         image,
       };
-      found.push({ pod, container });
+      found.push({ names: named, pod, container });
     };
-    const work = async (): Promise<void> => {
-      for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-        if (stopping.signal.aborted) return;
-        await lookUp(next).catch((error: unknown) => (problem = error));
-      }
-    };
-    await Promise.all(Array.from({ length: PARALLEL }, work));
+    await inParallel(cgroups, (cgroup) => lookUp(cgroup).catch((error: unknown) => (problem = error)));
     if (found.length > 0) {
       const report = await binder.bindRunning(
         found.map(({ pod }) => pod),
@@ -223,6 +244,7 @@ export function createContainerWatch(parts: {
       );
       failed = new Set([...failed, ...report.failed.map(({ containerId }) => containerId)]);
       onReport(report);
+      await inParallel(found, bindWithImage);
     }
     if (problem !== undefined && !stopping.signal.aborted)
       log.warn({ err: problem }, 'failed to get a pod to bind its containers; will retry');

@@ -101,6 +101,8 @@ export interface RuleReference {
   readonly hasConditions: boolean;
   /** Whether a different rule applies to the container now. */
   readonly stale: boolean;
+  /** Names the rule if it is one with exceptions. */
+  readonly exceptionRule?: string;
   /** Call when the BPF program can no longer look up the container. */
   release(): void;
 }
@@ -219,6 +221,7 @@ export async function createPolicyTable(parts: PolicyTableParts): Promise<Policy
     entries.inUse.add(entry);
     const use: RuleReference = {
       policyId,
+      ...(rule.subject && { exceptionRule: rule.container }),
       listed: (rule.subject ? ruleOf(entry, subject.container) : rule)?.container !== UNLISTED,
       get checksImage() {
         return rule.current?.settings.enabled.some(comparesWithImage) === true;
