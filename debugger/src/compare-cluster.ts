@@ -8,6 +8,7 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import { RESPONSE_TIMEOUT_MS, readAgentCache } from './agent-cache.ts';
 import { type ClusterPod, toClusterPod, withImplicitPolicies } from './cluster-pod.ts';
 import {
@@ -68,20 +69,14 @@ async function compareOnce(parts: ComparisonOptions): Promise<ClusterReport> {
   );
   const byNode = Map.groupBy(pods, ({ nodeName }) => nodeName);
   const nodes = [...byNode.keys()].sort();
-  const reports: NodeReport[] = [];
   let agentCaches = 0;
-  const pending = nodes.values();
-  const work = async (): Promise<void> => {
-    for (const node of pending) {
-      const nodePods = byNode.get(node) ?? [];
-      const agents = nodePods.filter((pod) => pod.namespace === namespace && isAgent(pod, selector));
-      const answer = await queryAgents(agents, parts);
-      if (answer !== undefined && 'cache' in answer) agentCaches++;
-      reports.push(compareNode(node, nodePods, answer));
-    }
-  };
-  await Promise.all(Array.from({ length: MAX_CONCURRENT_AGENTS }, work));
-  reports.sort((one, other) => (one.node < other.node ? -1 : 1));
+  const reports = await mapInParallel(nodes, MAX_CONCURRENT_AGENTS, async (node): Promise<NodeReport> => {
+    const nodePods = byNode.get(node) ?? [];
+    const agents = nodePods.filter((pod) => pod.namespace === namespace && isAgent(pod, selector));
+    const answer = await queryAgents(agents, parts);
+    if (answer !== undefined && 'cache' in answer) agentCaches++;
+    return compareNode(node, nodePods, answer);
+  });
   return { time: new Date().toISOString(), nodes: nodes.length, agentCaches, reports };
 }
 

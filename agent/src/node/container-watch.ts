@@ -13,6 +13,7 @@ import {
 } from '../containers/kubelet-discovery.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 import { forEachPaced } from '../base/pacer.ts';
 
@@ -184,19 +185,10 @@ export function createContainerWatch(parts: {
     return [pod, facts.images.get(names.containerName) ?? ''];
   };
 
-  const inParallel = async <T>(items: readonly T[], action: (item: T) => Promise<unknown>): Promise<void> => {
-    const waiting = [...items];
-    const work = async (): Promise<void> => {
-      for (let next = waiting.shift(); next !== undefined && !stopping.signal.aborted; next = waiting.shift())
-        await action(next);
-    };
-    await Promise.all(Array.from({ length: PARALLEL }, work));
-  };
-
   /** Exceptions can name the image. The container is bound first, because it runs unchecked until then. */
   const bindWithImage = async ({ names, pod, container }: FoundContainer): Promise<void> => {
     const lacksImage = (): boolean => binder.container(container.id)?.image === '';
-    if (!lacksImage()) return;
+    if (stopping.signal.aborted || !lacksImage()) return;
     const facts = await podSource.readPod?.(names, stopping.signal).catch((err: unknown) => {
       log.warn({ err, containerId: container.id }, "failed to get a container's image from its pod");
     });
@@ -213,6 +205,7 @@ export function createContainerWatch(parts: {
     const unnamed: PodCgroup[] = [];
     let problem: unknown;
     const lookUp = async (cgroup: PodCgroup): Promise<void> => {
+      if (stopping.signal.aborted) return;
       const named = await namesOf(cgroup.containerId);
       const known = named && (await podOf(named, cgroup.containerId));
       if (named === undefined || known === undefined) {
@@ -236,7 +229,9 @@ export function createContainerWatch(parts: {
       };
       found.push({ names: named, pod, container });
     };
-    await inParallel(cgroups, (cgroup) => lookUp(cgroup).catch((error: unknown) => (problem = error)));
+    await mapInParallel(cgroups, PARALLEL, (cgroup) =>
+      lookUp(cgroup).catch((error: unknown) => (problem = error)),
+    );
     if (found.length > 0) {
       const report = await binder.bindRunning(
         found.map(({ pod }) => pod),
@@ -244,7 +239,7 @@ export function createContainerWatch(parts: {
       );
       failed = new Set([...failed, ...report.failed.map(({ containerId }) => containerId)]);
       onReport(report);
-      await inParallel(found, bindWithImage);
+      await mapInParallel(found, PARALLEL, bindWithImage);
     }
     if (problem !== undefined && !stopping.signal.aborted)
       log.warn({ err: problem }, 'failed to get a pod to bind its containers; will retry');

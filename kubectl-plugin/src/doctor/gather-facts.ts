@@ -30,7 +30,7 @@ import {
 } from '../views/protection-facts.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';
 import { reportError } from '../base/error-text.ts';
-import { mapInParallel } from '../base/parallel.ts';
+import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import type { Event, Pod, Stored } from '../base/kube-types.ts';
 import { podProtections } from '../views/pod-protection.ts';
 import { type ClusterFacts, type CustomResource, itemsOf, type Known, type Secret } from './facts.ts';

@@ -9,7 +9,7 @@ import { getObject, PODS } from '../cluster/objects.ts';
 import { type Attempt, poll } from '../base/poll.ts';
 import { counted } from '../output/named.ts';
 import type { Finding, Severity } from './facts.ts';
-import { mapInParallel } from '../base/parallel.ts';
+import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import { PARALLEL_NODES, readText } from './gather-facts.ts';
 import { describePullFailure, findPullFailures, PUSH_COMMAND } from './image-checks.ts';
 import { findPlatformStep } from './platform-steps.ts';

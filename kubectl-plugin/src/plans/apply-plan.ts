@@ -3,7 +3,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { parseDuration } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
-import { mapInParallel } from '../base/parallel.ts';
+import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { poll } from '../base/poll.ts';
 import { confirm, type Terminal } from '../base/terminal.ts';
