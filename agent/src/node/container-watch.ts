@@ -190,7 +190,8 @@ export function createContainerWatch(parts: {
     const lacksImage = (): boolean => binder.container(container.id)?.image === '';
     if (stopping.signal.aborted || !lacksImage()) return;
     const facts = await podSource.readPod?.(names, stopping.signal).catch((err: unknown) => {
-      log.warn({ err, containerId: container.id }, "failed to get a container's image from its pod");
+      if (!stopping.signal.aborted)
+        log.warn({ err, containerId: container.id }, "failed to get a container's image from its pod");
     });
     const image = facts?.images.get(container.name);
     if (image !== undefined && lacksImage())
