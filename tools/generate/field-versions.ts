@@ -41,6 +41,9 @@ export function findFieldVersions(
   return { versions, fields };
 }
 
+/** As many names as fit on a line of the page. */
+const LINE = /(.{1,160}(?:,|$)) ?/g;
+
 /** The list for the page on upgrades. A field that several kinds or rule blocks have is named once. */
 export function fieldVersionList({ versions, fields }: FieldVersions): string {
   const items = versions.toReversed().flatMap((version) => {
@@ -50,7 +53,8 @@ export function fieldVersionList({ versions, fields }: FieldVersions): string {
         const name = path.replace(/^spec\.(rulesByContainer\.\*\.|defaultRules\.)(?=executables\.)/, '');
         return path === 'spec' ? `kind: ${kind}` : `${name}${value === undefined ? '' : `: ${value}`}`;
       });
-    return names.length === 0 ? [] : [`- Since ${version}: ${toCodeList([...new Set(names)].toSorted())}.`];
+    const item = `- Since ${version}: ${toCodeList([...new Set(names)].toSorted())}.`;
+    return names.length === 0 ? [] : [item.replaceAll(LINE, '$1\n  ').trimEnd()];
   });
   return items.join('\n');
 }
