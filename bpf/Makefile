@@ -5,8 +5,9 @@
 CLANG ?= clang
 STRIP ?= llvm-strip
 BUILD ?= build
-ARCH := $(shell uname -m | sed 's/x86_64/x86/;s/aarch64/arm64/')
-CFLAGS := -O2 -g -Wall -Wextra -Werror -Wno-unused-parameter -target bpf -mcpu=v3 -D__TARGET_ARCH_$(ARCH) \
+# No __TARGET_ARCH_*: the object runs on every architecture, whichever host built it. With __TARGET_ARCH_arm64,
+# bpf_tracing.h also defines a type of kernel_types.h.
+CFLAGS := -O2 -g -Wall -Wextra -Werror -Wno-unused-parameter -target bpf -mcpu=v3 \
 	-I/usr/include/$(shell uname -m)-linux-gnu -fdebug-compilation-dir=.
 HEADERS := $(wildcard *.h)
 
