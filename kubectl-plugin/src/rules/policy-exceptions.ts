@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { addException } from '@runtime-enforcer/api/policy/exceptions';
+import { addException } from '@runtime-enforcer/api/policy/exception-edits';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import { EXCEPTION_KINDS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { joinSettings } from '@runtime-enforcer/api/resources/rule-settings';

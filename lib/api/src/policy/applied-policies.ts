@@ -2,13 +2,13 @@ import { CLUSTER_POLICY_LABEL, PRODUCT, PRODUCT_LABEL } from '../resources/api-n
 import type { PolicyMode } from '../resources/container-rules.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import {
-  containerMode,
   findNamespaceDefault,
   findOldest,
   isRestricted,
   readPolicyBinding,
   type PolicyBinding,
 } from './binding.ts';
+import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
 import { decide, type Decision, type ExecAttempt } from './matcher.ts';
 import { withExceptions, type ExceptionSubject } from './exceptions.ts';
 
@@ -167,11 +167,11 @@ export function selectPolicies<P extends Selectable = WorkloadPolicy>(
     const policy = role === 'named' ? labelled : implicit[IMPLICIT_ROLES[role]];
     if (policy === undefined) return [];
     const spec = withExceptions(policy.spec, subject);
-    const mode = containerMode(spec, container, nowMs === undefined ? undefined : { labels, nowMs });
+    const rules = resolveRules(policy.spec, subject, nowMs ?? AFTER_ALL_ENDS);
     // Nothing could protect the container when a window or an exception ends.
-    const lasting = withExceptions(policy.spec, { ...subject, nowMs: undefined });
-    const isRefusable = role === 'named' || (!isEssential && containerMode(lasting, container) === 'protect');
-    return [{ role, policy, spec, mode, isRefusable }];
+    const lasting = resolveRules(policy.spec, subject, AFTER_ALL_ENDS);
+    const isRefusable = role === 'named' || (!isEssential && lasting.mode === 'protect');
+    return [{ role, policy, spec, mode: rules.mode, isRefusable }];
   });
   return {
     isExempt: false,

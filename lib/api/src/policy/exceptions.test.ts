@@ -7,7 +7,8 @@ import { CHAINS, learnChain, podSpecOf, type Chain } from '../testing/learned-ch
 import { policyWith } from '../testing/rules-example.ts';
 import { containerMode } from './binding.ts';
 import { listExceptions, recordGrants } from './exception-list.ts';
-import { addException, nextEnd, withExceptions, type ExceptionSubject } from './exceptions.ts';
+import { addException } from './exception-edits.ts';
+import { nextEnd, withExceptions, type ExceptionSubject } from './exceptions.ts';
 import { shellAccessOf } from './shell-access.ts';
 
 const NOON = '2026-01-31T12:00:00Z';

@@ -1,7 +1,6 @@
 import { hash } from 'node:crypto';
-import { extendRules } from '../resources/container-rules.ts';
-import { MAX_EXCEPTIONS, type PolicyException } from '../resources/policy-exception.ts';
-import { joinSettings } from '../resources/rule-settings.ts';
+import { extendRules, withExecutables, type ContainerRules } from '../resources/container-rules.ts';
+import type { PolicyException } from '../resources/policy-exception.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { isSameWorkload, type WorkloadReference } from '../resources/workload.ts';
@@ -40,14 +39,22 @@ export function exceptionsFor(spec: ExceptedSpec, subject: ExceptionSubject): re
   );
 }
 
+/** Applies exceptions one after the other: lists are joined, and the mode and the switches are replaced. */
+export function applyExceptions(
+  base: ContainerRules | undefined,
+  exceptions: readonly PolicyException[],
+): ContainerRules {
+  let rules = withExecutables(base, {});
+  for (const { executables = {}, ...exception } of exceptions)
+    rules = extendRules(rules, { ...exception, executables });
+  return rules;
+}
+
 /** The policy as it is for one container. Whatever decides about a pod or a violation calls this first. */
 export function withExceptions<Spec extends ExceptedSpec>(spec: Spec, subject: ExceptionSubject): Spec {
   const applying = exceptionsFor(spec, subject);
   if (applying.length === 0) return spec;
-  const rules = applying.reduce(
-    (before, { executables = {}, ...exception }) => extendRules(before, { ...exception, executables }),
-    extendRules(rulesOf(spec, subject.container), { executables: {} }),
-  );
+  const rules = applyExceptions(rulesOf(spec, subject.container), applying);
   return { ...spec, rulesByContainer: new Map(spec.rulesByContainer).set(subject.container, rules) };
 }
 
@@ -84,31 +91,6 @@ export function fingerprint(value: unknown): string {
 /** Identifies an exception before and after the API server has written the default of its settings. */
 export function exceptionKey({ executables, ...exception }: PolicyException): string {
   return fingerprint({ ...exception, executables: { otherMountNamespaces: 'deny', ...executables } });
-}
-
-/**
- * Adds the settings of an exception to the one with the same scope and end, and the same reason if it gives one.
- * Otherwise appends it. Ended exceptions make room only in a full list.
- */
-export function addException(
-  exceptions: readonly PolicyException[],
-  added: PolicyException,
-  nowMs: number,
-): PolicyException[] {
-  const keyOf = ({ executables: _settings, reason, mode, ...others }: PolicyException) =>
-    fingerprint({ ...others, reason: added.reason && reason, mode: added.mode && mode });
-  const key = keyOf(added);
-  const index = exceptions.findIndex((each) => keyOf(each) === key);
-  const previous = exceptions[index];
-  if (previous === undefined)
-    return [
-      ...exceptions.filter((each) => exceptions.length < MAX_EXCEPTIONS || !hasEnded(each, nowMs)),
-      added,
-    ];
-  const executables = added.executables && {
-    executables: joinSettings(previous.executables ?? {}, added.executables),
-  };
-  return exceptions.with(index, { ...previous, ...executables });
 }
 
 /** Whom an exception covers, as a noun phrase. Not escaped. */
