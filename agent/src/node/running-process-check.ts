@@ -1,5 +1,4 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { displayExecutable } from '@runtime-enforcer/api/paths/executable-path';
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
@@ -7,7 +6,7 @@ import { decide } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { withExceptions } from '@runtime-enforcer/api/policy/exceptions';
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { BoundContainer, ContainerPolicy } from '../base/bound-container.ts';
 import type { ContainerBinder, LateContainer } from '../containers/container-binder.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
@@ -104,25 +103,24 @@ export function createRunningProcessCheck(parts: {
   ): Promise<Occurrence[]> => {
     const written = policy(bound?.key ?? '')?.spec;
     if (written === undefined) return [];
-    const subject = { ...container, container: container.containerName, nowMs: Date.now() };
-    const spec = withExceptions(written, subject);
-    const earlier = previous && withExceptions(previous, subject);
-    const { drift, imageFiles } = rulesOf(spec, container.containerName)?.executables ?? {};
-    const checksImage = drift === 'Deny' || imageFiles === 'All';
+    const subject = {
+      container: container.containerName,
+      workload: container.workload,
+      image: container.image,
+    };
     const timeMs = Date.now();
+    const rules = resolveRules(written, subject, timeMs);
+    const earlier = previous && resolveRules(previous, subject, timeMs);
+    const { drift, imageFiles } = rules.executables ?? {};
+    const checksImage = drift === 'Deny' || imageFiles === 'All';
     const occurrences: Occurrence[] = [];
     for (const { pid, otherMountNamespace, ...file } of programs) {
       // Thousands of processes times 1,000 patterns would block the event loop.
       await pace();
       const mountNamespace = otherMountNamespace ? 'other' : 'own';
       // Who started a running process is unknown, so no condition is held against it.
-      const attempt = {
-        ...file,
-        container: container.containerName,
-        mountNamespace,
-        caller: FIRST_PROGRAM,
-      } as const;
-      const decision = decide(spec, attempt, pathBytesMax);
+      const attempt = { ...file, mountNamespace, caller: FIRST_PROGRAM } as const;
+      const decision = decide(rules, attempt, pathBytesMax);
       if (decision.outcome !== 'violation') continue;
       const before = earlier && decide(earlier, attempt, pathBytesMax);
       if (before?.outcome === 'violation' && (before.action === 'protect' || decision.action === 'monitor'))

@@ -1,8 +1,7 @@
-import { containerMode } from '@runtime-enforcer/api/policy/binding';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { subjectOf, withExceptions } from '@runtime-enforcer/api/policy/exceptions';
+import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { policyAt, type BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent, KernelEnforcer, SeenEntry } from '../kernel/enforcer.ts';
 import type { AgentCounters } from '../base/metrics.ts';
@@ -186,10 +185,10 @@ export function createViolationSource(parts: {
       }
     },
     action(fields) {
-      const { namespace, policyName: name, containerName } = fields;
+      const { namespace, policyName: name } = fields;
       if (enforcer.override() === 'monitor') return 'monitor';
       const spec = policy(toPolicyKey({ namespace, name }))?.spec;
-      return spec && containerMode(withExceptions(spec, subjectOf(fields, Date.now())), containerName);
+      return spec && rulesForRecord(spec, fields, Date.now()).mode;
     },
   };
 }

@@ -51,9 +51,9 @@ export async function describeDeniedHandlers(
       { container, labels, workload, image: typeof image === 'string' ? image : undefined },
       named,
       implicit,
-    ).applied.flatMap(({ policy, spec, mode }) => {
-      const remedy = findUnmetCondition(spec, container, { caller: RUNTIME, command });
-      const verb = mode === 'protect' ? 'denies' : 'in protect mode would deny';
+    ).applied.flatMap(({ policy, rules }) => {
+      const remedy = findUnmetCondition(rules, { caller: RUNTIME, command });
+      const verb = rules.mode === 'protect' ? 'denies' : 'in protect mode would deny';
       return remedy === undefined
         ? []
         : `WorkloadPolicy ${quote(policy.metadata.name)} ${verb} the ${handler} of container ${quote(container)}; ${remedy}`;

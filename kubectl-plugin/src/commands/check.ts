@@ -3,6 +3,7 @@ import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { outputOf, type RunCommand } from '../cluster/command-context.ts';
 import { parseIgnored } from '../base/executable-argument.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
@@ -63,7 +64,7 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
   }
 
   const found = await withImageReader(imageOptions, terminal, async (reader) => {
-    const inputs = { reader, ignored };
+    const inputs = { reader, ignored, nowMs: Date.now() };
     if (image === undefined) return await checkWorkloads(workloads, policies, inputs);
     if (workloads.length === 0)
       return [await checkImage(policies, flags.namespace, { image, container }, inputs)];
@@ -101,7 +102,7 @@ async function checkImage(
   all: ManifestPolicies,
   namespace: string | undefined,
   given: GivenImage,
-  { reader, ignored }: CheckOptions,
+  { reader, ignored, nowMs }: CheckOptions,
 ): Promise<Report> {
   const own = all.namespaced.filter(({ spec }) => spec.binding.allPods !== true);
   const { implicit, doubts } = all.in((own[0] ?? all.namespaced[0])?.namespace ?? namespace ?? '');
@@ -122,18 +123,19 @@ async function checkImage(
   const rules = rulesOf(policy.spec, container);
   if (rules === undefined)
     throw new PluginError(`${titleOf(policy)} has no rules for container ${quote(container)}`, choose);
+  const checked = policies.map((each) => ({
+    policy: each,
+    rules: resolveRules(each.spec, { container, image: given.image }, nowMs),
+  }));
+  const ofCluster = checked.find((each) => each.policy === implicit.clusterWide);
   const analysis = analyze(createContainerView(await reader.read(given.image)));
   return toReport(policy, [
     ...doubts.map((message): Finding => ({ check: 'binding', status: 'warning', message })),
     // A pod can replace the image's command.
-    ...checkStarts({ container, policies, ignored }, analysis).map(asWarning),
+    ...checkStarts({ container, policies: checked, ignored }, analysis).map(asWarning),
     // The paths of a cluster policy are for many images.
     ...(policy === implicit.clusterWide ? [] : checkPaths(rules.executables, container, [analysis])),
-    ...checkLinks(
-      implicit.clusterWide && rulesOf(implicit.clusterWide.spec, container)?.executables,
-      container,
-      analysis,
-    ),
+    ...checkLinks(ofCluster?.rules.executables, container, analysis),
     ...checkRules(policies.flatMap(({ spec }) => pathWarnings(spec).toArray())),
   ]);
 }

@@ -29,7 +29,7 @@ import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { uncheckedReason } from '../views/pod-protection.ts';
 import { mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
-import { allowCommand, describeDebugAccess, specFor } from '../views/violation-remedies.ts';
+import { allowCommand, describeDebugAccess, rulesFor } from '../views/violation-remedies.ts';
 import { groupByWorkload, listWorkloads, toWorkloadObject } from '../views/workload-pods.ts';
 
 /** Files that a violation names, and no list can. */
@@ -95,7 +95,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
     .filter((each) => !(isOfCluster && isTrial(each)))
     .map((policy) => ({
       name: policy.metadata.name,
-      cause: describeRemedy(file, specFor(policy, placed)),
+      cause: describeRemedy(file, rulesFor(policy, placed)),
       line: allowCommand(policy, placed),
     }));
   const lines = remedies.flatMap(({ line }) => line ?? []);

@@ -150,8 +150,8 @@ function findObjections(
   analysis: Analysis,
 ): readonly string[] {
   const { applied } = selectPolicies({ container, labels: new Map() }, undefined, implicit);
-  return applied.flatMap(({ policy }) =>
-    checkStarts({ container, policies: [policy], ignored: [] }, analysis)
+  return applied.flatMap(({ policy, rules }) =>
+    checkStarts({ container, policies: [{ policy, rules }], ignored: [] }, analysis)
       .filter(({ path, status }) => path !== undefined && status !== 'ok')
       .map(({ path = '', message }) => `under ${titleOf(policy)}, ${path} ${message}`),
   );

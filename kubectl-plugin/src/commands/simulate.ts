@@ -6,12 +6,12 @@ import {
   type SimulatedExec,
   type Simulation,
 } from '@runtime-enforcer/api/learning/simulation';
-import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { Decision } from '@runtime-enforcer/api/policy/matcher';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { readInput } from '../base/input-file.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -66,14 +66,15 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [
         ? await execsOfCluster(connectionFor(given, flags, await connect()), recorded, policy)
         : readRecording(recorded, recording, owner, terminal.note);
     const spec = { ...policy.spec, mode: mode ?? policy.spec.mode };
-    const isAssumed = execs.some(({ containerName, fileState }) => {
-      const { drift, imageFiles } = rulesOf(spec, containerName)?.executables ?? {};
-      return fileState === undefined && (drift === 'Deny' || imageFiles === 'All');
+    const nowMs = Date.now();
+    const simulation = simulate(spec, execs, nowMs);
+    const isAssumed = simulation.execs.some((exec) => {
+      const { drift, imageFiles } = rulesForRecord(spec, exec, nowMs).executables ?? {};
+      return exec.fileState === undefined && (drift === 'Deny' || imageFiles === 'All');
     });
     if (isAssumed)
       terminal.note('warning: files whose state was not recorded count as unchanged files of the image');
-    const simulation = simulate(spec, execs);
-    if (simulation.execs.some((exec) => isCallAssumed(spec, exec)))
+    if (simulation.execs.some((exec) => isCallAssumed(rulesForRecord(spec, exec, nowMs), exec)))
       terminal.note(
         'warning: an exec whose caller or arguments were not recorded counts as meeting no condition; test it with a PolicyTest',
       );
@@ -99,11 +100,10 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [
   return simulations.some(({ violating }) => violating.execs > 0) ? EXIT_FINDING : EXIT_OK;
 };
 
-function isCallAssumed(spec: WorkloadPolicySpec, exec: SimulatedExec): boolean {
-  const { containerName, decision, caller } = exec;
-  const rules = rulesOf(spec, containerName)?.executables;
+function isCallAssumed({ executables }: EffectiveRules, exec: SimulatedExec): boolean {
+  const { decision, caller } = exec;
   if (decision.outcome !== 'violation' || !isConditionReason(decision.reason)) return false;
-  return caller === undefined || (exec.arguments === undefined && isEnabled(rules, 'allowedCommands'));
+  return caller === undefined || (exec.arguments === undefined && isEnabled(executables, 'allowedCommands'));
 }
 
 function printSimulation(terminal: Terminal, simulation: PolicySimulation, headers: boolean): void {

@@ -1,5 +1,4 @@
 import { findUnmetCondition, type PlannedExec } from '@runtime-enforcer/api/learning/denied-commands';
-import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import {
   type AttemptFacts,
   decidePath,
@@ -9,6 +8,7 @@ import {
 import { GROUP } from '@runtime-enforcer/api/resources/api-names';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { toPolicyPath } from '../image/executables.ts';
 import { isAtOrBelow } from '../image/file-tree.ts';
 import { type Analysis, isClosed } from './container-draft.ts';
@@ -24,10 +24,16 @@ export const GAPS_ANNOTATION = `${GROUP}/acknowledged-gaps`;
 /** As many as a container has probes and hooks. */
 const MAX_SHOWN_CALLS = 5;
 
+/** A policy, and its rules for the container that is checked. */
+export interface CheckedPolicy {
+  readonly policy: ManifestPolicy;
+  readonly rules: EffectiveRules;
+}
+
 /** A container, and the policies that apply to it. */
 export interface Subject {
   readonly container: string;
-  readonly policies: readonly ManifestPolicy[];
+  readonly policies: readonly CheckedPolicy[];
   /** The values of `--ignore`. */
   readonly ignored: readonly string[];
 }
@@ -40,8 +46,7 @@ export function checkStarts(
   { starts, calls, failures, gaps, view }: Analysis,
 ): readonly Finding[] {
   const { container, policies } = subject;
-  const isOpen = (gap: Gap) =>
-    policies.some(({ spec }) => !isClosed(gap, rulesOf(spec, container)?.executables ?? {}, view));
+  const isOpen = (gap: Gap) => policies.some(({ rules }) => !isClosed(gap, rules.executables ?? {}, view));
   const callsByPath = Map.groupBy(
     calls.filter(({ isInterpreter }) => !isInterpreter),
     ({ path }) => path,
@@ -71,10 +76,10 @@ export function checkStarts(
   return verdicts.map(({ status, ...rest }) => ({ check: 'start', status, container, ...rest }));
 }
 
-function judgeStart({ container, policies }: Subject, start: Start): Verdict {
+function judgeStart({ policies }: Subject, start: Start): Verdict {
   const { path, sources, isCertain, isInterpreter, mount, change } = start;
   const objections = (fileState: NonNullable<AttemptFacts['fileState']>) =>
-    policies.flatMap((policy) => {
+    policies.flatMap(({ policy, rules }) => {
       const facts: AttemptFacts = {
         // No condition applies to this caller.
         caller: FIRST_PROGRAM,
@@ -82,7 +87,7 @@ function judgeStart({ container, policies }: Subject, start: Start): Verdict {
         loadedAs: isInterpreter ? 'Interpreter' : 'Program',
         readOnlyVolume: mount?.isReadOnly === true,
       };
-      const decision = decidePath(policy.spec, container, path, facts);
+      const decision = decidePath(rules, path, facts);
       return decision.outcome === 'violation' ? [{ policy, reason: decision.reason }] : [];
     });
   const found = objections(mount ? 'Volume' : (change?.fileState ?? 'Image'));
@@ -104,18 +109,18 @@ function judgeStart({ container, policies }: Subject, start: Start): Verdict {
 
 /** Undefined if the calls of a program meet the conditions of all policies. */
 function judgeCalls(
-  { container, policies }: Subject,
+  { policies }: Subject,
   calls: readonly (PlannedExec & Pick<Call, 'origin' | 'place' | 'isCertain' | 'isExact'>)[],
 ): Verdict | undefined {
-  const unmet = policies.flatMap((policy) =>
+  const unmet = policies.flatMap(({ policy, rules }) =>
     calls.flatMap((call) => {
-      const listed = rulesOf(policy.spec, container)?.executables.allowedCommands ?? [];
+      const listed = rules.executables?.allowedCommands ?? [];
       // Libraries differ in the arguments that they put before the text of a command.
       const similar = listed.find(
         ({ command, startedBy }) =>
           !call.isExact && startedBy === 'Anyone' && command.at(-1) === call.command.at(-1),
       );
-      const remedy = findUnmetCondition(policy.spec, container, { ...call, ...similar });
+      const remedy = findUnmetCondition(rules, { ...call, ...similar });
       const by = policies.length > 1 ? ` of ${nameOf(policy)}` : '';
       const source = [call.origin, call.place].filter(Boolean).join(', ');
       return remedy === undefined
@@ -133,13 +138,13 @@ function judgeCalls(
 }
 
 /** A missing program that the runtime mounts. Ignoring a directory of `PATH` must not hide every mistyped name. */
-function judgeIgnored({ container, policies, ignored }: Subject, { paths = [] }: Gap): Verdict | undefined {
+function judgeIgnored({ policies, ignored }: Subject, { paths = [] }: Gap): Verdict | undefined {
   const isListed = (path: string) => {
     const entry = toPolicyPath(path);
     return (
       entry &&
       policies
-        .map(({ spec }) => rulesOf(spec, container)?.executables)
+        .map(({ rules }) => rules.executables)
         .some((rules) => isCovered(rules, entry) || isRestrictedPath(rules, entry))
     );
   };
@@ -157,8 +162,8 @@ function judgeGap({ container, policies }: Subject, gap: Gap): Verdict {
   const wanted = [place, place.replace(/:\d+$/, '')].map((each) =>
     escapeUnprintable(toGapEntry(container, each)),
   );
-  const isAcknowledged = policies.some(({ metadata }) =>
-    metadata.annotations
+  const isAcknowledged = policies.some(({ policy }) =>
+    policy.metadata.annotations
       .get(GAPS_ANNOTATION)
       ?.split('\n')
       .some((line) => wanted.includes(line.trim())),

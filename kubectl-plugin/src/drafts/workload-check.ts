@@ -1,9 +1,10 @@
 import { selectPolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { isAutoBound, rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { isAutoBound } from '@runtime-enforcer/api/policy/binding';
 import { clusterPolicyWarnings, pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { Manifest } from '../base/manifest-files.ts';
 import type { ImageReader } from '../image/image-reader.ts';
 import { type Analysis, analyzeContainer, describeFailure } from './container-draft.ts';
@@ -21,7 +22,7 @@ import {
   type ManifestWorkload,
   titleOf,
 } from './manifest-workloads.ts';
-import { checkStarts } from './start-findings.ts';
+import { checkStarts, type CheckedPolicy } from './start-findings.ts';
 
 /** The findings for a workload or a policy. */
 export interface Report {
@@ -34,6 +35,8 @@ export interface CheckOptions {
   readonly reader: ImageReader;
   /** The values of `--ignore`. */
   readonly ignored: readonly string[];
+  /** Exceptions that have ended by this time do not count. */
+  readonly nowMs: number;
 }
 
 /** The containers that use each allow-list as it is written; undefined for one whose image cannot be read. */
@@ -81,7 +84,7 @@ export function toReport(manifest: Manifest, findings: readonly Finding[]): Repo
 async function checkWorkload(
   workload: ManifestWorkload,
   nearby: PoliciesOfNamespace,
-  { reader, ignored }: CheckOptions,
+  { reader, ignored, nowMs }: CheckOptions,
   users: Users,
 ): Promise<readonly Finding[]> {
   if (workload.containers.length === 0)
@@ -95,42 +98,38 @@ async function checkWorkload(
   const labels = new Map(named && [[POLICY_LABEL, named.name]]);
   for (const source of workload.containers) {
     const container = source.name;
-    const applied = selectPolicies(
-      { container, labels, workload, image: source.image },
-      named,
-      nearby.implicit,
-    ).applied.map(({ policy, spec }) => (spec === policy.spec ? policy : { ...policy, spec }));
-    const policies = applied.filter(({ spec }) => rulesOf(spec, container) !== undefined);
+    const subject = { container, labels, workload, image: source.image, nowMs };
+    const { applied } = selectPolicies(subject, named, nearby.implicit);
+    const policies = applied.filter(({ rules }) => rules.executables !== undefined);
     const invalid = describeInvalidName(container);
     // Default rules cover a container whichever name it gets.
     if (invalid !== undefined && (container !== '' || policies.length === 0)) {
       findings.push({ check: 'container', status: 'failed', message: invalid });
       continue;
     }
-    for (const policy of applied.length > 0 ? applied : [bound])
-      findings.push(checkContainer(policy, container));
+    const unrestricted = { policy: bound, rules: resolveRules(bound.spec, subject, nowMs) };
+    findings.push(...(applied.length > 0 ? applied : [unrestricted]).map(checkContainer));
     if (policies.length === 0) continue;
     let analysis: Analysis | undefined;
     try {
       analysis = await analyzeContainer(reader, source);
       findings.push(...checkStarts({ container, policies, ignored }, analysis));
-      const { clusterWide } = nearby.implicit;
-      if (clusterWide)
-        findings.push(...checkLinks(rulesOf(clusterWide.spec, container)?.executables, container, analysis));
+      const ofCluster = policies.find(({ role }) => role === 'cluster');
+      findings.push(...checkLinks(ofCluster?.rules.executables, container, analysis));
     } catch (error) {
       findings.push({ check: 'image', status: 'failed', container, message: describeFailure(error) });
     }
-    for (const rules of policies.flatMap((policy) => writtenRulesOf(policy, container)))
-      if (users.get(rules)?.push(analysis) === undefined) users.set(rules, [analysis]);
+    for (const written of policies.flatMap(({ policy }) => writtenRulesOf(policy, container)))
+      users.set(written, [...(users.get(written) ?? []), analysis]);
   }
   return findings;
 }
 
-function checkContainer(policy: ManifestPolicy, container: string): Finding {
-  const { spec } = policy;
-  if (rulesOf(spec, container) !== undefined)
+function checkContainer({ policy, rules }: CheckedPolicy): Finding {
+  const { container } = rules;
+  if (rules.executables !== undefined)
     return aboutContainer(container, 'ok', `${nameOf(policy)} has rules for it`);
-  const effect = spec.unlistedContainers === 'deny' ? 'every exec is a violation' : 'it is not protected';
+  const effect = rules.isRestricted ? 'every exec is a violation' : 'it is not protected';
   return aboutContainer(container, 'failed', `${nameOf(policy)} does not name it, so ${effect}`);
 }
 

@@ -11,10 +11,11 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { isSameWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import { resolveRules, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { PluginError } from '../base/plugin-error.ts';
 import { policyStatusOf } from '../cluster/objects.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
-import { planRemedies, remedyCommand, specFor } from '../views/violation-remedies.ts';
+import { planRemedies, remedyCommand, rulesFor } from '../views/violation-remedies.ts';
 import { toWarnings } from './plan.ts';
 import type { RuleUpdate } from './rule-update.ts';
 
@@ -74,9 +75,9 @@ export function requestAddition(change: RuleChange): RuleUpdate['request'] {
 export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['request'] {
   /** For the removed paths that run, or for those that do not. */
   const advise = (policy: WorkloadPolicy, runs: boolean) =>
-    changes.flatMap(({ verb, container, settings: { allowed = [] } }) => {
+    changes.flatMap(({ verb, container, scope, settings: { allowed = [] } }) => {
       const paths = allowed.filter(
-        (path) => runs === (decidePath(policy.spec, container, path).outcome !== 'violation'),
+        (path) => runs === (decidePath(rulesInScope(policy, container, scope), path).outcome !== 'violation'),
       );
       const command = remedyCommand(policy, container, { denied: paths });
       return verb === 'deny' && paths.length > 0
@@ -94,7 +95,7 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
 function reviewAllowed(
   before: WorkloadPolicy,
   after: WorkloadPolicy,
-  { container, settings }: RuleChange,
+  { container, scope, settings }: RuleChange,
 ): readonly string[] {
   const { allowed = [], allowedPatterns = [] } = settings;
   const { rulesByContainer } = before.spec;
@@ -109,7 +110,7 @@ function reviewAllowed(
   );
   const futile = [
     ...allowed.map((path) => {
-      const decision = decidePath(after.spec, container, path);
+      const decision = decidePath(rulesInScope(after, container, scope), path);
       if (decision.outcome === 'violation' && (decision.reason === 'Denied' || decision.reason === 'Caller'))
         return decision.reason === 'Denied'
           ? whyFutile(after, [{ containerName: container, executablePath: path }])
@@ -129,7 +130,7 @@ function reviewAllowed(
   const problems = futile.filter((each) => each !== undefined);
   const [first] = problems;
   if (first !== undefined && problems.length === futile.length && settings.foreignRoot === undefined) {
-    const remedy = findRemedy(specFor(before, first.exec), first.exec);
+    const remedy = findRemedy(rulesFor(before, first.exec), first.exec);
     const command =
       remedy.kind === 'change' ? remedyCommand(before, first.exec.containerName, remedy.settings) : undefined;
     throw new PluginError(escapeUnprintable(first.why), command && escapeUnprintable(command));
@@ -143,6 +144,11 @@ function reviewAllowed(
   return [...problems.map(({ why }) => why), ...generated];
 }
 
+/** The rules that a policy has now for the containers that a change reaches. */
+function rulesInScope({ spec }: WorkloadPolicy, container: string, scope: NarrowScope = {}): EffectiveRules {
+  return resolveRules(spec, { container, workload: scope.workload, image: scope.image }, Date.now());
+}
+
 function whyRestricted(containerName: string, executablePath: string) {
   const why = `listing ${executablePath} does not allow it: allowedInScripts overrides allowed; to let every program start it, first run: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
   return { why, exec: { containerName, executablePath } };
@@ -151,9 +157,9 @@ function whyRestricted(containerName: string, executablePath: string) {
 /** Undefined unless there are execs, and all of them stay violations. */
 function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]) {
   const [exec] = execs;
-  const remedies = execs.map((each) => findRemedy(specFor(after, each), each));
+  const remedies = execs.map((each) => findRemedy(rulesFor(after, each), each));
   if (exec === undefined || remedies.some(({ kind }) => kind === 'allowed')) return undefined;
-  const cause = describeRemedy(exec, after.spec) ?? 'another rule forbids it';
+  const cause = describeRemedy(exec, rulesFor(after, exec)) ?? 'another rule forbids it';
   return { why: `listing ${exec.executablePath} does not allow it: ${cause}`, exec };
 }
 

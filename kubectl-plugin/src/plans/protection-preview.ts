@@ -1,13 +1,16 @@
 import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isProductPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
-import { containerMode, rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
-import { withExceptions } from '@runtime-enforcer/api/policy/exceptions';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import {
+  AFTER_ALL_ENDS,
+  resolveRules,
+  type EffectiveRules,
+} from '@runtime-enforcer/api/policy/effective-rules';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { counted, shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
@@ -59,13 +62,17 @@ export function* previewSpecs(
     }
     if (productNamespaces?.has(namespace) === true)
       yield `Runtime Enforcer's own pods in ${namespace} are exempt: the policy applies only to the other pods.`;
-    const trustsReadOnly = ({ container, isReadOnly }: VolumeMount) =>
-      isReadOnly && rulesOf(target.policy.spec, container)?.executables.readOnlyVolumes === 'Allow';
     for (const { title, workload, pods, policies } of listPreviewed(target)) {
       const warnings = new Map<string, string>();
       for (const pod of pods) {
         const labels = labelsOf(pod);
         if (isProductPod({ namespace, labels }, productNamespaces)) continue;
+        const images = new Map(imagesOf(pod));
+        const trustsReadOnly = ({ container, isReadOnly }: VolumeMount): boolean => {
+          const subject = { container, workload, image: images.get(container) };
+          const { executables } = resolveRules(target.policy.spec, subject, AFTER_ALL_ENDS);
+          return isReadOnly && executables?.readOnlyVolumes === 'Allow';
+        };
         const isChecked = (container: string) =>
           selectAmong({ container, labels }, policies).applied.some(({ policy }) => policy === target.policy);
         const found = findViolations(pod, target.policy.spec, workload).filter(({ container }) =>
@@ -111,21 +118,25 @@ function findViolations(
 ): readonly SpecViolation[] {
   const images = new Map(imagesOf(pod));
   return findSpecStarts(pod.spec).flatMap(({ container, fromVolumes, usesHostFiles }) => {
-    const spec = withExceptions(written, { container, workload, image: images.get(container) });
+    const rules = resolveRules(
+      written,
+      { container, workload, image: images.get(container) },
+      AFTER_ALL_ENDS,
+    );
     const found = fromVolumes.flatMap((start): SpecViolation[] => {
       const { path, loadedAs, mount } = start;
-      const paths = kernelPaths(path).filter((each) => isViolation(spec, { ...start, path: each }));
+      const paths = kernelPaths(path).filter((each) => isViolation(rules, { ...start, path: each }));
       if (paths.length === 0) return [];
       const what = `${loadedAs === 'Library' ? 'loads' : 'starts'} ${path} from volume ${mount.volume}`;
       return [{ container, what, allow: loadedAs === 'Library' ? [...paths, '--library'] : paths }];
     });
-    if (usesHostFiles && rulesOf(spec, container)?.executables.foreignRoot !== 'Allow')
+    if (usesHostFiles && rules.executables?.foreignRoot !== 'Allow')
       found.push({ container, what: 'starts files of the host', allow: ['--foreign-root'] });
     return found;
   });
 }
 
-function isViolation(spec: WorkloadPolicySpec, { path, loadedAs, mount }: VolumeStart): boolean {
+function isViolation(rules: EffectiveRules, { path, loadedAs, mount }: VolumeStart): boolean {
   const parsed = parseExecutablePath(path);
   // Conditions never stop the first program, so this asks only whether the file may run at all.
   const facts = {
@@ -134,7 +145,7 @@ function isViolation(spec: WorkloadPolicySpec, { path, loadedAs, mount }: Volume
     readOnlyVolume: mount.isReadOnly,
     caller: FIRST_PROGRAM,
   } as const;
-  return parsed.ok && decidePath(spec, mount.container, parsed.value, facts).outcome === 'violation';
+  return parsed.ok && decidePath(rules, parsed.value, facts).outcome === 'violation';
 }
 
 /**
@@ -147,7 +158,7 @@ export function previewDenials(
 ): readonly string[] {
   const lines = changes.flatMap(([policy, spec]) =>
     deniedExecs({ ...policy, spec })
-      .filter(({ container }) => containerMode(policy.spec, container) === 'monitor')
+      .filter(({ container }) => resolveRules(policy.spec, { container }, AFTER_ALL_ENDS).mode === 'monitor')
       .map(({ container, executable, occurrences, wasRunning }) => {
         const where = `container ${container}, namespace ${policy.metadata.namespace}`;
         return `  ${executable} (${where}, ${wasRunning ? 'found running' : `seen ${counted(occurrences, 'time')}`})`;

@@ -55,7 +55,7 @@ import { awaitClusterPolicy, awaitPolicy } from './waits.ts';
 import { hasSettings, needsTrial, withRequest, type ClusterRequest } from '../rules/cluster-trial.ts';
 import { adding, editExceptions } from '../rules/policy-exceptions.ts';
 import { editPolicy } from '../rules/rule-edits.ts';
-import { specFor } from '../views/violation-remedies.ts';
+import { rulesFor } from '../views/violation-remedies.ts';
 import { offerShellExceptions } from './shell-exceptions.ts';
 
 export const NOTHING_DENIED = 'Monitor mode denies nothing yet: it only reports violations.';
@@ -435,7 +435,7 @@ async function planWrites(
 function withNewViolations({ clusterTrial, clusterWide }: NamespacePolicies): WorkloadPolicy | undefined {
   if (clusterTrial?.status === undefined || clusterWide?.spec.mode !== 'protect') return clusterTrial;
   const isNew = (record: ViolationRecord) =>
-    decideRecorded(specFor(clusterWide, record), record).outcome !== 'violation';
+    decideRecorded(rulesFor(clusterWide, record), record).outcome !== 'violation';
   const { violations, acknowledgedViolations } = clusterTrial.status;
   const status = {
     ...clusterTrial.status,

@@ -1,9 +1,10 @@
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { findShellStarts } from '@runtime-enforcer/api/learning/shell-starts';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
-import { describeScope, withExceptions } from '@runtime-enforcer/api/policy/exceptions';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
 import { formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { labelsOf } from '../base/kube-types.ts';
 import { confirm } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -56,9 +57,9 @@ export async function offerShellExceptions(
     return own.flatMap((proposal) => {
       const workload = proposalWorkload(proposal);
       const { template, pods = [] } = groups.get(workloadKeyOf(proposal)) ?? {};
-      const specOf = (container: string, image: string | undefined) =>
-        withExceptions(spec, { container, workload, image });
-      return findShellStarts(proposal, (template ?? pods[0])?.spec, specOf).map(
+      const rulesOf = (container: string, image: string | undefined) =>
+        resolveRules(spec, { container, workload, image }, AFTER_ALL_ENDS);
+      return findShellStarts(proposal, (template ?? pods[0])?.spec, rulesOf).map(
         ({ container, image = '', settings, ...start }) => {
           const scope = narrowestScope({
             workloadKind: workload?.kind ?? '',

@@ -15,14 +15,14 @@ import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { isChanged } from '@runtime-enforcer/api/resources/file-state';
 import { isEnabled, SWITCH_NAMES, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import {
   DEBUG_CONTAINER,
   DEBUG_SETTINGS,
   type DebugAccess,
 } from '@runtime-enforcer/api/policy/debug-container';
-import { subjectOf, withExceptions } from '@runtime-enforcer/api/policy/exceptions';
+import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { narrowestScope, type PlacedContainer } from '../rules/policy-exceptions.ts';
@@ -54,9 +54,9 @@ export function consentFor(settings: Settings): 'foreign-root' | 'allow-drift' |
 /** An exec, with the workload and the image of its container if they are known. */
 type PlacedExec = RecordedExec & PlacedContainer;
 
-/** A policy as it is now for the container of an exec. */
-export function specFor({ spec }: WorkloadPolicy, exec: PlacedExec): WorkloadPolicySpec {
-  return withExceptions(spec, subjectOf(exec, Date.now()));
+/** The rules that a policy has now for the container of an exec. */
+export function rulesFor({ spec }: WorkloadPolicy, exec: PlacedExec): EffectiveRules {
+  return rulesForRecord(spec, exec, Date.now());
 }
 
 /** A remedy must not reach the containers of the same name in other workloads, if it edits a cluster policy or opens shells. */
@@ -85,7 +85,7 @@ export function planRemedies(
   const advice = new Set<string>();
   const all = violations.flatMap((violation) => {
     const { containerName: container, executablePath } = violation;
-    const remedy = findRemedy(specFor(policy, violation), violation);
+    const remedy = findRemedy(rulesFor(policy, violation), violation);
     if (remedy.kind === 'allowed') return [];
     const subject = `${container}: ${executablePath || 'further violations'}`;
     const obstacle = remedy.kind === 'none' ? `: ${remedy.why}` : findObstacle(violation, remedy.settings);
@@ -138,7 +138,7 @@ export function planRemedies(
   return { changes, unresolved: [...unresolved], advice: [...advice] };
 
   function findObstacle(violation: PlacedExec, settings: Settings): string | undefined {
-    const spec = specFor(policy, violation);
+    const rules = rulesFor(policy, violation);
     const { containerName } = violation;
     const hasOwnRules =
       policy.spec.rulesByContainer.has(containerName) && !followsDefault(policy, containerName);
@@ -151,7 +151,7 @@ export function planRemedies(
       consent === 'allow-drift'
         ? '--allow-drift'
         : remedyCommand(policy, containerName, settings, scopeFor(policy, violation));
-    return `: ${describeRemedy(violation, spec) ?? ''}; that takes ${how}`;
+    return `: ${describeRemedy(violation, rules) ?? ''}; that takes ${how}`;
   }
 }
 
@@ -200,13 +200,13 @@ export function remedyCommand(
  * find the change and there is none.
  */
 export function allowCommand(policy: WorkloadPolicy, exec: PlacedExec): string | undefined {
-  const remedy = findRemedy(specFor(policy, exec), exec);
+  const remedy = findRemedy(rulesFor(policy, exec), exec);
   if (remedy.kind !== 'change') return undefined;
   const scope = scopeFor(policy, exec);
   const record = policy.status?.violations.find(
     (each) =>
       each.containerName === exec.containerName &&
-      isDeepStrictEqual([findRemedy(specFor(policy, each), each), scopeFor(policy, each)], [remedy, scope]),
+      isDeepStrictEqual([findRemedy(rulesFor(policy, each), each), scopeFor(policy, each)], [remedy, scope]),
   );
   const isListing = LISTING_OPTIONS.has(Object.keys(remedy.settings).join());
   return record === undefined || isListing || consentFor(remedy.settings) === 'unavailable'
@@ -258,11 +258,11 @@ export function remedyNotes(
     JSON.stringify([each.podName, each.containerName, each.executablePath]);
   const intended = new Set(blocking.map(keyOf));
   const narrow = violations.filter((record) => {
-    const remedy = intended.has(keyOf(record)) ? undefined : findRemedy(specFor(policy, record), record);
+    const remedy = intended.has(keyOf(record)) ? undefined : findRemedy(rulesFor(policy, record), record);
     return remedy?.kind === 'change' && consentFor(remedy.settings) === 'none';
   });
   const advice = Map.groupBy(violations, findAdvice);
-  const unread = violations.filter((each) => needsArguments(specFor(policy, each), each));
+  const unread = violations.filter((each) => needsArguments(rulesFor(policy, each), each));
   const paths = (some: readonly ViolationRecord[]) =>
     shortList([...new Set(some.map(({ executablePath }) => executablePath))]);
   return [

@@ -9,6 +9,7 @@ import {
   parseWorkloadPolicy,
   type WorkloadPolicySpec,
 } from '@runtime-enforcer/api/resources/workload-policy';
+import { rulesIn } from '@runtime-enforcer/api/testing/rules-example';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
@@ -48,7 +49,7 @@ describe('the page "How an exec is decided"', () => {
     expect(EXAMPLES.length).toBeGreaterThan(5);
     for (const [container = '', path = '', file = '', caller, result] of EXAMPLES) {
       const fileState = FILES[file] ?? expect.fail(`unknown kind of file: ${file}`);
-      const decision = decidePath(readSpec(), container, examplePath(path), { fileState, caller });
+      const decision = decidePath(rulesIn(readSpec(), container), examplePath(path), { fileState, caller });
       const decided = decision.outcome === 'violation' ? decision.reason : decision.outcome;
       expect(decided, `${container} ${path}`).toBe(result === 'runs' ? 'allowed' : result);
     }

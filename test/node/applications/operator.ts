@@ -5,13 +5,13 @@ import {
   readClusterPolicy,
   toManagedPolicy,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { subjectOf, withExceptions } from '@runtime-enforcer/api/policy/exceptions';
 import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { parse } from 'yaml';
 import { violationStatus } from '../../harness/plugin/cluster-contents.ts';
 import type { CommandResult, PluginRunner } from '../../harness/plugin/plugin-runner.ts';
@@ -102,8 +102,7 @@ export function createOperator(
         };
         const left = ((await store()).status?.violations ?? []).filter(
           (each) =>
-            decideRecorded(withExceptions(policy.spec, subjectOf(each, Date.now())), each).outcome ===
-            'violation',
+            decideRecorded(rulesForRecord(policy.spec, each, Date.now()), each).outcome === 'violation',
         );
         if (left.length === 0 && (commands.length > 0 || lines.length === 0))
           return { policy: toFile(policy), commands };

@@ -3,6 +3,7 @@ import { release } from 'node:os';
 import { after, before, describe, it } from 'node:test';
 import { displayExecutable, executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { decide } from '@runtime-enforcer/api/policy/matcher';
+import { rulesIn } from '@runtime-enforcer/api/testing/rules-example';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { enforce, createPlace, policyOf, type Place } from './bound-place.ts';
 import { ALLOWED_KEY_BYTES, LIST_ID_BYTES } from '@runtime-enforcer/agent/kernel/gen/abi';
@@ -90,8 +91,8 @@ describe('the matcher of api/ and the kernel', () => {
       const verdicts = await place.askAll(paths.map((path) => [path]));
       await bound.unbind();
       const answers = paths.map((path) => {
-        const attempt = { container: 'app', path, kind: 'file', mountNamespace: 'own' } as const;
-        return decide(policy.spec, attempt, longest).outcome === 'allowed' ? 'ran' : 'EPERM';
+        const attempt = { path, kind: 'file', mountNamespace: 'own' } as const;
+        return decide(rulesIn(policy.spec), attempt, longest).outcome === 'allowed' ? 'ran' : 'EPERM';
       });
       const different = paths.flatMap((path, index) =>
         verdicts[index] === answers[index]

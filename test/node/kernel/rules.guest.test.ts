@@ -8,7 +8,7 @@ import {
   type PathPattern,
 } from '@runtime-enforcer/api/paths/path-pattern';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
-import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
+import { policyWith, rulesIn } from '@runtime-enforcer/api/testing/rules-example';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { bindPlace, createPlace, enforce, LISTED, type Place } from './bound-place.ts';
@@ -87,9 +87,9 @@ describe('patterns, host files and modes', () => {
       const rules = { executables: { allowedPatterns: randomPatterns(draw, paths) } };
       await bind(rules);
       const { spec } = policyWith(rules);
-      const attempt = { container: 'app', kind: 'file', mountNamespace: 'own' } as const;
+      const attempt = { kind: 'file', mountNamespace: 'own' } as const;
       const expected = paths.filter(
-        (path) => decide(spec, { ...attempt, path: Buffer.from(path) }).outcome === 'allowed',
+        (path) => decide(rulesIn(spec), { ...attempt, path: Buffer.from(path) }).outcome === 'allowed',
       );
       deepStrictEqual(await running(paths), expected);
       ok(expected.length > 10 && expected.length < paths.length, `${expected.length} paths match`);

@@ -3,8 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { POLICIES_PER_CONTAINER, PolicyFlag } from '@runtime-enforcer/agent/kernel/gen/abi';
-import { decideUnderAll } from '@runtime-enforcer/api/policy/applied-policies';
-import { decide, type Decision } from '@runtime-enforcer/api/policy/matcher';
+import { decideUnderAll, type Decision } from '@runtime-enforcer/api/policy/matcher';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import {
   SWITCH_NAMES,
@@ -12,7 +11,8 @@ import {
   type SettingName,
   type SwitchName,
 } from '@runtime-enforcer/api/resources/rule-settings';
-import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
+import { policyWith, rulesIn } from '@runtime-enforcer/api/testing/rules-example';
+import { toProtectingRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { drawFrom, pick } from './draw.ts';
 import {
   allSubjects,
@@ -106,8 +106,7 @@ function ask(space: Space, { attempt, maxPathBytes }: Subject, index: number, fi
       return Reflect.get(settings, name);
     },
   });
-  const spec = { mode: 'protect', unlistedContainers: 'deny', rulesByContainer: new Map() } as const;
-  const decision = decide({ ...spec, defaultRules: { executables } }, attempt, maxPathBytes);
+  const { decision } = decideUnderAll([toProtectingRules(executables)], attempt, maxPathBytes);
   const result = decision.outcome === 'violation' ? decision.reason : decision.outcome;
   return { result, open: space.dimensions.find(({ name }) => name === open) };
 }
@@ -188,7 +187,11 @@ describe("the kernel's rules, compiled for the host", () => {
       const mode = pick(draw, ['monitor', 'protect'] as const);
       const executables = drawSettings(draw, scene);
       const policy = policyWith({ executables }, { mode });
-      return { mode, policy, settings: executables, words: toPolicyWords(executables, mode) };
+      return {
+        resolved: rulesIn(policy.spec),
+        settings: executables,
+        words: toPolicyWords(executables, mode),
+      };
     });
     const questions = Array.from({ length: SAMPLES }, () => {
       const indexes = Array.from({ length: 2 + draw(POLICIES_PER_CONTAINER - 1) }, () =>
@@ -207,7 +210,11 @@ describe("the kernel's rules, compiled for the host", () => {
     const seen = new Set<string>();
     for (const [at, [{ attempt, maxPathBytes }, indexes]] of questions.entries()) {
       const policies = indexes.flatMap((index) => applied[index] ?? []);
-      const { decision, decisions } = decideUnderAll(policies, attempt, maxPathBytes);
+      const { decision, decisions } = decideUnderAll(
+        policies.map(({ resolved }) => resolved),
+        attempt,
+        maxPathBytes,
+      );
       const [verdict = 0, violations = 0] = answers.subarray(2 * at);
       const kernel = [
         VERDICTS[verdict % BY_SHORTCUT],

@@ -10,7 +10,7 @@ import { RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { isChanged } from '@runtime-enforcer/api/resources/file-state';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
+import { policyWith, rulesIn } from '@runtime-enforcer/api/testing/rules-example';
 import { PROGRAMS } from '../../harness/kernel/guest-files.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { createPlace, type Place } from './bound-place.ts';
@@ -74,7 +74,7 @@ interface Trial {
 }
 
 function attemptOf(path: string, facts: AttemptFacts): ExecAttempt {
-  return toAttempt('app', path as ExecutablePath, { fileState: 'Image', ...FILES[path], ...facts });
+  return toAttempt(path as ExecutablePath, { fileState: 'Image', ...FILES[path], ...facts });
 }
 
 /** Programs that each start the next, and then `more`. The place's own process is the runtime. */
@@ -117,7 +117,7 @@ function predict(policies: readonly WorkloadPolicy[], attempts: readonly ExecAtt
   const violations = [];
   for (const attempt of attempts) {
     for (const [policy, { spec }] of policies.entries()) {
-      const decision = decide(spec, attempt);
+      const decision = decide(rulesIn(spec), attempt);
       if (decision.outcome !== 'violation') continue;
       const text = attempt.kind === 'memfd' ? {} : { text: Buffer.from(attempt.path).toString() };
       violations.push({ policy, mode: decision.action, reason: decision.reason, ...text });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, it } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { decideUnderAll, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
-import type { ExecAttempt } from '@runtime-enforcer/api/policy/matcher';
+import { selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { type ExecAttempt, decideUnderAll } from '@runtime-enforcer/api/policy/matcher';
 import { CLUSTER_POLICY_LABEL, MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import type { FileFacts } from '@runtime-enforcer/api/resources/file-state';
@@ -106,8 +106,11 @@ enforcedSuite('random policies of a namespace', (suite) => {
     const { applied } = selectAmong({ container, labels, nowMs: Date.now() }, policies);
     const file = { path: Buffer.from(path), kind: 'file', ...PROGRAMS.get(path) } as const;
     const call = path === SHELL ? { caller: RUNTIME, command: COMMAND } : { caller: SHELL, command: [path] };
-    const attempt: ExecAttempt = { ...file, ...call, container, mountNamespace: 'own' };
-    const { decision, decisions } = decideUnderAll(applied, attempt);
+    const attempt: ExecAttempt = { ...file, ...call, mountNamespace: 'own' };
+    const { decision, decisions } = decideUnderAll(
+      applied.map(({ rules }) => rules),
+      attempt,
+    );
     for (const [index, each] of decisions.entries()) {
       if (each.outcome !== 'violation') continue;
       const key = [name, applied[index]?.policy.metadata.name, each.action, path].join(' ');

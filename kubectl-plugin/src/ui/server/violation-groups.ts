@@ -12,7 +12,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { rolloutOf } from '@runtime-enforcer/api/status/confirmation';
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violation-rank';
 import { WORKLOADS } from '../../cluster/workloads.ts';
-import { consentFor, specFor } from '../../views/violation-remedies.ts';
+import { consentFor, rulesFor } from '../../views/violation-remedies.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
 import { formatArguments, shellWord } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
@@ -51,7 +51,7 @@ function toGroup(key: string, rows: readonly Row[]) {
     record: sumOf(own),
   }));
   const open = objections.filter(
-    ({ policy, record }) => findRemedy(specFor(policy, record), record).kind !== 'allowed',
+    ({ policy, record }) => findRemedy(rulesFor(policy, record), record).kind !== 'allowed',
   );
   const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
   const namespace = rows[0]?.namespace ?? '';
@@ -84,7 +84,9 @@ function toGroup(key: string, rows: readonly Row[]) {
     signs: findAlarmSigns(merged),
     /** The causes and remedies, if listing the path is not enough. */
     advice: [
-      ...new Set(open.flatMap(({ policy, record }) => describeRemedy(record, specFor(policy, record)) ?? [])),
+      ...new Set(
+        open.flatMap(({ policy, record }) => describeRemedy(record, rulesFor(policy, record)) ?? []),
+      ),
     ],
     danger: dangerOf(executable)?.why,
     /** The Kubernetes users whose sessions match. */
@@ -110,7 +112,7 @@ export function compareGroups(one: ViolationGroup, other: ViolationGroup): numbe
 /** The page offers no remedy that gives up more than some files. */
 function findObstacle(policy: WorkloadPolicy, record: ViolationRecord): string | undefined {
   const { metadata } = policy;
-  const remedy = findRemedy(specFor(policy, record), record);
+  const remedy = findRemedy(rulesFor(policy, record), record);
   if (remedy.kind !== 'change') return 'No change of the policy allows it.';
   if (consentFor(remedy.settings) === 'none') return undefined;
   // The pod may have been deleted.

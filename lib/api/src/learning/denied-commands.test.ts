@@ -3,6 +3,7 @@ import { API_VERSION } from '../resources/api-names.ts';
 import { RUNTIME } from '../resources/exec-origin.ts';
 import { parseWorkloadPolicy } from '../resources/workload-policy.ts';
 import { findUnmetCondition } from './denied-commands.ts';
+import { rulesIn } from '../testing/rules-example.ts';
 
 const SHELL = { allowedInScripts: ['/usr/bin/dash'], allowedCommands: [{ command: ['sh', '-c', 'ok'] }] };
 const ADD = 'add to allowedCommands';
@@ -28,7 +29,7 @@ it.each<[readonly string[], object, string | undefined]>([
     spec: { mode: 'protect', defaultRules: { executables } },
   });
   if (!parsed.ok) throw new Error(JSON.stringify(parsed.errors));
-  expect(findUnmetCondition(parsed.value.spec, 'app', { caller: RUNTIME, command })).toEqual(
+  expect(findUnmetCondition(rulesIn(parsed.value.spec), { caller: RUNTIME, command })).toEqual(
     expected && expect.stringContaining(expected),
   );
 });

@@ -1,11 +1,11 @@
 import { basename } from 'node:path/posix';
 import { type ExecutablePath, parseExecutablePath } from '../paths/executable-path.ts';
-import { rulesOf } from '../policy/binding.ts';
-import { type DecidingSpec, decidePath, isDeniedShell } from '../policy/matcher.ts';
+import { decidePath, isDeniedShell } from '../policy/matcher.ts';
 import { findCommandProblem, formatCommand } from '../resources/allowed-command.ts';
 import { type ExecCaller, RUNTIME } from '../resources/exec-origin.ts';
 import { entriesOf, hasConditions, isPattern, type Settings } from '../resources/rule-settings.ts';
 import { isProgramOf } from './hook-command.ts';
+import type { EffectiveRules } from '../policy/effective-rules.ts';
 
 /** Bounds the work for a policy that lists many programs of one name. */
 const MAX_CANDIDATES = 8;
@@ -20,15 +20,14 @@ export interface PlannedExec {
 
 /** If a policy's conditions deny an exec: how to resolve that, as a clause. */
 export function findUnmetCondition(
-  spec: DecidingSpec,
-  container: string,
+  resolved: EffectiveRules,
   { caller, command, path }: PlannedExec,
 ): string | undefined {
-  const rules = rulesOf(spec, container)?.executables;
+  const rules = resolved.executables;
   if (rules === undefined || !hasConditions(rules)) return undefined;
   const paths = path === undefined ? guessPrograms(rules, command[0] ?? '') : [path];
   const isDenied = (each: ExecutablePath) => {
-    const decision = decidePath(spec, container, each, { caller, command });
+    const decision = decidePath(resolved, each, { caller, command });
     return (
       decision.outcome === 'violation' && (decision.reason === 'Caller' || decision.reason === 'Command')
     );

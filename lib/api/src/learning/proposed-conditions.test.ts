@@ -15,6 +15,7 @@ import type { Chain, ChainExec } from '../testing/learned-chains.ts';
 import { restrictProposal } from './promotion.ts';
 import type { ProgramNode } from './program-tree.ts';
 import { proposeConditions } from './proposed-conditions.ts';
+import { rulesIn } from '../testing/rules-example.ts';
 
 function propose(chain: Chain, proposal = learnChain(chain)) {
   const [container] = proposeConditions(proposal, podSpecOf(chain));
@@ -22,7 +23,7 @@ function propose(chain: Chain, proposal = learnChain(chain)) {
   const rulesByContainer = new Map([['app', withExecutables(undefined, container.executables ?? {})]]);
   const decide = ({ path, caller, command }: ChainExec): string => {
     const spec = { mode: 'protect', unlistedContainers: 'deny', rulesByContainer } as const;
-    const decision = decidePath(spec, 'app', path as ExecutablePath, { caller, command });
+    const decision = decidePath(rulesIn(spec), path as ExecutablePath, { caller, command });
     return decision.outcome === 'violation' ? decision.reason : decision.outcome;
   };
   /** The runtime passes the probe's command. */

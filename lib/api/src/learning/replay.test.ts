@@ -12,6 +12,7 @@ import type { ProgramNode } from './program-tree.ts';
 import { promote, strengthenProposal } from './promotion.ts';
 import { proposeConditions } from './proposed-conditions.ts';
 import { replayProposal } from './replay.ts';
+import { rulesIn } from '../testing/rules-example.ts';
 
 const library = (path: string, fileState: LoadedFile['fileState'] = 'Created'): LoadedFile => ({
   path,
@@ -30,7 +31,7 @@ function promoteChain(chain: Chain, restricts: boolean) {
   if (!policy.ok) throw new Error(JSON.stringify(policy.errors));
   const { spec } = policy.value;
   const passes = (exec: Omit<Parameters<typeof decideRecorded>[1], 'containerName'>): boolean =>
-    decideRecorded(spec, { containerName: 'app', ...exec }).outcome === 'allowed';
+    decideRecorded(rulesIn(spec), { containerName: 'app', ...exec }).outcome === 'allowed';
   return { ...result, spec, passes, rules: spec.rulesByContainer.get('app')?.executables };
 }
 

@@ -1,5 +1,4 @@
-import { rulesOf } from '../policy/binding.ts';
-import { isCovered, isRestrictedPath, type DecidingSpec } from '../policy/matcher.ts';
+import { isCovered, isRestrictedPath } from '../policy/matcher.ts';
 import { describeOpenings } from '../policy/remedy.ts';
 import { describeCaller, RUNTIME } from '../resources/exec-origin.ts';
 import { entriesOf, hasConditions, isEnabled, type Settings } from '../resources/rule-settings.ts';
@@ -11,6 +10,7 @@ import { listSome } from './condition-texts.ts';
 import { loadsOf } from './learned-files.ts';
 import { observationsOfRules } from './learned-paths.ts';
 import { execsOfProposal, simulate, type SimulatedExec } from './simulation.ts';
+import { AFTER_ALL_ENDS, resolveRules, type WrittenRules } from '../policy/effective-rules.ts';
 
 /** All texts are safe to print. */
 export interface Replay {
@@ -28,14 +28,14 @@ export interface Replay {
  */
 export function replayProposal(
   learned: WorkloadPolicyProposal,
-  policy: DecidingSpec,
+  policy: WrittenRules,
   podSpec: unknown,
 ): Replay {
   const denials: string[] = [];
   const notes: string[] = [];
   const remarks = new Set<string>();
   for (const [container, own] of learned.spec.rulesByContainer) {
-    const rules = rulesOf(policy, container)?.executables;
+    const rules = resolveRules(policy, { container }, AFTER_ALL_ENDS).executables;
     const all = observationsOf(learned, container);
     const observations = hasConditions(rules) ? withoutPersonal(learned, container, podSpec) : all;
     const needed = new Set<string>(observations.map(({ executablePath }) => executablePath));
@@ -49,7 +49,7 @@ export function replayProposal(
     );
     const say = (lines: string[], text: string) =>
       lines.push(escapeUnprintable(`container ${container}: ${text}`));
-    for (const exec of simulate(policy, execs).execs)
+    for (const exec of simulate(policy, execs, AFTER_ALL_ENDS).execs)
       if (exec.decision.outcome === 'violation') say(denials, describeDenial(exec));
 
     const { fromStart = false, incomplete = false } = loadsOf(all);

@@ -1,11 +1,11 @@
 import { escapeArgument } from '../paths/executable-path.ts';
 import { hasShellName } from '../policy/known-programs.ts';
-import type { DecidingSpec } from '../policy/matcher.ts';
 import { findRemedy } from '../policy/remedy.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
 import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { handlersOf, isProgram, observationsOf, withoutPersonalCalls } from './call-graph.ts';
+import type { EffectiveRules } from '../policy/effective-rules.ts';
 
 /** A program that was seen to start shells, which `shells: Deny` would deny. */
 export interface ShellStart {
@@ -20,17 +20,17 @@ export interface ShellStart {
 
 /**
  * What the applications of a proposal start that a policy keeps from them. A person's `kubectl exec` does not count.
- * @param specOf the policy as it is for a container
+ * @param rulesOf the rules of the policy for a container
  */
 export function findShellStarts(
   proposal: WorkloadPolicyProposal,
   podSpec: unknown,
-  specOf: (container: string, image: string | undefined) => DecidingSpec,
+  rulesOf: (container: string, image: string | undefined) => EffectiveRules,
 ): ShellStart[] {
   return [...proposal.spec.rulesByContainer.keys()].flatMap((container) => {
     const observations = observationsOf(proposal, container);
     const image = observations.flatMap(({ images = [] }) => images).at(-1);
-    const spec = specOf(container, image);
+    const rules = rulesOf(container, image);
     const observed = observations.flatMap(({ executablePath: path, callers = [] }) =>
       callers.map((each) => ({ ...each, path })),
     );
@@ -42,7 +42,7 @@ export function findShellStarts(
       ([caller, own]) => {
         const needs = own.flatMap(({ path, commands = [undefined] }) =>
           commands.flatMap((command) => {
-            const remedy = findRemedy(spec, {
+            const remedy = findRemedy(rules, {
               containerName: container,
               executablePath: path,
               fileState: 'Image',

@@ -35,11 +35,15 @@ const exec = (more: Partial<CountedExec>): CountedExec => ({
 
 describe('simulate', () => {
   it('counts equal execs together, violations first', () => {
-    const result = simulate(spec(), [
-      exec({ occurrences: 2 }),
-      exec({ executablePath: '/usr/bin/ps', occurrences: 3 }),
-      exec({ occurrences: 5 }),
-    ]);
+    const result = simulate(
+      spec(),
+      [
+        exec({ occurrences: 2 }),
+        exec({ executablePath: '/usr/bin/ps', occurrences: 3 }),
+        exec({ occurrences: 5 }),
+      ],
+      0,
+    );
     expect(result.execs.map(({ executablePath, occurrences }) => [executablePath, occurrences])).toEqual([
       ['/usr/bin/ps', 3],
       ['/usr/bin/ls', 7],
@@ -77,13 +81,13 @@ describe('simulate', () => {
     ],
     ['a path that is none', { executablePath: 'ls' }, { outcome: 'violation' }],
   ])('decides %s like the kernel', (_, recorded, decision) => {
-    expect(simulate(spec(), [exec(recorded)]).execs[0]?.decision).toMatchObject(decision);
+    expect(simulate(spec(), [exec(recorded)], 0).execs[0]?.decision).toMatchObject(decision);
   });
 
   it('reports the action of the mode', () => {
     const recorded = [exec({ executablePath: '/x' })];
-    expect(simulate(spec(), recorded).execs[0]?.decision).toMatchObject({ action: 'protect' });
-    expect(simulate(spec({ mode: 'monitor' }), recorded).execs[0]?.decision).toMatchObject({
+    expect(simulate(spec(), recorded, 0).execs[0]?.decision).toMatchObject({ action: 'protect' });
+    expect(simulate(spec({ mode: 'monitor' }), recorded, 0).execs[0]?.decision).toMatchObject({
       action: 'monitor',
     });
   });
@@ -126,7 +130,7 @@ describe('recorded execs', () => {
     const restriction = restrictProposal(learnChain(chain), podSpecOf(chain));
     const policy = { ...spec(), ...(restriction.ok && restriction.proposal.spec) };
     const later = learnChain({ ...chain, execs: [...chain.execs, ...parseExecs('/pg/postgres /bin/id')] });
-    const { execs, violating } = simulate(policy, execsOfProposal(later, podSpecOf(chain)));
+    const { execs, violating } = simulate(policy, execsOfProposal(later, podSpecOf(chain)), 0);
     expect(violating.execs).toBe(1);
     expect(execs[0]).toMatchObject({ executablePath: '/bin/id', caller: '/pg/postgres' });
   });

@@ -6,8 +6,7 @@ import { RUNTIME } from '../resources/exec-origin.ts';
 import { commandsStarting, handlersOf, observationsOf } from './call-graph.ts';
 import { UNKNOWN_CALLER } from './callers.ts';
 import { listedPaths, observationsOfRules, observationKey } from './learned-paths.ts';
-import { type DecidingSpec, type Decision, isCovered } from '../policy/matcher.ts';
-import { rulesOf } from '../policy/binding.ts';
+import { type Decision, isCovered } from '../policy/matcher.ts';
 import { hasConditions } from '../resources/rule-settings.ts';
 import {
   decideRecorded,
@@ -18,13 +17,17 @@ import {
 } from '../policy/recorded-exec.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
+import { rulesForRecord, type EffectiveRules, type WrittenRules } from '../policy/effective-rules.ts';
+import type { RecordedContainer } from '../policy/exceptions.ts';
 
-export interface CountedExec extends RecordedExec {
+/** Its workload and image select the exceptions. */
+export interface CountedExec extends RecordedExec, RecordedContainer {
   readonly occurrences: number;
   /** The calls that share this count. The first that violates the policy stands for all. */
   readonly calls?: readonly RecordedCall[];
 }
 
+/** It has a workload or an image only if an exception for that workload or image applies. */
 export interface SimulatedExec extends CountedExec {
   readonly decision: Decision;
 }
@@ -37,26 +40,19 @@ export interface Simulation {
   readonly violating: { readonly execs: number; readonly occurrences: number };
 }
 
-/** Evaluates recorded execs against a policy, merging equal ones. */
-export function simulate(policy: DecidingSpec, recorded: Iterable<CountedExec>): Simulation {
-  const merged = new Map<string, CountedExec>();
+/** Evaluates recorded execs against a policy as it is at one time, merging equal ones. */
+export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, nowMs: number): Simulation {
+  const rulesBySubject = new Map<string, EffectiveRules>();
+  const merged = new Map<string, SimulatedExec>();
   for (const { calls = [], ...counted } of recorded) {
-    const call = calls.find(
-      (each) => decideRecorded(policy, { ...counted, ...each }).outcome === 'violation',
-    );
-    const given = { ...counted, ...(call ?? calls[0]) };
-    const {
-      caller: _caller,
-      callerChanged: _changed,
-      arguments: _arguments,
-      argumentsTruncated: _truncated,
-      origin: _origin,
-      ...file
-    } = given;
-    // Without conditions, all calls of a file get the same decision.
-    const exec = hasConditions(rulesOf(policy, given.containerName)?.executables) ? given : file;
+    const { containerName, workloadKind, workloadName, image } = counted;
+    const subject = JSON.stringify([containerName, workloadKind, workloadName, image]);
+    const rules = rulesBySubject.get(subject) ?? rulesForRecord(policy, counted, nowMs);
+    rulesBySubject.set(subject, rules);
+    const call = calls.find((each) => decideRecorded(rules, { ...counted, ...each }).outcome === 'violation');
+    const exec = withDecidingFacts({ ...counted, ...(call ?? calls[0]) }, rules);
     const key = JSON.stringify([
-      exec.containerName,
+      [containerName, exec.workloadKind, exec.workloadName, exec.image],
       exec.executablePath,
       exec.reason,
       exec.foreignRoot,
@@ -64,11 +60,10 @@ export function simulate(policy: DecidingSpec, recorded: Iterable<CountedExec>):
       toCallFacts(exec),
     ]);
     const known = merged.get(key);
-    merged.set(key, known === undefined ? exec : add(known, exec));
+    if (known === undefined) merged.set(key, { ...exec, decision: decideRecorded(rules, exec) });
+    else merged.set(key, add(known, exec));
   }
-  const execs = [...merged.values()]
-    .map((exec): SimulatedExec => ({ ...exec, decision: decideRecorded(policy, exec) }))
-    .toSorted(byOutcomeAndName);
+  const execs = [...merged.values()].toSorted(byOutcomeAndName);
   const total = (wanted: boolean) => {
     const counted = execs.filter(({ decision }) => (decision.outcome === 'violation') === wanted);
     return {
@@ -77,6 +72,24 @@ export function simulate(policy: DecidingSpec, recorded: Iterable<CountedExec>):
     };
   };
   return { execs, passing: total(false), violating: total(true) };
+}
+
+/** Leaves out what the rules do not look at, so that execs which differ only in such facts are merged. */
+function withDecidingFacts(given: CountedExec, { executables, exceptions }: EffectiveRules): CountedExec {
+  const exec = { ...given };
+  if (!hasConditions(executables)) {
+    delete exec.caller;
+    delete exec.callerChanged;
+    delete exec.arguments;
+    delete exec.argumentsTruncated;
+    delete exec.origin;
+  }
+  if (exceptions.every(({ workload }) => workload === undefined)) {
+    delete exec.workloadKind;
+    delete exec.workloadName;
+  }
+  if (exceptions.every(({ image }) => image === undefined)) delete exec.image;
+  return exec;
 }
 
 export function execsOfViolations(violations: readonly ViolationRecord[]): CountedExec[] {
@@ -101,8 +114,17 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
       ...(loadedAs !== undefined && { loadedAs }),
       ...(readOnlyVolume === true && { readOnlyVolume }),
       ...toRecordedCall(others),
+      ...toPlace(others),
     }),
   );
+}
+
+type Place = Omit<RecordedContainer, 'containerName'>;
+
+/** Copies the workload and the image, if they are known. */
+function toPlace({ workloadKind, workloadName, image }: Place): Place {
+  const workload = workloadKind && workloadName ? { workloadKind, workloadName } : {};
+  return image ? { ...workload, image } : workload;
 }
 
 /** The execs of a proposal; a path without an observation counts once. `podSpec` has the commands of its probes. */
@@ -167,7 +189,7 @@ function callsOf(
   return calls === undefined ? {} : { calls };
 }
 
-function add(known: CountedExec, repeat: CountedExec): CountedExec {
+function add(known: SimulatedExec, repeat: CountedExec): SimulatedExec {
   const occurrences = Math.min(known.occurrences + repeat.occurrences, Number.MAX_SAFE_INTEGER);
   return { ...known, occurrences };
 }

@@ -66,7 +66,7 @@ describe('a pattern', () => {
         const pod = { podName: 'web', labels: new Map([[POLICY_LABEL, 'web']]), node: undefined, nowMs: 0 };
         expect([
           runPolicyTest({ name: '', policy: '', execs: [exec] }, policy.spec)[0]?.failure === undefined,
-          simulate(policy.spec, [{ containerName: 'app', executablePath: path, occurrences: 1 }]).passing
+          simulate(policy.spec, [{ containerName: 'app', executablePath: path, occurrences: 1 }], 0).passing
             .execs === 1,
           judgeExec({ ...pod, ...exec, policies: [policy] }).outcome === 'allowed',
         ]).toEqual([expected, expected, expected]);

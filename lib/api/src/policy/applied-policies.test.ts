@@ -4,10 +4,10 @@ import type { ExecutablePath } from '../paths/executable-path.ts';
 import { CLUSTER_POLICY_LABEL, MODE_LABEL, POLICY_LABEL } from '../resources/api-names.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { policyWith } from '../testing/rules-example.ts';
-import { decideUnderAll, selectAmong, type SelectedContainer } from './applied-policies.ts';
+import { selectAmong, type SelectedContainer } from './applied-policies.ts';
 import { rulesOf } from './binding.ts';
 import { describePodLosses, describePolicyLosses } from './losses.ts';
-import { toAttempt } from './matcher.ts';
+import { toAttempt, decideUnderAll } from './matcher.ts';
 import { policyDigest, toNodeRules } from './policy-digest.ts';
 
 const IMAGE_ONLY = { drift: 'Deny', imageFiles: 'All' };
@@ -70,7 +70,10 @@ describe('selectPolicies', () => {
       fc.property(label, fc.subarray([own, fallback, younger, cluster]), (name, others) => {
         const labels = labelled(name).set(MODE_LABEL, 'monitor');
         const { applied } = select(name, { labels, nowMs: 0 }, [...others, wide]);
-        const { decision } = decideUnderAll(applied, toAttempt('app', '/own' as ExecutablePath));
+        const { decision } = decideUnderAll(
+          applied.map(({ rules }) => rules),
+          toAttempt('/own' as ExecutablePath),
+        );
         expect(decision).toMatchObject({ action: 'protect' });
       }),
     );
@@ -83,8 +86,11 @@ it.each([
   ['/own', 'monitor', ['allowed', 'monitor']],
   ['/other', 'protect', ['protect', 'monitor']],
 ])('decideUnderAll: %s is %s', (path, strictest, each) => {
-  const attempt = toAttempt('app', path as ExecutablePath);
-  const { decision, decisions } = decideUnderAll(select('own', {}, [own, cluster]).applied, attempt);
+  const attempt = toAttempt(path as ExecutablePath);
+  const { decision, decisions } = decideUnderAll(
+    select('own', {}, [own, cluster]).applied.map(({ rules }) => rules),
+    attempt,
+  );
   expect(
     [decision, ...decisions].map((one) => (one.outcome === 'violation' ? one.action : one.outcome)),
   ).toEqual([strictest, ...each]);

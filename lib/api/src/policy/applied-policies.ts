@@ -8,9 +8,8 @@ import {
   readPolicyBinding,
   type PolicyBinding,
 } from './binding.ts';
-import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
-import { decide, type Decision, type ExecAttempt } from './matcher.ts';
-import { withExceptions, type ExceptionSubject } from './exceptions.ts';
+import { AFTER_ALL_ENDS, resolveRules, type EffectiveRules } from './effective-rules.ts';
+import type { ExceptionSubject } from './exceptions.ts';
 
 /** What the selection reads of a policy. */
 export interface Selectable {
@@ -52,8 +51,7 @@ export const IMPLICIT_ROLES = {
 export interface AppliedPolicy<P = WorkloadPolicy> {
   readonly role: PolicyRole;
   readonly policy: P;
-  /** That of the policy, with the exceptions of this container. */
-  readonly spec: WorkloadPolicySpec;
+  readonly rules: EffectiveRules;
   readonly mode: PolicyMode;
   /** Whether the container must not start if this policy cannot be enforced. */
   readonly isRefusable: boolean;
@@ -166,12 +164,11 @@ export function selectPolicies<P extends Selectable = WorkloadPolicy>(
   const applied = selectRoles(container, isLabelled ? label : undefined, implicit).flatMap(({ role }) => {
     const policy = role === 'named' ? labelled : implicit[IMPLICIT_ROLES[role]];
     if (policy === undefined) return [];
-    const spec = withExceptions(policy.spec, subject);
     const rules = resolveRules(policy.spec, subject, nowMs ?? AFTER_ALL_ENDS);
     // Nothing could protect the container when a window or an exception ends.
     const lasting = resolveRules(policy.spec, subject, AFTER_ALL_ENDS);
     const isRefusable = role === 'named' || (!isEssential && lasting.mode === 'protect');
-    return [{ role, policy, spec, mode: rules.mode, isRefusable }];
+    return [{ role, policy, rules, mode: rules.mode, isRefusable }];
   });
   return {
     isExempt: false,
@@ -191,31 +188,4 @@ export function selectAmong(
     ({ metadata }) => binding.kind === 'policy' && metadata.name === binding.policyName,
   );
   return selectPolicies(subject, named, summarizePolicies(policies));
-}
-
-export interface JointDecision {
-  /** The strictest of `decisions`; of equals the first. */
-  readonly decision: Decision;
-  /** In the order of the policies. Each violation among them is reported for its policy. */
-  readonly decisions: readonly Decision[];
-}
-
-/** An exec must pass every policy that applies, each in its own mode. */
-export function decideUnderAll(
-  applied: readonly (Pick<AppliedPolicy, 'policy' | 'mode'> & Partial<AppliedPolicy>)[],
-  attempt: ExecAttempt,
-  maxPathBytes?: number,
-): JointDecision {
-  const decisions = applied.map(({ policy, spec = policy.spec, mode }): Decision => {
-    const decision = decide(spec, attempt, maxPathBytes);
-    return decision.outcome === 'violation' && mode === 'monitor' ? { ...decision, action: mode } : decision;
-  });
-  const [decision = { outcome: 'unrestricted' }] = decisions.toSorted((a, b) => severity(b) - severity(a));
-  return { decision, decisions };
-}
-
-const SEVERITIES = ['unrestricted', 'unchecked', 'allowed', 'monitor', 'protect'];
-
-function severity(decision: Decision): number {
-  return SEVERITIES.indexOf(decision.outcome === 'violation' ? decision.action : decision.outcome);
 }

@@ -1,9 +1,4 @@
-import {
-  extendRules,
-  type PolicyMode,
-  type ContainerRules,
-  type RulesByContainer,
-} from '../resources/container-rules.ts';
+import { extendRules, type ContainerRules, type RulesByContainer } from '../resources/container-rules.ts';
 import { formatFieldError } from '../schema/field-error.ts';
 import { POLICY_LABEL, MODE_LABEL } from '../resources/api-names.ts';
 import { objectNameError } from '../schema/kubernetes-name.ts';
@@ -64,20 +59,13 @@ export function monitorWindowOf({ allowPodMonitorUntil, binding }: WindowSpec): 
   return binding?.allPods === true ? undefined : allowPodMonitorUntil;
 }
 
-/** The mode of a container. With `pod`, an open monitor window counts too. */
-export function containerMode(
-  spec: RuleSpec & WindowSpec & Pick<WorkloadPolicySpec, 'mode'>,
-  container: string,
-  pod?: { readonly labels: ReadonlyMap<string, string>; readonly nowMs: number },
-): PolicyMode {
-  if (pod && isCanary(pod.labels) && pod.nowMs < Date.parse(monitorWindowOf(spec) ?? '')) return 'monitor';
-  return rulesOf(spec, container)?.mode ?? spec.mode;
-}
-
 /** Rules are read for every exec that a tool decides. */
 const extended = new WeakMap<ContainerRules, { base: ContainerRules | undefined; rules: ContainerRules }>();
 
-/** The rules in effect for a container: its entry, with `extendsDefault` resolved, or else `defaultRules`. */
+/**
+ * The rules that are written for a container: its entry, with `extendsDefault` resolved, or else `defaultRules`. They
+ * lack the exceptions, so they serve to edit or load a policy. To decide, use `resolveRules`.
+ */
 export function rulesOf(
   { rulesByContainer, defaultRules }: RuleSpec,
   container: string,
@@ -91,7 +79,7 @@ export function rulesOf(
   return rules;
 }
 
-/** The rules in effect for each container that has an entry. */
+/** The rules that are written for each container that has an entry. */
 export function mergedRules(spec: RuleSpec): RulesByContainer {
   return new Map(Array.from(spec.rulesByContainer, ([name, entry]) => [name, rulesOf(spec, name) ?? entry]));
 }

@@ -7,7 +7,7 @@ import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { toListEntries } from '../resources/rule-settings.ts';
 import { formatFieldError } from '../schema/field-error.ts';
 import { parseWith } from '../schema/validators.ts';
-import { policyWith } from '../testing/rules-example.ts';
+import { policyWith, rulesIn } from '../testing/rules-example.ts';
 import { readClusterPolicy, toManagedPolicy } from './cluster-policy.ts';
 import { describePolicyLosses } from './losses.ts';
 import { decide, decidePath, toAttempt, type AttemptFacts } from './matcher.ts';
@@ -66,14 +66,17 @@ describe('the matcher', () => {
     ['/usr/bin/bash', { caller: 'Runtime', command: PROBE }, 'Unlisted'],
     ['/usr/bin/id', { caller: 'Runtime' }, 'Command', { imageFiles: 'All' }],
   ])('%s with %j is %s', (path, facts, answer, changes) => {
-    expect(answerOf(decidePath(specOf(changes), 'app', path as ExecutablePath, facts))).toBe(answer);
+    expect(answerOf(decidePath(rulesIn(specOf(changes)), path as ExecutablePath, facts))).toBe(answer);
   });
 
   it('finds no command that is too long for the kernel', () => {
     const command = ['x'.repeat(506)];
-    const attempt = toAttempt('app', SHELL as ExecutablePath, { caller: 'Runtime', command });
+    const attempt = toAttempt(SHELL as ExecutablePath, { caller: 'Runtime', command });
     const spec = specOf({ allowedCommands: [{ command }] });
-    expect([509, 508].map((bytes) => answerOf(decide(spec, attempt, bytes)))).toEqual(['allowed', 'Command']);
+    expect([509, 508].map((bytes) => answerOf(decide(rulesIn(spec), attempt, bytes)))).toEqual([
+      'allowed',
+      'Command',
+    ]);
   });
 
   it.each<[Partial<RecordedExec>, string]>([
@@ -101,7 +104,7 @@ describe('the matcher', () => {
     [{ origin: 'snapshot' }, 'allowed'],
   ])('decides the record %j as %s', (facts, answer) => {
     expect(
-      answerOf(decideRecorded(specOf(), { containerName: 'app', executablePath: SHELL, ...facts })),
+      answerOf(decideRecorded(rulesIn(specOf()), { containerName: 'app', executablePath: SHELL, ...facts })),
     ).toBe(answer);
   });
 });
@@ -134,7 +137,7 @@ describe('conditions that are added to others', () => {
     ['an exception for the name of a container', () => byException('app')],
   ])('keep both lists under %s', (_, createSpec) => {
     const answer = (path: string, command: string[]) =>
-      answerOf(decidePath(createSpec(), 'app', path as ExecutablePath, { caller: 'Runtime', command }));
+      answerOf(decidePath(rulesIn(createSpec()), path as ExecutablePath, { caller: 'Runtime', command }));
     for (const shell of [SHELL, '/usr/bin/bash'])
       expect([PROBE, LOCALE, ['sh']].map((command) => answer(shell, command))).toEqual([
         'allowed',
@@ -245,8 +248,8 @@ describe('the remedy', () => {
     [SHELL, { caller: SERVER, arguments: ID, argumentsTruncated: true }, 'too long'],
   ])('for %s with %j', (executablePath, facts, expected) => {
     const exec = { containerName: 'app', executablePath, fileState: 'Image', ...facts } as const;
-    if (typeof expected === 'string') expect(describeRemedy(exec, specOf())).toContain(expected);
-    else expect(findRemedy(specOf(), exec)).toEqual({ kind: 'change', settings: expected });
+    if (typeof expected === 'string') expect(describeRemedy(exec, rulesIn(specOf()))).toContain(expected);
+    else expect(findRemedy(rulesIn(specOf()), exec)).toEqual({ kind: 'change', settings: expected });
   });
 
   it('has no arguments where the policy is not known, as in an Event', () => {
@@ -288,17 +291,17 @@ describe('the remedy', () => {
       fc.property(rules, record, (given, facts) => {
         const spec = specOf(given);
         const exec = { containerName: 'app', ...facts };
-        const remedy = findRemedy(spec, exec);
+        const remedy = findRemedy(rulesIn(spec), exec);
         if (remedy.kind !== 'change') return;
         changes++;
         const changed = allowEntries(writtenRules(spec), 'app', { settings: remedy.settings });
         const after = { ...spec, rulesByContainer: changed.ok ? changed.rules : new Map() };
-        expect(decideRecorded(after, asViolation(exec)).outcome).toBe('allowed');
+        expect(decideRecorded(rulesIn(after), asViolation(exec)).outcome).toBe('allowed');
         for (const shell of [SHELL, '/bin/bash'] as ExecutablePath[])
           for (const caller of ['Runtime', '/app'])
             for (const command of [['sh'], ['sh', '-c', 'new']]) {
               const isOpen = (each: typeof spec) =>
-                decidePath(each, 'app', shell, { caller, command }).outcome === 'allowed';
+                decidePath(rulesIn(each), shell, { caller, command }).outcome === 'allowed';
               expect(isOpen(after) && !isOpen(spec)).toBe(false);
             }
       }),

@@ -1,12 +1,11 @@
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
-import { extendRules } from '../resources/container-rules.ts';
 import { FIRST_PROGRAM } from '../resources/exec-origin.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { selectAmong, type SelectedContainer } from './applied-policies.ts';
-import { rulesOf } from './binding.ts';
-import { decidePath, type DecidingSpec } from './matcher.ts';
+import { decidePath } from './matcher.ts';
+import { withSettings, type EffectiveRules } from './effective-rules.ts';
 
 /** The name under which a policy lets a debug container run. */
 export const DEBUG_CONTAINER = 'debug';
@@ -29,22 +28,20 @@ export function findDebugAccess(
   policies: readonly WorkloadPolicy[],
 ): DebugAccess {
   const denying = (container: string) =>
-    selectAmong({ ...pod, container }, policies)
-      .applied.filter(({ policy, mode }) => mode === 'protect' && !runsShell(policy.spec, container))
-      .map(({ policy }) => policy);
+    selectAmong({ ...pod, container }, policies).applied.filter(
+      ({ rules }) => rules.mode === 'protect' && !runsShell(rules),
+    );
   if (denying(GENERATED_NAME).length === 0) return { kind: 'open' };
   const needed = denying(DEBUG_CONTAINER);
-  const closed = needed.find(({ spec }) => {
-    const rules = extendRules(rulesOf(spec, DEBUG_CONTAINER), { executables: DEBUG_SETTINGS });
-    return !runsShell({ ...spec, rulesByContainer: new Map([[DEBUG_CONTAINER, rules]]) }, DEBUG_CONTAINER);
-  });
-  return closed ? { kind: 'closed', policy: closed.metadata.name } : { kind: 'named', policies: needed };
+  const closed = needed.find(({ rules }) => !runsShell(withSettings(rules, DEBUG_SETTINGS)));
+  if (closed !== undefined) return { kind: 'closed', policy: closed.policy.metadata.name };
+  return { kind: 'named', policies: needed.map(({ policy }) => policy) };
 }
 
 /** `kubectl debug` attaches to the first program, so `unlistedCommands` does not concern it. */
-function runsShell(spec: DecidingSpec, container: string): boolean {
+function runsShell(rules: EffectiveRules): boolean {
   return [
-    decidePath(spec, container, SHELL, { caller: FIRST_PROGRAM }),
-    decidePath(spec, container, TOOL, { caller: SHELL }),
+    decidePath(rules, SHELL, { caller: FIRST_PROGRAM }),
+    decidePath(rules, TOOL, { caller: SHELL }),
   ].every(({ outcome }) => outcome !== 'violation');
 }

@@ -2,11 +2,18 @@
  * From a policy as written to the rules for one container at one time. Everything that decides, compares, warns or
  * advises takes {@link EffectiveRules}, so that no caller can overlook an exception or a monitor window.
  */
-import type { ExecutableRules, PolicyMode } from '../resources/container-rules.ts';
+import { type ExecutableRules, type PolicyMode, extendRules } from '../resources/container-rules.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { isCanary, isRestricted, monitorWindowOf, rulesOf } from './binding.ts';
-import { applyExceptions, exceptionsFor, type ExceptionSubject } from './exceptions.ts';
+import {
+  applyExceptions,
+  exceptionsFor,
+  type ExceptionSubject,
+  subjectOf,
+  type RecordedContainer,
+} from './exceptions.ts';
+import type { Settings } from '../resources/rule-settings.ts';
 
 /** The time at which every exception with an end, and every monitor window, has ended. */
 export const AFTER_ALL_ENDS = Infinity;
@@ -58,5 +65,29 @@ export function resolveRules(spec: WrittenRules, subject: RuleSubject, nowMs: nu
     mode: isInWindow ? 'monitor' : (rules?.mode ?? spec.mode),
     ownMode: rules?.mode,
     exceptions,
+  };
+}
+
+/** {@link resolveRules} for the container of a violation, as far as its record describes it. */
+export function rulesForRecord(spec: WrittenRules, record: RecordedContainer, nowMs: number): EffectiveRules {
+  return resolveRules(spec, subjectOf(record, nowMs), nowMs);
+}
+
+/** The rules after a change that adds settings to them. */
+export function withSettings(rules: EffectiveRules, added: Settings): EffectiveRules {
+  const base = rules.executables && { executables: rules.executables };
+  const { executables } = extendRules(base, { executables: added });
+  return { ...rules, isRestricted: true, executables };
+}
+
+/** The rules of a policy in protect mode that has only these settings. */
+export function toProtectingRules(executables: ExecutableRules): EffectiveRules {
+  return {
+    container: '',
+    isRestricted: true,
+    executables,
+    mode: 'protect',
+    ownMode: undefined,
+    exceptions: [],
   };
 }

@@ -4,12 +4,12 @@ import { GRANTED_BY_ANNOTATION } from '../resources/api-names.ts';
 import { MAX_EXCEPTIONS, policyExceptions } from '../resources/policy-exception.ts';
 import { parseWith } from '../schema/validators.ts';
 import { CHAINS, learnChain, podSpecOf, type Chain } from '../testing/learned-chains.ts';
-import { policyWith } from '../testing/rules-example.ts';
-import { containerMode } from './binding.ts';
+import { policyWith, rulesIn } from '../testing/rules-example.ts';
 import { listExceptions, recordGrants } from './exception-list.ts';
 import { addException } from './exception-edits.ts';
-import { nextEnd, withExceptions, type ExceptionSubject } from './exceptions.ts';
+import { nextEnd, type ExceptionSubject } from './exceptions.ts';
 import { shellAccessOf } from './shell-access.ts';
+import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
 
 const NOON = '2026-01-31T12:00:00Z';
 const NOON_MS = Date.parse(NOON);
@@ -48,16 +48,14 @@ describe('an exception', () => {
     [false, { until: NOON }, { nowMs: NOON_MS }],
     [false, { until: NOON }, {}],
   ])('applies: %s, if it has %j and the container %j', (applies, exception, subject) => {
-    const spec = withExceptions(specWith({ ...exception, mode: 'monitor' }), {
-      container: 'app',
-      ...subject,
-    });
-    expect(containerMode(spec, 'app')).toBe(applies ? 'monitor' : 'protect');
+    const spec = specWith({ ...exception, mode: 'monitor' });
+    const { mode } = resolveRules(spec, { container: 'app', ...subject }, subject.nowMs ?? AFTER_ALL_ENDS);
+    expect(mode).toBe(applies ? 'monitor' : 'protect');
   });
 
   it('does not restrict a container that the policy leaves free', () => {
     const spec = specWith({ executables: { allowed: ['/a'] } });
-    expect(withExceptions(spec, { container: 'side' })).toBe(spec);
+    expect(rulesIn(spec, 'side')).toMatchObject({ isRestricted: false, executables: undefined });
   });
 
   it('ends next if no other ends earlier', () => {
@@ -115,25 +113,16 @@ describe('whether an application can start a shell', () => {
     ['allowed', { executables: { shells: 'Allow' } }],
     ['reported', { mode: 'monitor' }],
   ])('is %s after the exception %j', (access, exception) => {
-    const spec = withExceptions(specWith(exception), { container: 'app' });
-    const mode = containerMode(spec, 'app');
-    expect(shellAccessOf([{ spec, mode }], 'app')).toBe(access);
-    expect(
-      shellAccessOf(
-        [
-          { spec, mode },
-          { spec: specWith(), mode: 'protect' },
-        ],
-        'app',
-      ),
-    ).toBe('denied');
+    const rules = rulesIn(specWith(exception));
+    expect(shellAccessOf([rules])).toBe(access);
+    expect(shellAccessOf([rules, rulesIn(specWith())])).toBe('denied');
   });
 });
 
 describe('the shells that learning has seen', () => {
   const startsOf = (chain: Chain, ...exceptions: object[]) =>
     findShellStarts(learnChain(chain), podSpecOf(chain), (container) =>
-      withExceptions(specWith(...exceptions), { container }),
+      rulesIn(specWith(...exceptions), container),
     );
   const withoutTexts = (chain: Chain) => ({
     ...chain,

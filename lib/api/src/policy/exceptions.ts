@@ -58,11 +58,14 @@ export function withExceptions<Spec extends ExceptedSpec>(spec: Spec, subject: E
   return { ...spec, rulesByContainer: new Map(spec.rulesByContainer).set(subject.container, rules) };
 }
 
+/** What a violation records of its container. */
+export type RecordedContainer = Pick<
+  ViolationRecord,
+  'containerName' | 'workloadKind' | 'workloadName' | 'image'
+>;
+
 /** The container of a violation, as far as its record describes it. */
-export function subjectOf(
-  record: Pick<ViolationRecord, 'containerName' | 'workloadKind' | 'workloadName' | 'image'>,
-  nowMs: number,
-): ExceptionSubject {
+export function subjectOf(record: RecordedContainer, nowMs: number): ExceptionSubject {
   const { containerName: container, workloadKind: kind, workloadName: name, image } = record;
   return { container, workload: kind && name ? { kind, name } : undefined, image, nowMs };
 }

@@ -11,8 +11,8 @@ import {
 } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { selectAmong } from './applied-policies.ts';
-import { containerMode, isRestricted, rulesOf } from './binding.ts';
 import { OTHER_CONTAINERS } from './rule-changes.ts';
+import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
 
 /** A pod, and the policies of its namespace. */
 export interface PodSituation {
@@ -64,8 +64,8 @@ export function describePolicyLosses(before: WorkloadPolicySpec, after: Workload
 }
 
 function guardsOf(spec: WorkloadPolicySpec, container: string): Guard[] {
-  if (!isRestricted(spec, container)) return [];
-  return [{ settings: rulesOf(spec, container)?.executables, mode: containerMode(spec, container) }];
+  const { isRestricted, executables, mode } = resolveRules(spec, { container }, AFTER_ALL_ENDS);
+  return isRestricted ? [{ settings: executables, mode }] : [];
 }
 
 function findLosses(before: readonly Guard[], after: readonly Guard[]): string[] {

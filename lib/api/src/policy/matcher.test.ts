@@ -4,11 +4,13 @@ import type { ExecutableKind } from '../paths/executable-path.ts';
 import { decide, type ExecAttempt, type MatcherStep } from './matcher.ts';
 import { FILE_STATES, FILE_USES } from '../resources/file-state.ts';
 import { SETTINGS } from '../resources/rule-settings.ts';
-import { parseWorkloadPolicy, type WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import { parseWorkloadPolicy } from '../resources/workload-policy.ts';
+import { rulesIn } from '../testing/rules-example.ts';
+import type { EffectiveRules } from './effective-rules.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-function policyOf(spec: Record<string, unknown>): WorkloadPolicySpec {
+function policyOf(spec: Record<string, unknown>, container = 'app'): EffectiveRules {
   const parsed = parseWorkloadPolicy({
     apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
     kind: 'WorkloadPolicy',
@@ -16,14 +18,13 @@ function policyOf(spec: Record<string, unknown>): WorkloadPolicySpec {
     spec: { mode: 'protect', ...spec },
   });
   if (!parsed.ok) throw new Error(JSON.stringify(parsed.errors));
-  return parsed.value.spec;
+  return rulesIn(parsed.value.spec, container);
 }
 
 const rules = (allowed: string[], more = {}) => ({
   rulesByContainer: { app: { executables: { allowed, ...more } } },
 });
 const attempt = (path: string, more: Partial<ExecAttempt> = {}): ExecAttempt => ({
-  container: 'app',
   path: bytes(path),
   kind: 'file',
   mountNamespace: 'own',
@@ -88,12 +89,14 @@ describe('decide', () => {
   it.each(['other', 'constructor', '__proto__', ''])(
     'allows or denies the unlisted container %j as configured',
     (container) => {
-      expect(decide(policy, attempt('/bin/sh', { container }))).toEqual({ outcome: 'unrestricted' });
-      const strict = policyOf({ ...rules(['/bin/sh']), unlistedContainers: 'deny' });
-      expect(decide(strict, attempt('/bin/sh', { container }))).toEqual(violation('UnlistedContainer'));
-      expect(decide(strict, attempt('/bin/sh'))).toEqual({ outcome: 'allowed' });
-      const elsewhere = attempt('/bin/sh', { container, mountNamespace: 'other' });
-      expect(decide(strict, elsewhere)).toEqual(violation('OtherMountNamespace'));
+      expect(decide(policyOf(rules(['/a']), container), attempt('/bin/sh'))).toEqual({
+        outcome: 'unrestricted',
+      });
+      const strict = { ...rules(['/bin/sh']), unlistedContainers: 'deny' };
+      expect(decide(policyOf(strict, container), attempt('/bin/sh'))).toEqual(violation('UnlistedContainer'));
+      expect(decide(policyOf(strict), attempt('/bin/sh'))).toEqual({ outcome: 'allowed' });
+      const elsewhere = attempt('/bin/sh', { mountNamespace: 'other' });
+      expect(decide(policyOf(strict, container), elsewhere)).toEqual(violation('OtherMountNamespace'));
     },
   );
 

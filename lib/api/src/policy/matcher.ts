@@ -1,4 +1,3 @@
-import { containerMode, rulesOf } from './binding.ts';
 import { hasShellName } from './known-programs.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { commandBytes, type AllowedCommand } from '../resources/allowed-command.ts';
@@ -25,7 +24,7 @@ import {
 import { isChanged, toFileFacts, type FileFacts } from '../resources/file-state.ts';
 import { findPattern } from '../paths/path-pattern.ts';
 import type { ViolationAction, ViolationReason } from '../resources/violation.ts';
-import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import type { EffectiveRules } from './effective-rules.ts';
 
 /** Who starts a program, and how. Only conditions depend on it. */
 export interface CallFacts {
@@ -39,7 +38,6 @@ export interface CallFacts {
 
 /** An exec in a container that is bound to a policy. By default, a regular file is an unchanged program of the image. */
 export interface ExecAttempt extends FileFacts, CallFacts {
-  readonly container: string;
   /** As the kernel resolves it; empty when it could not. */
   readonly path: Uint8Array;
   /** The kernel left kubelet's dated directory out of the path. Absent: it did not. */
@@ -68,12 +66,7 @@ export interface MatcherStep {
   readonly isOfCaller?: true;
 }
 
-export type DecidingSpec = Pick<
-  WorkloadPolicySpec,
-  'mode' | 'unlistedContainers' | 'rulesByContainer' | 'defaultRules'
->;
-
-export type AttemptFacts = Partial<Omit<ExecAttempt, 'container' | 'path' | 'shortened'>>;
+export type AttemptFacts = Partial<Omit<ExecAttempt, 'path' | 'shortened'>>;
 
 const REASON_BY_KIND = {
   deleted: 'Unlinked',
@@ -86,23 +79,46 @@ const REASON_BY_KIND = {
  * setting that was consulted, in order.
  */
 export function decide(
-  policy: DecidingSpec,
+  rules: EffectiveRules,
   attempt: ExecAttempt,
   maxPathBytes = MAX_PATH_BYTES,
   steps: MatcherStep[] = [],
 ): Decision {
-  const rules = rulesOf(policy, attempt.container)?.executables;
-  if (rules === undefined && policy.unlistedContainers === 'allow') return { outcome: 'unrestricted' };
-  const result = match(createReader(rules, attempt, steps, maxPathBytes), attempt, maxPathBytes);
+  if (!rules.isRestricted) return { outcome: 'unrestricted' };
+  const { executables } = rules;
+  const result = match(createReader(executables, attempt, steps, maxPathBytes), attempt, maxPathBytes);
   if (result === 'allowed' || result === 'unchecked') return { outcome: result };
-  const action = attempt.loadedAs === 'Script' ? 'monitor' : containerMode(policy, attempt.container);
-  const reason = rules === undefined && result === 'Unlisted' ? 'UnlistedContainer' : result;
+  const action = attempt.loadedAs === 'Script' ? 'monitor' : rules.mode;
+  const reason = executables === undefined && result === 'Unlisted' ? 'UnlistedContainer' : result;
   return { outcome: 'violation', action, reason };
+}
+
+export interface JointDecision {
+  /** The strictest of `decisions`; of equals the first. */
+  readonly decision: Decision;
+  /** In the order of the policies. Each violation among them is reported for its policy. */
+  readonly decisions: readonly Decision[];
+}
+
+/** An exec must pass the rules of every policy that applies, each in its own mode. */
+export function decideUnderAll(
+  policies: readonly EffectiveRules[],
+  attempt: ExecAttempt,
+  maxPathBytes?: number,
+): JointDecision {
+  const decisions = policies.map((rules) => decide(rules, attempt, maxPathBytes));
+  const [decision = { outcome: 'unrestricted' }] = decisions.toSorted((a, b) => severity(b) - severity(a));
+  return { decision, decisions };
+}
+
+const SEVERITIES = ['unrestricted', 'unchecked', 'allowed', 'monitor', 'protect'];
+
+function severity(decision: Decision): number {
+  return SEVERITIES.indexOf(decision.outcome === 'violation' ? decision.action : decision.outcome);
 }
 
 /** The exec of a path. A dated directory in it is assumed to be a kubelet volume. */
 export function toAttempt(
-  container: string,
   path: ExecutablePath | undefined,
   {
     mountNamespace = 'own',
@@ -116,7 +132,6 @@ export function toAttempt(
 ): ExecAttempt {
   const bytes = path === undefined ? new Uint8Array() : executablePathBytes(lookedUpInVolume(path).path);
   return {
-    container,
     path: bytes,
     shortened: true,
     kind,
@@ -131,12 +146,11 @@ export function toAttempt(
 
 /** Like {@link decide}, for {@link toAttempt}. */
 export function decidePath(
-  policy: DecidingSpec,
-  container: string,
+  rules: EffectiveRules,
   path: ExecutablePath | undefined,
   facts?: AttemptFacts,
 ): Decision {
-  return decide(policy, toAttempt(container, path, facts));
+  return decide(rules, toAttempt(path, facts));
 }
 
 /** Whether an allow-list has this very path, or a pattern that matches it. */
@@ -194,7 +208,7 @@ function createReader(
 
 /** Whether `allowedInScripts` has this very path, or a pattern that matches it. */
 export function isRestrictedPath(rules: Settings | undefined, path: ExecutablePath): boolean {
-  return findEntry(rules, 'allowedInScripts', toAttempt('', path)) !== undefined;
+  return findEntry(rules, 'allowedInScripts', toAttempt(path)) !== undefined;
 }
 
 /** Whether `shells: Deny` keeps this file from the application. */
@@ -212,7 +226,7 @@ function isTrustedCaller(
   const path = parseExecutablePath(caller);
   if (!path.ok || (callerChanged && isEnabled(rules, 'drift'))) return false;
   if (list === 'shellCallers' && hasShellName(caller, 'callers')) return true;
-  return findEntry(rules, list, toAttempt('', path.value)) !== undefined;
+  return findEntry(rules, list, toAttempt(path.value)) !== undefined;
 }
 
 function fitsCommand(entry: AllowedCommand, { caller, command = [] }: CallFacts): boolean {

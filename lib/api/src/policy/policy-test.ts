@@ -1,4 +1,3 @@
-import { rulesOf } from './binding.ts';
 import { POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
 import { formatCommand } from '../resources/allowed-command.ts';
 import { describeCaller, execCaller } from '../resources/exec-origin.ts';
@@ -20,6 +19,7 @@ import {
   flag,
 } from '../schema/validators.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
+import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
 
 export const POLICY_TEST_KIND = 'PolicyTest';
 
@@ -99,7 +99,8 @@ export interface PolicyTestCase {
 export function runPolicyTest(test: PolicyTest, policy: WorkloadPolicySpec): PolicyTestCase[] {
   const cases = test.execs.map((exec, index): PolicyTestCase => {
     const { container, path, expect, mountNamespace } = exec;
-    const decision = decidePath(policy, container, path, exec);
+    const resolved = resolveRules(policy, { container }, AFTER_ALL_ENDS);
+    const decision = decidePath(resolved, path, exec);
     const owner = exec.foreignRoot === true ? ' of the host' : '';
     const place = `${owner}${mountNamespace === 'other' ? ' from another mount namespace' : ''}`;
     const facts = [exec.fileState, exec.readOnlyVolume === true && 'read-only', exec.loadedAs]
@@ -111,7 +112,7 @@ export function runPolicyTest(test: PolicyTest, policy: WorkloadPolicySpec): Pol
     const title = `${container}: ${path}${facts && ` (${facts})`}${place}${call} is ${expect === 'allow' ? 'allowed' : 'denied'}`;
     const answer: ExpectedAnswer = decision.outcome === 'violation' ? 'deny' : 'allow';
     if (answer === expect) return { title };
-    const rules = rulesOf(policy, container)?.executables;
+    const rules = resolved.executables;
     const isExempt =
       decision.outcome === 'allowed' && !isCovered(rules, path) && !isRestrictedPath(rules, path);
     const why = isExempt

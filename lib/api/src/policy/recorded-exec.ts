@@ -6,10 +6,13 @@ import {
   decide,
   toAttempt,
   type CallFacts,
-  type DecidingSpec,
   type Decision,
   type MatcherStep,
+  decideUnderAll,
+  type ExecAttempt,
+  type JointDecision,
 } from './matcher.ts';
+import type { EffectiveRules } from './effective-rules.ts';
 
 /** What a record says about who started an exec, and how. */
 export type RecordedCall = Pick<ExecFacts, (typeof CALL_FACTS)[number]>;
@@ -48,12 +51,32 @@ export function isUnderstood({ reason, fileState, loadedAs }: RecordedExec): boo
 }
 
 /** A file whose state was not recorded counts as unchanged. An exec with a fact of a newer version stays a violation. */
-export function decideRecorded(policy: DecidingSpec, exec: RecordedExec, steps?: MatcherStep[]): Decision {
-  const { containerName, executablePath, reason } = exec;
-  const isOpaque = PATHLESS_REASONS.has(reason) || !isUnderstood(exec);
+export function decideRecorded(rules: EffectiveRules, exec: RecordedExec, steps?: MatcherStep[]): Decision {
+  return withRecordedReason(decide(rules, toRecordedAttempt(exec), undefined, steps), exec);
+}
+
+/** {@link decideUnderAll} for a recorded exec, which is read as in {@link decideRecorded}. */
+export function decideRecordedUnderAll(
+  policies: readonly EffectiveRules[],
+  exec: RecordedExec,
+): JointDecision {
+  const { decision, decisions } = decideUnderAll(policies, toRecordedAttempt(exec));
+  return {
+    decision: withRecordedReason(decision, exec),
+    decisions: decisions.map((each) => withRecordedReason(each, exec)),
+  };
+}
+
+/** Whether the record names no file that a list could have. */
+function isOpaque(exec: RecordedExec): boolean {
+  return PATHLESS_REASONS.has(exec.reason) || !isUnderstood(exec);
+}
+
+function toRecordedAttempt(exec: RecordedExec): ExecAttempt {
+  const { executablePath, reason } = exec;
   const kind = KIND_BY_REASON.get(reason) ?? (executablePath.endsWith(' (deleted)') ? 'deleted' : 'file');
   // Even without a path, the matcher decides whether the container is restricted.
-  const attempt = toAttempt(containerName, isOpaque ? undefined : listablePath(exec), {
+  return toAttempt(isOpaque(exec) ? undefined : listablePath(exec), {
     ...(reason === 'Changed' && { fileState: 'Modified' }),
     ...(isUnderstood(exec) && toFileFacts(exec)),
     ...toCallFacts(exec),
@@ -61,8 +84,12 @@ export function decideRecorded(policy: DecidingSpec, exec: RecordedExec, steps?:
     mountNamespace: reason === 'OtherMountNamespace' ? 'other' : 'own',
     foreignRoot: isHostFile(exec),
   });
-  const decision = decide(policy, attempt, undefined, steps);
-  return decision.outcome === 'violation' && isOpaque && reason ? { ...decision, reason } : decision;
+}
+
+function withRecordedReason(decision: Decision, exec: RecordedExec): Decision {
+  const { reason } = exec;
+  if (decision.outcome !== 'violation' || reason === undefined || !isOpaque(exec)) return decision;
+  return { ...decision, reason };
 }
 
 /** Where the record does not name the caller, assumes the one that conditions treat most strictly. */

@@ -5,7 +5,7 @@ import { generatedPattern } from '../paths/generated-name.ts';
 import { FILE_STATES, FILE_USES } from '../resources/file-state.ts';
 import { SWITCHES } from '../resources/rule-settings.ts';
 import { VIOLATION_REASONS } from '../resources/violation.ts';
-import { policyWith } from '../testing/rules-example.ts';
+import { policyWith, rulesIn } from '../testing/rules-example.ts';
 import { asViolation, decideRecorded, type RecordedExec } from './recorded-exec.ts';
 import { findAdvice, describeRemedy, findRemedy } from './remedy.ts';
 import { allowEntries, writtenRules } from './rule-changes.ts';
@@ -74,7 +74,7 @@ describe('findRemedy', () => {
   ])('%s, %j', (executablePath, facts, expected) => {
     const exec = { containerName: 'app', executablePath, ...facts };
     if (typeof expected === 'string') expect(describeRemedy(exec)).toContain(expected);
-    else expect(findRemedy(IMAGE_ONLY, exec)).toEqual({ kind: 'change', settings: expected });
+    else expect(findRemedy(rulesIn(IMAGE_ONLY), exec)).toEqual({ kind: 'change', settings: expected });
   });
 
   it.each([
@@ -87,7 +87,7 @@ describe('findRemedy', () => {
   ])('with %s listed, gives %s on a volume the pattern %s', (listed, executablePath, pattern) => {
     const spec = specOf({ drift: 'Deny', allowed: [listed] });
     const settings = pattern === undefined ? { allowed: [executablePath] } : { allowedPatterns: [pattern] };
-    expect(findRemedy(spec, { containerName: 'app', executablePath, fileState: 'Volume' })).toEqual({
+    expect(findRemedy(rulesIn(spec), { containerName: 'app', executablePath, fileState: 'Volume' })).toEqual({
       kind: 'change',
       settings,
     });
@@ -124,13 +124,15 @@ describe('findRemedy', () => {
       fc.property(rules, facts, template, number, number, (executables, known, path, first, next) => {
         const spec = specOf(executables);
         const exec = { containerName: 'app', executablePath: path.replace('#', first), ...known };
-        const remedy = findRemedy(spec, exec);
+        const remedy = findRemedy(rulesIn(spec), exec);
         if (remedy.kind !== 'change') return;
         changes++;
         const changed = allowEntries(writtenRules(spec), 'app', { settings: remedy.settings });
         const after = { ...spec, rulesByContainer: changed.ok ? changed.rules : new Map() };
         const executablePath = known.fileState === 'Image' ? exec.executablePath : path.replace('#', next);
-        expect(decideRecorded(after, asViolation({ ...exec, executablePath })).outcome).not.toBe('violation');
+        expect(decideRecorded(rulesIn(after), asViolation({ ...exec, executablePath })).outcome).not.toBe(
+          'violation',
+        );
       }),
       { numRuns: 1_000 },
     );

@@ -1,7 +1,7 @@
 import { generatedPattern, siblingPattern } from '../paths/generated-name.ts';
 import { findPattern, type PathPattern } from '../paths/path-pattern.ts';
 import { formatCommand } from '../resources/allowed-command.ts';
-import { extendRules, withExecutables, type ExecutableRules } from '../resources/container-rules.ts';
+import { withExecutables, type ExecutableRules } from '../resources/container-rules.ts';
 import { isChanged } from '../resources/file-state.ts';
 import { isConditionReason } from '../resources/violation.ts';
 import {
@@ -13,14 +13,12 @@ import {
   SWITCHES,
   type Settings,
 } from '../resources/rule-settings.ts';
-import { rulesOf } from './binding.ts';
 import {
   conditionalCandidates,
   describeCondition,
   describeMissingCommand,
   toMarked,
 } from './condition-remedy.ts';
-import type { DecidingSpec } from './matcher.ts';
 import { isShell } from './known-programs.ts';
 import {
   asViolation,
@@ -30,6 +28,7 @@ import {
   type RecordedExec,
 } from './recorded-exec.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
+import { toProtectingRules, withSettings, type EffectiveRules } from './effective-rules.ts';
 
 export type Remedy =
   | { readonly kind: 'allowed' }
@@ -75,28 +74,25 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
 ];
 
 /** The narrowest change of a policy that lets a violation pass at the next start, also under a new generated name. */
-export function findRemedy(spec: DecidingSpec, violation: RecordedExec): Remedy {
+export function findRemedy(rules: EffectiveRules, violation: RecordedExec): Remedy {
   const exec = asViolation(violation);
-  const decision = decideRecorded(spec, exec);
+  const decision = decideRecorded(rules, exec);
   if (decision.outcome !== 'violation') return { kind: 'allowed' };
   if (!isUnderstood(exec)) return none('this version does not know its cause; update the plugin');
   if (exec.loadedAs === 'Script')
     return none('an interpreter read this script, which is not from the image; it is never denied');
-  const rules = rulesOf(spec, exec.containerName);
+  const { executables } = rules;
   if (decision.reason === 'Denied') {
-    const entry = findDenied(rules?.executables, exec) ?? exec.executablePath;
+    const entry = findDenied(executables, exec) ?? exec.executablePath;
     return none(`the entry ${entry} of denied forbids it, whatever else allows it`);
   }
-  const settings = candidates(exec, rules?.executables, listingsOf(violation, rules?.executables)).find(
-    (executables) => {
-      const rulesByContainer = new Map([[exec.containerName, extendRules(rules, { executables })]]);
-      return decideRecorded({ ...spec, rulesByContainer }, exec).outcome !== 'violation';
-    },
+  const settings = candidates(exec, executables, listingsOf(violation, executables)).find(
+    (added) => decideRecorded(withSettings(rules, added), exec).outcome !== 'violation',
   );
   if (settings !== undefined) return { kind: 'change', settings };
   const { reason } = decision;
   const condition = isConditionReason(reason)
-    ? describeCondition(exec, reason, rules?.executables)
+    ? describeCondition(exec, reason, executables)
     : reason === 'Unlisted' &&
       isShell(exec.executablePath) &&
       'a shell belongs in allowedInScripts, with a command for this caller';
@@ -216,13 +212,13 @@ export function describeWritable(exec: RecordedExec, settings: Settings): string
 }
 
 /** Whether a violation of a condition lacks only its arguments for a remedy. */
-export function needsArguments(spec: DecidingSpec, exec: RecordedExec): boolean {
-  const isRecording = isEnabled(rulesOf(spec, exec.containerName)?.executables, 'violationArguments');
+export function needsArguments(rules: EffectiveRules, exec: RecordedExec): boolean {
+  const isRecording = isEnabled(rules.executables, 'violationArguments');
   return (
     isConditionReason(exec.reason) &&
     exec.arguments === undefined &&
     !isRecording &&
-    findRemedy(spec, exec).kind === 'none'
+    findRemedy(rules, exec).kind === 'none'
   );
 }
 
@@ -233,14 +229,14 @@ export function findAdvice(exec: RecordedExec): string | undefined {
 
 /**
  * The cause and remedy of a violation, as a clause. Undefined if it is allowed now, or needs only its path listed.
- * Without the policy, it assumes the rules that the violation implies.
+ * Without the rules, it assumes those that the violation implies.
  */
-export function describeRemedy(exec: RecordedExec, policy?: DecidingSpec): string | undefined {
+export function describeRemedy(exec: RecordedExec, known?: EffectiveRules): string | undefined {
   // The remedy depends on the policy, and would put arguments into an Event.
-  if (policy === undefined && isConditionReason(exec.reason)) return describeCondition(exec, exec.reason);
-  const spec = policy ?? impliedSpec(exec);
+  if (known === undefined && isConditionReason(exec.reason)) return describeCondition(exec, exec.reason);
+  const rules = known ?? impliedRules(exec);
   if (listablePath(exec) === undefined && (exec.reason ?? 'Unlisted') === 'Unlisted') return undefined;
-  const remedy = findRemedy(spec, exec);
+  const remedy = findRemedy(rules, exec);
   if (remedy.kind === 'allowed') return undefined;
   if (remedy.kind === 'none') return remedy.why;
   if (Object.keys(remedy.settings).join() === 'allowed') return undefined;
@@ -250,14 +246,14 @@ export function describeRemedy(exec: RecordedExec, policy?: DecidingSpec): strin
     describeWritable(exec, remedy.settings) ?? [],
   ].flat();
   const change = `${formatSettings(remedy.settings)}${openings.length > 0 ? `, at the cost that ${openings.join(' and ')}` : ''}`;
-  return `${describeCause(spec, exec, remedy.settings)}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
+  return `${describeCause(rules, exec, remedy.settings)}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
 }
 
-function describeCause(spec: DecidingSpec, exec: RecordedExec, settings: Settings): string {
+function describeCause(rules: EffectiveRules, exec: RecordedExec, settings: Settings): string {
   const { loadedAs, reason, fileState } = exec;
-  const decision = decideRecorded(spec, asViolation(exec));
+  const decision = decideRecorded(rules, asViolation(exec));
   if (decision.outcome === 'violation' && isConditionReason(decision.reason))
-    return describeCondition(exec, decision.reason, rulesOf(spec, exec.containerName)?.executables);
+    return describeCondition(exec, decision.reason, rules.executables);
   if (settings.foreignRoot !== undefined) return 'it is a host file';
   if (settings.otherMountNamespaces !== undefined) return 'it ran in another mount namespace';
   if (reason === 'Memfd') return 'it is a memory file mapped as executable';
@@ -270,13 +266,13 @@ function describeCause(spec: DecidingSpec, exec: RecordedExec, settings: Setting
     : 'it was changed in the container, which chmod and chown also do';
 }
 
-function impliedSpec(exec: RecordedExec): DecidingSpec {
+function impliedRules(exec: RecordedExec): EffectiveRules {
   const path = listablePath(exec);
-  const defaultRules = withExecutables(undefined, {
+  const { executables } = withExecutables(undefined, {
     ...((exec.loadedAs !== undefined || isChanged(asViolation(exec).fileState)) && { drift: 'Deny' }),
     ...(exec.reason === 'Denied' && path !== undefined && { denied: [path] }),
   });
-  return { mode: 'protect', unlistedContainers: 'allow', rulesByContainer: new Map(), defaultRules };
+  return toProtectingRules(executables);
 }
 
 function named(path: RegExp): KnownCause['matches'] {

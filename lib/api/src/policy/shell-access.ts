@@ -1,10 +1,9 @@
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { isEnabled } from '../resources/rule-settings.ts';
-import type { AppliedPolicy } from './applied-policies.ts';
-import { rulesOf } from './binding.ts';
 import { isShell, KNOWN_PROGRAMS } from './known-programs.ts';
 import { decidePath, isRestrictedPath } from './matcher.ts';
+import { toProtectingRules, type EffectiveRules } from './effective-rules.ts';
 
 /**
  * Whether the application of a container can start a shell, from the most open to the most closed. `reported`: it can,
@@ -21,12 +20,8 @@ const USUAL_SHELLS = [...KNOWN_PROGRAMS.keys()]
 const known = new WeakMap<ExecutableRules, ShellAccess>();
 
 /** An exec must pass every policy, so the strictest counts. */
-export function shellAccessOf(
-  applied: readonly Pick<AppliedPolicy, 'spec' | 'mode'>[],
-  container: string,
-): ShellAccess {
-  const ranks = applied.map(({ spec, mode }) => {
-    const rules = rulesOf(spec, container)?.executables;
+export function shellAccessOf(policies: readonly EffectiveRules[]): ShellAccess {
+  const ranks = policies.map(({ executables: rules, mode }) => {
     const access = rules === undefined ? 'denied' : (known.get(rules) ?? findAccess(rules));
     if (rules !== undefined) known.set(rules, access);
     return SHELL_ACCESS.indexOf(mode === 'protect' || access === 'allowed' ? access : 'reported');
@@ -35,18 +30,13 @@ export function shellAccessOf(
 }
 
 function findAccess(executables: ExecutableRules): ShellAccess {
-  const spec = {
-    mode: 'protect',
-    unlistedContainers: 'deny',
-    rulesByContainer: new Map(),
-    defaultRules: { executables },
-  } as const;
+  const rules = toProtectingRules(executables);
   const listed = [...executables.allowed, ...(executables.allowedInScripts ?? [])].filter(isShell);
   const shells = [...listed.slice(0, USUAL_SHELLS.length), ...USUAL_SHELLS] as ExecutablePath[];
   const hasTexts = executables.allowedCommands?.some(({ startedBy }) => startedBy === 'Anyone') === true;
   let access: ShellAccess = 'denied';
   for (const path of shells) {
-    const decision = decidePath(spec, '', path);
+    const decision = decidePath(rules, path);
     if (decision.outcome !== 'violation') return 'allowed';
     const hasCallers = isEnabled(executables, 'shellCallers') && !isRestrictedPath(executables, path);
     if (decision.reason === 'Caller' && (hasTexts || hasCallers)) access = 'limited';

@@ -4,7 +4,7 @@ import type { FileFacts } from './file-state.ts';
 import { decidePath } from '../policy/matcher.ts';
 import { policyDigest } from '../policy/policy-digest.ts';
 import { simulate } from '../learning/simulation.ts';
-import { policyWith } from '../testing/rules-example.ts';
+import { policyWith, rulesIn } from '../testing/rules-example.ts';
 import { isAllowedNow } from '../status/violation-status.ts';
 import type { ViolationRecord } from './violation.ts';
 
@@ -13,7 +13,7 @@ const specOf = (executables: object) =>
   policyWith({}, { defaultRules: { executables: { allowed: ['/listed'], ...executables } } }).spec;
 
 function answer(executables: object, path: string, facts: FileFacts): string {
-  const decision = decidePath(specOf(executables), 'other', path as ExecutablePath, facts);
+  const decision = decidePath(rulesIn(specOf(executables), 'other'), path as ExecutablePath, facts);
   return decision.outcome === 'violation' ? decision.reason : decision.outcome;
 }
 
@@ -72,7 +72,7 @@ describe('rules that compare files with the image', () => {
     'do not take a recorded %s for a file of the image',
     (reason) => {
       const exec = { containerName: 'other', executablePath: '/other', occurrences: 1, reason };
-      expect(simulate(specOf(IMAGE_ONLY), [exec]).execs[0]?.decision).toMatchObject({ reason });
+      expect(simulate(specOf(IMAGE_ONLY), [exec], 0).execs[0]?.decision).toMatchObject({ reason });
     },
   );
 });

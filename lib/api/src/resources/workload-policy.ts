@@ -69,7 +69,7 @@ const specFields = withDefaults(
       binding: withDefaults(binding, { autoBind: false }),
       /** As written. `rulesOf` and `mergedRules` resolve `extendsDefault`. */
       rulesByContainer,
-      /** `withExceptions` applies them to the rules of one container. */
+      /** `resolveRules` applies them to the rules of one container. */
       exceptions: policyExceptions,
     },
   ),

@@ -1,8 +1,8 @@
 import { execsOfViolations, simulate } from '../learning/simulation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import { subjectOf, withExceptions } from '../policy/exceptions.ts';
 import { decideRecorded } from '../policy/recorded-exec.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
+import { AFTER_ALL_ENDS, rulesForRecord } from '../policy/effective-rules.ts';
 
 /** A recorded exec that protect mode denies. */
 export interface DeniedExec {
@@ -19,10 +19,10 @@ export function deniedExecs({ spec, status }: WorkloadPolicy): readonly DeniedEx
   const records = [...status.violations, ...status.acknowledgedViolations.map(({ violation }) => violation)];
   const running = records.filter(({ origin }) => origin === 'snapshot');
   const isDenied = (record: ViolationRecord): boolean => {
-    const decision = decideRecorded(withExceptions(spec, subjectOf(record, Infinity)), record);
+    const decision = decideRecorded(rulesForRecord(spec, record, AFTER_ALL_ENDS), record);
     return decision.outcome === 'violation' && decision.action === 'protect';
   };
-  return simulate(spec, execsOfViolations(records.filter(isDenied)))
+  return simulate(spec, execsOfViolations(records.filter(isDenied)), AFTER_ALL_ENDS)
     .execs.filter(({ decision }) => decision.outcome === 'violation' && decision.action === 'protect')
     .map(({ containerName, executablePath, occurrences }) => ({
       container: containerName,

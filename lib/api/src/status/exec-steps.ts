@@ -15,7 +15,6 @@ import { isCanary, monitorWindowOf, readPolicyBinding, rulesOf } from '../policy
 import type { JudgedExec, KnownFile } from './known-file.ts';
 import type { MatcherStep } from '../policy/matcher.ts';
 import { decideRecorded, toCallFacts } from '../policy/recorded-exec.ts';
-import { exceptionsFor } from '../policy/exceptions.ts';
 import { describeException } from '../policy/remedy.ts';
 
 /** One step of the decision. Names and paths are the only tenant input in its texts. */
@@ -33,20 +32,20 @@ export function* explainSteps(
   yield* bindingSteps(exec, selection);
   const decided = selection.applied.map((applied) => {
     const taken: MatcherStep[] = [];
-    const objects = decideRecorded(applied.spec, known.file, taken).outcome === 'violation';
+    const objects = decideRecorded(applied.rules, known.file, taken).outcome === 'violation';
     return { applied, taken, objects };
   });
   for (const { applied, taken, objects } of decided) {
     const { policy } = applied;
     yield* policySteps(applied);
-    for (const exception of exceptionsFor(policy.spec, exec))
+    for (const exception of applied.rules.exceptions)
       yield { question: 'Does an exception apply?', answer: `yes: ${describeException(exception)}` };
     if (!objects && decided.some((other) => other.objects)) {
       yield { question: `Does policy ${policy.metadata.name} allow it?`, answer: 'yes' };
       continue;
     }
     yield* ruleSteps(exec, policy);
-    const rules = rulesOf(applied.spec, exec.container)?.executables;
+    const rules = applied.rules.executables;
     if (rules !== undefined) yield* [...callerSteps(rules, known), ...settingSteps(rules, taken, known)];
     yield* modeSteps(policy, exec);
   }

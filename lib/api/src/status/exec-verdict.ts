@@ -6,13 +6,13 @@ import type { NodeIssue } from '../resources/workload-policy-status.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { findDoubt, findFormerDoubt, issueOnNode, mayHaveApplied, type Doubt } from './confirmation.ts';
 import { selectAmong, type AppliedPolicy, type PolicySelection } from '../policy/applied-policies.ts';
-import { rulesOf } from '../policy/binding.ts';
 import { explainSteps, type ExplainedStep } from './exec-steps.ts';
 import { findKnownFile, type JudgedExec, type KnownFile } from './known-file.ts';
 import { followLink, type Link, recordsOf } from '../policy/links.ts';
-import { decideRecorded, toCallFacts, type RecordedExec } from '../policy/recorded-exec.ts';
+import { toCallFacts, type RecordedExec, decideRecordedUnderAll } from '../policy/recorded-exec.ts';
 import { workloadFromPod } from '../resources/workload.ts';
 import { subjectOf, type ExceptionSubject } from '../policy/exceptions.ts';
+import type { JointDecision } from '../policy/matcher.ts';
 
 export interface ExecVerdict {
   /** What the kernel does. */
@@ -67,10 +67,10 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   const selection = selectAmong(subject, exec.policies);
   const { applied } = selection;
   const link = followLink(exec.path, exec.policies, exec);
-  const known = findKnownFile(exec, link.target ?? findListedTarget(exec, link, applied) ?? exec.path);
+  const known = findKnownFile(exec, link.target ?? findListedTarget(link, applied) ?? exec.path);
   const { file } = known;
   const objections = objectionsTo(file, applied);
-  const byPolicy = objections.some(({ isDenied }) => isDenied) ? 'denied' : 'runs';
+  const byPolicy = severityOf(file, applied) === DENIED ? 'denied' : 'runs';
   // A trial decides nothing, so it need not be confirmed.
   const used = applied.filter(({ role }) => role !== 'trial').map(({ policy }) => policy);
   const former = byPolicy === 'denied' ? [] : exec.policies.filter(mayHaveApplied);
@@ -100,7 +100,7 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
     steps: [...explainSteps(subject, selection, known)],
     sameName: objections
       .filter(({ reason }) => mayBeLink && reason === 'Unlisted')
-      .flatMap(({ spec }) => rulesOf(spec, exec.container)?.executables.allowed ?? [])
+      .flatMap(({ rules }) => rules.executables?.allowed ?? [])
       .filter((listed) => listed !== file.executablePath && listed.endsWith(name)),
     ...(namespaceDefault !== undefined && { namespaceDefault }),
     ...(nodeIssue && { nodeIssue }),
@@ -128,41 +128,38 @@ export function describeVerdict({ answer, note, outcome, assumptions, resolvedPa
   return `${answer === 'denied' ? 'Denied' : 'Runs'}: ${claim(OUTCOME_WORDS[outcome])}${cause}`;
 }
 
+function decideFile(file: RecordedExec, applied: readonly AppliedPolicy[]): JointDecision {
+  const policies = applied.map(({ rules }) => rules);
+  return decideRecordedUnderAll(policies, file);
+}
+
+/** The policies for which the exec is a violation. */
 function objectionsTo(file: RecordedExec, applied: readonly AppliedPolicy[]) {
-  return applied.flatMap(({ policy, spec, mode }) => {
-    const decision = decideRecorded(spec, file);
-    if (decision.outcome !== 'violation') return [];
-    return [
-      {
-        policy,
-        spec,
-        reason: decision.reason,
-        isDenied: decision.action === 'protect' && mode === 'protect',
-      },
-    ];
+  const { decisions } = decideFile(file, applied);
+  return applied.flatMap(({ policy, rules }, index) => {
+    const decision = decisions[index];
+    return decision?.outcome === 'violation' ? [{ policy, rules, reason: decision.reason }] : [];
   });
 }
 
-/** 0 if it passes, 1 if it is reported, 2 if it is denied. */
+const [PASSES, REPORTED, DENIED] = [0, 1, 2];
+
 function severityOf(file: RecordedExec, applied: readonly AppliedPolicy[]): number {
-  return Math.max(0, ...objectionsTo(file, applied).map(({ isDenied }) => (isDenied ? 2 : 1)));
+  const { decision } = decideFile(file, applied);
+  if (decision.outcome !== 'violation') return PASSES;
+  return decision.action === 'protect' ? DENIED : REPORTED;
 }
 
 function outcomeOfPassing(file: RecordedExec, { applied, unresolved }: PolicySelection) {
   if (unresolved !== undefined) return 'unbound';
-  const isChecked = applied.some(({ spec }) => decideRecorded(spec, file).outcome === 'allowed');
-  return isChecked ? 'allowed' : 'unrestricted';
+  return decideFile(file, applied).decision.outcome === 'allowed' ? 'allowed' : 'unrestricted';
 }
 
 /** Learning lists resolved paths, so the rules show which of the usual layouts the image has. */
-function findListedTarget({ container }: JudgedExec, { possible }: Link, applied: readonly AppliedPolicy[]) {
+function findListedTarget({ possible }: Link, applied: readonly AppliedPolicy[]) {
   const listed = new Set<string>(
-    applied.flatMap(({ spec }) => {
-      const {
-        allowed = [],
-        allowedInScripts = [],
-        denied = [],
-      } = rulesOf(spec, container)?.executables ?? {};
+    applied.flatMap(({ rules }) => {
+      const { allowed = [], allowedInScripts = [], denied = [] } = rules.executables ?? {};
       return [...allowed, ...allowedInScripts, ...denied];
     }),
   );

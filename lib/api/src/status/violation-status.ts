@@ -13,7 +13,7 @@ import {
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import type { WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
 import { advanceCursors, readCursors, type StoredCursors } from './violation-cursors.ts';
-import { subjectOf, withExceptions } from '../policy/exceptions.ts';
+import { rulesForRecord } from '../policy/effective-rules.ts';
 
 /** Counts saturate here, which leaves safe integers for further ids. */
 const MAX_COUNT = 2 ** 52;
@@ -117,10 +117,8 @@ export function isAllowedNow(
   return (
     isDecidable &&
     hasValidFacts({ ...record }) &&
-    decideRecorded(
-      { ...withExceptions(spec, subjectOf(record, nowMs)), mode: 'protect' },
-      asViolation(record),
-    ).outcome !== 'violation'
+    decideRecorded(rulesForRecord({ ...spec, mode: 'protect' }, record, nowMs), asViolation(record))
+      .outcome !== 'violation'
   );
 }
 

@@ -1,14 +1,13 @@
 import { type AppliedPolicy, type NamespacePolicies, selectPolicies } from '../policy/applied-policies.ts';
-import { rulesOf } from '../policy/binding.ts';
 import { decideRecorded } from '../policy/recorded-exec.ts';
 import type { PolicyMode } from '../resources/container-rules.ts';
 import { hasConditions, isEnabled } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { type Doubt, type EnforcementFacts, findDoubt, findFormerDoubt } from './confirmation.ts';
-import { exceptionsFor } from '../policy/exceptions.ts';
 import { SHELL_ACCESS, shellAccessOf } from '../policy/shell-access.ts';
 import type { WorkloadReference } from '../resources/workload.ts';
 import { earlier } from '../schema/timestamp.ts';
+import type { EffectiveRules } from '../policy/effective-rules.ts';
 
 /**
  * From the least protected to the most. `unknown` is shown as "not confirmed": the node's kernel enforces what it
@@ -89,9 +88,7 @@ export function judgePod(
     .filter((each) => each.length > 0)
     .map((each) => (each.some(({ mode }) => mode === 'protect') ? 'protect' : 'monitor'));
   const mode = new Set(modes).size > 1 ? 'mixed' : modes[0];
-  const access = leastClosed(
-    pod.containers.map((container, index) => shellAccessOf(all[index] ?? [], container)),
-  );
+  const access = leastClosed(all.map((each) => shellAccessOf(each.map(({ rules }) => rules))));
   const verdict = (state: PodState, note = ''): PodVerdict => {
     const shell = state === 'unknown' || state === 'notEnforceable' ? 'unknown' : access;
     return { state, note, policies, mode, shell };
@@ -118,29 +115,24 @@ export function judgePod(
   if (doubt !== undefined) return doubted(doubt);
   const free = pod.containers.filter((_, index) => applied[index]?.length === 0);
   if (free.length > 0) return unprotected('withoutPolicy', `unrestricted containers: ${free.join(', ')}`);
-  const limits = pod.containers.map((container, index) =>
-    (applied[index] ?? []).filter((each) => !allowsEverything(each, container)),
-  );
+  const limits = applied.map((each) => each.filter(({ rules }) => !allowsEverything(rules)));
   const open = pod.containers.filter((_, index) => limits[index]?.length === 0);
   if (open.length > 0)
     return unprotected('withoutPolicy', `its policy allows every program in container ${open.join(', ')}`);
   const denying = limits.filter((each) => each.some((one) => one.mode === 'protect'));
   if (denying.length === limits.length && mode === 'protect') return verdict('protected');
-  const ends = pod.containers.flatMap((container, index) =>
-    (applied[index] ?? [])
-      .flatMap(({ policy }) => exceptionsFor(policy.spec, { ...pod, container }))
-      .flatMap((each) => (each.mode === 'monitor' ? (each.until ?? []) : [])),
-  );
+  const exceptions = applied.flat().flatMap(({ rules }) => rules.exceptions);
+  const ends = exceptions.flatMap((each) => (each.mode === 'monitor' ? (each.until ?? []) : []));
   const opened = ends.length > 0 ? `opened until ${ends.reduce(earlier)}` : '';
   return unprotected('monitored', denying.length > 0 ? 'some containers are protected' : opened);
 }
 
 /** Whether a program may run that was dropped at a path which no rule can have foreseen. */
-function allowsEverything({ spec }: AppliedPolicy, containerName: string): boolean {
-  const rules = rulesOf(spec, containerName)?.executables;
+function allowsEverything(resolved: EffectiveRules): boolean {
+  const { container: containerName, executables: rules } = resolved;
   if (!rules?.allowedPatterns?.length || isEnabled(rules, 'denied') || hasConditions(rules)) return false;
   const dropped = { containerName, executablePath: '/q7/x/z/j/w/k/v/y/0', fileState: 'Created' } as const;
-  return decideRecorded(spec, dropped).outcome === 'allowed';
+  return decideRecorded(resolved, dropped).outcome === 'allowed';
 }
 
 /** A workload has the state of its least protected pod. Of equal states, the one with the longest note counts. */
