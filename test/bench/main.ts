@@ -60,6 +60,7 @@ const BENCHES: readonly {
   { name: 'rss', load: async () => (await import('./rss.ts')).benchRss },
   { name: 'plugin', load: async () => (await import('./plugin.ts')).benchPlugin },
   { name: 'workloads', load: async () => (await import('./plugin.ts')).benchWorkloads },
+  { name: 'waits', load: async () => (await import('./waits.ts')).benchWaits },
   { name: 'ui', load: async () => (await import('./ui.ts')).benchUi },
 ];
 

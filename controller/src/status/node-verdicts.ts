@@ -7,7 +7,7 @@ import {
   type PolicyFacts,
 } from '@runtime-enforcer/api/status/node-status';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
-import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { reasonOf, type WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { type NodeState, ROLES_FEATURE } from '@runtime-enforcer/rpc/reported';
 import type { AgentStream } from './agent-stream.ts';
 import { type KnownPolicy, statusOf } from './known-policy.ts';
@@ -15,6 +15,7 @@ import type { StatusContext } from './status-writer.ts';
 
 const ROLES_UNCONFIRMED: NodeVerdict = {
   code: 'Transitioning',
+  reason: 'AgentTooOld',
   message: 'the agent is too old to confirm a change of binding; upgrade or restart it',
 };
 
@@ -82,6 +83,17 @@ export function judgeNode(context: StatusContext, policy: JudgedPolicy, nodeName
   return judge(nodeName, context.fleet().nodes().byName.get(nodeName));
 }
 
+/** Whether a ready agent has yet to confirm the policy. A node without one may take minutes, and does not count. */
+export function isBeingLoaded(context: StatusContext, policy: JudgedPolicy): boolean {
+  const { reading, object } = policy.known;
+  if (!reading.ok) return false;
+  const judge = createJudge(context, policy, reading.spec, () => statusOf(object));
+  for (const [nodeName, agent] of context.fleet().nodes().byName) {
+    if (agent?.isReady() === true && judge(nodeName, agent).code === 'Transitioning') return true;
+  }
+  return false;
+}
+
 function createJudge(
   context: StatusContext,
   { key, known, roles, isNew }: JudgedPolicy,
@@ -139,6 +151,6 @@ function findRolesChange(stored: WorkloadPolicyStatus, roles: readonly ImplicitR
     wasSelected('NamespaceDefault') === roles.includes('namespaceDefault') &&
     wasSelected('AllPods') === roles.some((role) => role !== 'namespaceDefault');
   if (!isSame) return Infinity;
-  const behind = stored.nodesTransitioning.filter(({ message }) => message === ROLES_UNCONFIRMED.message);
+  const behind = stored.nodesTransitioning.filter((issue) => reasonOf(issue) === ROLES_UNCONFIRMED.reason);
   return Math.max(...behind.map(({ since }) => Date.parse(since ?? '') || Infinity));
 }

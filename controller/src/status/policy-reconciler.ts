@@ -36,11 +36,12 @@ import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import { createEarlyWrites, type EarlyWrites, hasOpenRequest, hasPath } from './early-writes.ts';
 import { toStatusEntry, validateViolation } from './entry-validation.ts';
 import { type KnownPolicy, toKnownPolicy, statusOf, storedPods, asksToBeImplicit } from './known-policy.ts';
-import { judgeNode, judgeNodes } from './node-verdicts.ts';
+import { isBeingLoaded, judgeNode, judgeNodes } from './node-verdicts.ts';
 import type { PendingEntry } from './pending-entries.ts';
 import { createPodCountQueue, type PodCountQueue } from './pod-count-queue.ts';
 import type { IndexedPod } from './pod-index.ts';
 import { recordNotStored, recordPolicyEvents, toAcknowledgedEvent } from './policy-events.ts';
+import { RolloutWrites } from './rollout-writes.ts';
 import type { SessionStore } from './session-store.ts';
 import { createStatusWriter, type StatusContext, type StatusWriter } from './status-writer.ts';
 
@@ -59,6 +60,7 @@ export function createPolicyReconciler(
 ): StatusWriter<KnownPolicy, ReportedViolation> & {
   readonly podCountQueue: PodCountQueue;
   readonly earlyWrites: EarlyWrites;
+  readonly rolloutWrites: RolloutWrites;
   podChanged(pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>): void;
   /** The valid policies of a namespace. */
   readonly policiesIn: (namespace: string) => WorkloadPolicy[];
@@ -88,8 +90,11 @@ export function createPolicyReconciler(
     reconcile,
     onChange(type, key) {
       if (type === 'added' && isSynced) newUntilMs.set(key, performance.now() + NEW_POLICY_MS);
-      if (type === 'deleted') newUntilMs.delete(key);
-      if (type === 'deleted') earlyWrites.forget(key);
+      if (type === 'deleted') {
+        newUntilMs.delete(key);
+        earlyWrites.forget(key);
+        rolloutWrites.forget(key);
+      }
       const known = store.get(key);
       if (isSynced && known !== undefined && hasOpenRequest(known)) earlyWrites.request(key);
       const { namespace } = parsePolicyKey(key);
@@ -115,6 +120,14 @@ export function createPolicyReconciler(
   });
 
   const earlyWrites = createEarlyWrites({ ...context, write: (key) => void writer.queue.flush(key) });
+  const rolloutWrites = new RolloutWrites({
+    log: context.log,
+    hasEnded: hasRolloutEnded,
+    async write(key) {
+      writer.queue.add(key);
+      await writer.queue.flush(key);
+    },
+  });
 
   function setWanted(key: string): void {
     const known = store.get(key);
@@ -123,7 +136,16 @@ export function createPolicyReconciler(
       digest: digestWithRoles(known.digest, rolesFor(known)),
       revision: toRevision({ uid: known.object.metadata.uid, generation: known.generation }),
     };
-    context.policyReports.setWanted(key, wanted);
+    const isChanged = context.policyReports.setWanted(key, wanted);
+    if (!isChanged || !isSynced || known === undefined) return;
+    rolloutWrites.specChanged(key);
+    earlyWrites.specChanged(key);
+  }
+
+  function hasRolloutEnded(key: string): boolean {
+    const known = store.get(key);
+    if (known === undefined) return true;
+    return !isBeingLoaded(context, { key, known, roles: rolesFor(known), isNew: newUntilMs.has(key) });
   }
 
   /** The selection in the namespace of a policy, which can be newer than the cache. */
@@ -278,11 +300,14 @@ export function createPolicyReconciler(
       writer.add(entry);
       const { namespace, policyName: name } = entry.value;
       const key = toPolicyKey({ namespace, name });
-      const known = entry.previousCount === 0 ? store.get(key) : undefined;
-      if (known !== undefined && !hasPath(known, entry.value)) earlyWrites.request(key);
+      const known = store.get(key);
+      if (known === undefined || hasPath(known, entry.value)) return;
+      if (entry.previousCount === 0) earlyWrites.request(key);
+      else earlyWrites.requestForRepeat(key);
     },
     podCountQueue,
     earlyWrites,
+    rolloutWrites,
     podChanged({ namespace, policy, nodeName }) {
       // Whether the status lists a node without a ready agent depends on its pods.
       const hasAgent = fleet().nodes().byName.get(nodeName)?.isReady() === true;

@@ -16,11 +16,14 @@ const HISTORY = 4_096;
 export interface PolicyReports {
   /** For the agents' summaries. */
   readonly salt: string;
-  /** @param wanted undefined for a deleted or invalid policy */
+  /**
+   * @param wanted undefined for a deleted or invalid policy
+   * @returns whether the wanted state has changed
+   */
   setWanted(
     policy: string,
     wanted: (Pick<WantedPolicy, 'mode' | 'digest'> & { readonly revision?: string }) | undefined,
-  ): void;
+  ): boolean;
   /** A node has no policy until its first list or summary is complete. */
   addNode(): NodeReports;
   removeNode(node: NodeReports): void;
@@ -152,7 +155,7 @@ export function createPolicyReports(historyLength = HISTORY): PolicyReports {
         loaded: ready(wanted.mode, wanted.digest),
         listed: ready(wanted.mode, wanted.revision ?? wanted.digest),
       };
-      if (BASES.every((basis) => isSame(previous?.facts?.[basis], facts?.[basis]))) return;
+      if (BASES.every((basis) => isSame(previous?.facts?.[basis], facts?.[basis]))) return false;
       const terms = { loaded: 0n, listed: 0n };
       for (const basis of BASES) {
         if (facts !== undefined) terms[basis] = versionTerm(salt, policy, facts[basis]);
@@ -161,6 +164,7 @@ export function createPolicyReports(historyLength = HISTORY): PolicyReports {
       const change = { position: ++position, policy, facts, terms, previous };
       latest.set(policy, change);
       if (history.push(change) > 2 * historyLength) trimHistory();
+      return true;
     },
     addNode() {
       const node: NodeReports = {

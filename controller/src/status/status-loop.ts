@@ -153,7 +153,11 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
       const changed = policyReports.takeChanged();
       const keys = isNodeChanged ? Array.from(policies.store.entries(), ([key]) => key) : changed;
       isNodeChanged = false;
-      for (const key of keys) if (policies.store.get(key) !== undefined) policies.queue.add(key);
+      for (const key of keys) {
+        if (policies.store.get(key) === undefined) continue;
+        policies.queue.add(key);
+        policies.rolloutWrites.nodesChanged(key);
+      }
       return undefined;
     },
     onFailure: (_, err) => log.error({ err }, 'scheduling status updates failed; will retry'),
@@ -163,6 +167,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     policies.queue,
     policies.podCountQueue,
     policies.earlyWrites,
+    policies.rolloutWrites,
     proposals.queue,
     reportQueue,
     workloads,

@@ -109,14 +109,18 @@ export function violation(nodeName: string, changed: Partial<Parameters<FakeAgen
 export function putPolicy(
   api: MemoryApi,
   name = 'web',
-  { annotations = {}, allowed = '/app' }: { annotations?: Record<string, string>; allowed?: string } = {},
+  {
+    annotations = {},
+    allowed = '/app',
+    generation = 1,
+  }: { annotations?: Record<string, string>; allowed?: string; generation?: number } = {},
 ) {
   const path = `${POLICIES}/${name}`;
   const status = api.get(path)?.['status'];
   api.put(path, {
     apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
     kind: 'WorkloadPolicy',
-    metadata: { generation: 1, annotations },
+    metadata: { generation, annotations },
     spec: { mode: 'protect', rulesByContainer: { app: { executables: { allowed: [allowed] } } } },
     ...(status !== undefined && { status }),
   });

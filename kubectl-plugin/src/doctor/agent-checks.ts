@@ -182,13 +182,27 @@ function enforcementWarnings(agent: Pod, samples: readonly Sample[]): readonly C
       `kubectl logs -n ${namespace} ${name} | grep invalid`,
     );
   }
-  const override = samples.find(({ name }) => name === 'override_info')?.labels.get('override') ?? '';
-  if (override !== '' && override !== 'none')
+  const override = overrideIn(samples);
+  if (override !== undefined)
     warn(
       `an override sets all policies on the node to ${override}`,
       `${execIn(agent)} override --mode clear`,
     );
   return causes;
+}
+
+function overrideIn(samples: readonly Sample[]): string | undefined {
+  const override = samples.find(({ name }) => name === 'override_info')?.labels.get('override') ?? '';
+  return override === '' || override === 'none' ? undefined : override;
+}
+
+/** Whether the metrics of the node's agent show an override, which {@link checkAgentMetrics} reports. */
+export function showsOverride(facts: ClusterFacts, nodeName: string): boolean {
+  return itemsOf(facts.agents).some((agent) => {
+    if (nodeOf(agent) !== nodeName || !isReady(agent)) return false;
+    const samples = parseMetrics(facts.agentMetrics.get(objectKey(agent)));
+    return samples.ok && overrideIn(samples.value) !== undefined;
+  });
 }
 
 function certificateProblem(samples: readonly Sample[], nowMs: number): Problem | undefined {

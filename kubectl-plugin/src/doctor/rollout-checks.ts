@@ -1,7 +1,7 @@
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { type NodeIssue, reasonOf } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { isReported, overrideOf } from '@runtime-enforcer/api/status/confirmation';
 import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
 import { CLUSTER_WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
@@ -10,6 +10,7 @@ import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { isReady } from '../cluster/components.ts';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
+import { showsOverride } from './agent-checks.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { logsOf } from './installation-checks.ts';
 import { CHANGE_GRACE_MS, isJoining, isLeaving, isRecent, servedNodes } from './progress.ts';
@@ -77,11 +78,8 @@ function checkNodes(facts: ClusterFacts, explained: readonly Finding[]): readonl
   const served = servedNodes(facts);
   const isExplained = ({ nodeName, ...issue }: PolicyIssue): boolean =>
     served?.has(nodeName) === false ||
-    explained.some(
-      ({ subject, severity, message }) =>
-        subject.endsWith(`node ${nodeName}`) &&
-        (severity === 'error' || (overrideOf(issue) !== undefined && message.includes('override'))),
-    );
+    explained.some(({ subject, severity }) => severity === 'error' && subject.endsWith(`node ${nodeName}`)) ||
+    (overrideOf(issue) !== undefined && showsOverride(facts, nodeName));
   const lasting = itemsOf(facts.policies)
     .flatMap(issuesOf)
     .filter((issue) => !isOfPolicy(issue) && !isRecent(issue.since, CHANGE_GRACE_MS, facts));
@@ -107,8 +105,9 @@ function issuesOf(policy: WorkloadPolicy): readonly PolicyIssue[] {
     .map((issue) => ({ ...issue, policy }));
 }
 
-function isOfPolicy({ code, message = '' }: NodeIssue): boolean {
-  return code === 'Failed' && !/^nothing is (?:checked|denied) on the node/.test(message);
+/** Whether the node failed for this policy alone, and not for all. */
+function isOfPolicy(issue: NodeIssue): boolean {
+  return issue.code === 'Failed' && reasonOf(issue) !== 'Detached' && overrideOf(issue) === undefined;
 }
 
 function isOverdue({ metadata }: WorkloadPolicy, { nowMs }: ClusterFacts): boolean {

@@ -233,6 +233,10 @@ spec:
                           - Missing
                           - Failed
                           - Transitioning
+                      reason:
+                        type: string
+                        description: The cause for programs, such as Detached, OverrideOff or OverrideMonitor. Other causes have only a message.
+                        maxLength: 63
                       message:
                         type: string
                         maxLength: 1024
@@ -262,6 +266,10 @@ spec:
                           - Missing
                           - Failed
                           - Transitioning
+                      reason:
+                        type: string
+                        description: The cause for programs, such as OtherRules or AgentTooOld. Other causes have only a message.
+                        maxLength: 63
                       message:
                         type: string
                         maxLength: 1024

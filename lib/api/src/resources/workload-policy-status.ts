@@ -23,17 +23,39 @@ import { violationRecord } from './violation.ts';
 export type WorkloadPolicyStatus = ValueOf<typeof workloadPolicyStatus>;
 export type PolicyPhase = (typeof POLICY_PHASES)[number];
 export type NodeCode = (typeof NODE_CODES)[number];
+export type NodeReason = (typeof NODE_REASONS)[number];
 export type NodeIssue = ValueOf<typeof nodeIssue>;
 export type TransitioningNode = ValueOf<typeof transitioningNode>;
 export type AcknowledgedViolation = ValueOf<typeof acknowledgedViolation>;
 
 export const POLICY_PHASES = ['Ready', 'Failed', 'Transitioning'] as const;
 export const NODE_CODES = ['', 'Ready', 'Missing', 'Failed', 'Transitioning'] as const;
+/** The causes of a code that programs distinguish. */
+export const NODE_REASONS = [
+  'Detached',
+  'OverrideOff',
+  'OverrideMonitor',
+  'OtherRules',
+  'AgentTooOld',
+] as const;
+
+/** Controllers up to 0.3.0 write no reason. These are their messages, which no longer change. */
+const RELEASED_REASONS = new Map<string | undefined, NodeReason>([
+  ['nothing is checked on the node: the agent is not attached to the kernel', 'Detached'],
+  ['nothing is checked on the node: it was switched off with agent override', 'OverrideOff'],
+  ['nothing is denied on the node: it was set to monitor with agent override', 'OverrideMonitor'],
+  ['the agent is too old to confirm a change of binding; upgrade or restart it', 'AgentTooOld'],
+]);
 
 const count = wholeNumber({ min: 0 });
 const nodeName = text({ max: 253 });
-/** `since`: when the node entered the code. */
-const issue = { message: text({ max: MAX_MESSAGE_CHARACTERS }), since: timestamp };
+const issue = {
+  /** One of {@link NODE_REASONS}, or a reason of a later version. Read it with {@link reasonOf}. */
+  reason: text({ max: 63 }),
+  message: text({ max: MAX_MESSAGE_CHARACTERS }),
+  /** When the node entered the code. */
+  since: timestamp,
+};
 
 /** Absent in the status that an older controller wrote. */
 export const usage = { pods: count, state: oneOf([...POLICY_PHASES, 'Unused']) };
@@ -100,6 +122,12 @@ export const workloadPolicyStatus = withDefaults(
 );
 
 export const NO_STATUS: WorkloadPolicyStatus = DEFAULTS;
+
+/** Undefined for a cause that only the message describes. */
+export function reasonOf({ reason, message }: NodeIssue): NodeReason | undefined {
+  if (reason === undefined) return RELEASED_REASONS.get(message);
+  return NODE_REASONS.find((known) => known === reason);
+}
 
 /** `state` is for lists. The phase stays `Ready` without pods, because tools wait for it before they bind the first one. */
 export function toUsage(

@@ -1,5 +1,5 @@
 import { MAX_STATUS_NODES } from '../resources/limits.ts';
-import type { NodeIssue } from '../resources/workload-policy-status.ts';
+import { type NodeIssue, reasonOf } from '../resources/workload-policy-status.ts';
 import { workloadOfProposal } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { MORE_NODES, type NodeVerdict } from './node-status.ts';
@@ -92,11 +92,10 @@ export function issueOnNode({ status }: WorkloadPolicy, nodeName: string | undef
   );
 }
 
-/** Statuses of all releases show a node's override only in this message. */
-export function overrideOf({ code, message = '' }: NodeIssue): 'overrideOff' | 'overrideMonitor' | undefined {
-  if (code !== 'Failed') return undefined;
-  if (/^nothing is checked on the node: .* agent override/.test(message)) return 'overrideOff';
-  return /^nothing is denied on the node: .* agent override/.test(message) ? 'overrideMonitor' : undefined;
+export function overrideOf(issue: NodeIssue): 'overrideOff' | 'overrideMonitor' | undefined {
+  const reason = reasonOf(issue);
+  if (reason === 'OverrideOff') return 'overrideOff';
+  return reason === 'OverrideMonitor' ? 'overrideMonitor' : undefined;
 }
 
 function doubtAbout(policy: WorkloadPolicy, node: PodNode | undefined): Doubt | undefined {

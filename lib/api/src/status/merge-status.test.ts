@@ -18,7 +18,7 @@ const reported = (policy: Partial<PolicyFacts> = {}, node: Partial<typeof NODE> 
 });
 
 describe('nodeVerdict', () => {
-  it.each<[string, NodeFacts, string, string]>([
+  it.each<[string, NodeFacts, string, string, string?]>([
     ['all is well', reported(), 'Ready', ''],
     [
       'a restart',
@@ -34,17 +34,27 @@ describe('nodeVerdict', () => {
     ],
     ['not loaded', { kind: 'reported', node: NODE }, 'Missing', 'not loaded'],
     ['another mode', reported({ mode: 'monitor' }), 'Transitioning', 'mode monitor'],
-    ['other rules', reported({ digest: 'e' }), 'Transitioning', 'other rules'],
+    ['other rules', reported({ digest: 'e' }), 'Transitioning', 'other rules', 'OtherRules'],
     ['no digest', reported({ digest: '' }), 'Ready', ''],
     ['an error', reported({ state: 'error', message: 'full' }), 'Failed', 'full'],
     ['an error without a word', reported({ state: 'error' }), 'Failed', 'policy is in error state'],
     ['one that was deleted', reported({ state: 'retained' }), 'Transitioning', 'an earlier policy'],
     ['a newer agent', reported({ state: 'unknown' }), 'Missing', 'unknown state'],
-    ['not attached', reported({}, { attached: false }), 'Failed', 'not attached'],
-    ['switched off', reported({}, { override: 'off' }), 'Failed', 'agent override'],
-    ['held at monitor', reported({}, { override: 'monitor' }), 'Failed', 'nothing is denied'],
-  ])('%s', (_, facts, code, message) => {
-    expect(nodeVerdict(WANTED, facts)).toEqual({ code, message: expect.stringContaining(message) as string });
+    ['not attached', reported({}, { attached: false }), 'Failed', 'not attached', 'Detached'],
+    ['switched off', reported({}, { override: 'off' }), 'Failed', 'agent override', 'OverrideOff'],
+    [
+      'held at monitor',
+      reported({}, { override: 'monitor' }),
+      'Failed',
+      'nothing is denied',
+      'OverrideMonitor',
+    ],
+  ])('%s', (_, facts, code, message, reason) => {
+    expect(nodeVerdict(WANTED, facts)).toEqual({
+      code,
+      reason,
+      message: expect.stringContaining(message) as string,
+    });
   });
 
   it('reports a new policy that a node has not loaded as transitioning', () => {

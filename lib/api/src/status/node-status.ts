@@ -4,6 +4,7 @@ import { statusMessage } from './status-message.ts';
 import type {
   NodeCode,
   NodeIssue,
+  NodeReason,
   PolicyPhase,
   TransitioningNode,
   WorkloadPolicyStatus,
@@ -46,28 +47,35 @@ export interface WantedPolicy {
 
 export interface NodeVerdict {
   readonly code: Exclude<NodeCode, ''>;
+  readonly reason?: NodeReason;
   readonly message: string;
 }
 
 const READY: NodeVerdict = { code: 'Ready', message: '' };
+const DETACHED: NodeVerdict = {
+  code: 'Failed',
+  reason: 'Detached',
+  message: 'nothing is checked on the node: the agent is not attached to the kernel',
+};
+const OVERRIDE_OFF: NodeVerdict = {
+  code: 'Failed',
+  reason: 'OverrideOff',
+  message: 'nothing is checked on the node: it was switched off with agent override',
+};
+const OVERRIDE_MONITOR: NodeVerdict = {
+  code: 'Failed',
+  reason: 'OverrideMonitor',
+  message: 'nothing is denied on the node: it was set to monitor with agent override',
+};
 
 /** The state of one policy on one node. */
 export function nodeVerdict(wanted: WantedPolicy, facts: NodeFacts): NodeVerdict {
   if (facts.kind === 'unconfirmed')
     return { code: facts.isOverdue ? 'Missing' : 'Transitioning', message: statusMessage(facts.why) };
   const { node, policy } = facts;
-  if (!node.attached || node.override === 'off') {
-    const why = node.attached
-      ? 'it was switched off with agent override'
-      : 'the agent is not attached to the kernel';
-    return { code: 'Failed', message: `nothing is checked on the node: ${why}` };
-  }
-  if (node.override === 'monitor' && wanted.denies) {
-    return {
-      code: 'Failed',
-      message: 'nothing is denied on the node: it was set to monitor with agent override',
-    };
-  }
+  if (!node.attached) return DETACHED;
+  if (node.override === 'off') return OVERRIDE_OFF;
+  if (node.override === 'monitor' && wanted.denies) return OVERRIDE_MONITOR;
   if (policy === undefined) {
     const code = wanted.isNew ? 'Transitioning' : 'Missing';
     return { code, message: 'the policy is not loaded on the node' };
@@ -92,7 +100,11 @@ function readyVerdict(wanted: WantedPolicy, policy: PolicyFacts): NodeVerdict {
     return { code: 'Transitioning', message: `the node has the mode ${policy.mode}` };
   }
   if (policy.digest !== '' && policy.digest !== wanted.digest) {
-    return { code: 'Transitioning', message: 'the node has other rules or another binding' };
+    return {
+      code: 'Transitioning',
+      reason: 'OtherRules',
+      message: 'the node has other rules or another binding',
+    };
   }
   return READY;
 }
@@ -128,9 +140,9 @@ export function nodeStatus(
   const successfulNodes = totalNodes - transitioning.length - failed.length;
   const known = new Map<string, NodeIssue>(before?.nodesWithIssues);
   for (const { nodeName, ...issue } of before?.nodesTransitioning ?? []) known.set(nodeName, issue);
-  const issueOf = ({ nodeName, code, message }: NamedVerdict): NodeIssue => {
+  const issueOf = ({ nodeName, ...verdict }: NamedVerdict): NodeIssue => {
     const last = known.get(nodeName);
-    return { code, message, since: (last?.code === code ? last.since : undefined) ?? now };
+    return { ...verdict, since: (last?.code === verdict.code ? last.since : undefined) ?? now };
   };
   return {
     totalNodes,
