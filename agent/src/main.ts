@@ -1,3 +1,4 @@
+import { CHECK_FORMAT_VARIABLE } from '@runtime-enforcer/api/platform/node-check';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { describeError, UsageError } from '@runtime-enforcer/api/base/errors';
 import { helpText, readCommand, type Command } from './commands/command.ts';
@@ -28,7 +29,8 @@ async function run(command: Command): Promise<number> {
     }
     case 'check': {
       const { checkNode } = await import('./commands/check.ts');
-      const { text, usable } = await checkNode(command.nriSocketPath);
+      const format = process.env[CHECK_FORMAT_VARIABLE] === 'json' ? 'json' : 'text';
+      const { text, usable } = await checkNode(command.nriSocketPath, format);
       return print(text, usable ? 0 : EXIT_FAILED);
     }
     case 'status': {

@@ -1,31 +1,32 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import type { CheckedProperty, NodeCheckReport } from '@runtime-enforcer/api/platform/node-check';
 import { builtFiles } from '../base/built-files.ts';
 import { inspectRuntime } from '../runtime-check/inspect-runtime.ts';
-import type { RuntimeFinding } from '../runtime-check/runtime-findings.ts';
 import { describeUnreportedContainers } from '../runtime-check/unreported-containers.ts';
 import { loadNative } from '../kernel/addon.ts';
-import { probeNode, type Finding } from '../kernel/load/probe.ts';
-
-interface Line {
-  readonly name: string;
-  readonly state: Finding['state'] | RuntimeFinding['state'];
-  readonly sentence: string;
-}
+import { probeNode } from '../kernel/load/probe.ts';
 
 const MARKS = {
   ok: 'ok     ',
   limited: 'limited',
   missing: 'MISSING',
   unknown: 'unknown',
-} as const satisfies Record<Line['state'], string>;
+} as const satisfies Record<CheckedProperty['state'], string>;
 
 /** Checks whether this node can run the agent, one line per check. Changes nothing. */
-export async function checkNode(nriSocketPath: string): Promise<{ text: string; usable: boolean }> {
-  const lines = [...kernelLines(), ...(await inspectRuntime(nriSocketPath))];
+export async function checkNode(
+  nriSocketPath: string,
+  format: 'text' | 'json',
+): Promise<{ text: string; usable: boolean }> {
+  const lines: CheckedProperty[] = [...kernelLines(), ...(await inspectRuntime(nriSocketPath))];
   const unreported = await describeUnreportedContainers();
   if (unreported !== undefined) lines.push({ name: 'coverage', state: 'limited', sentence: unreported });
-  const width = Math.max(...lines.map(({ name }) => name.length));
   const usable = lines.every(({ state }) => state !== 'missing');
+  if (format === 'json') {
+    const report: NodeCheckReport = { checks: lines };
+    return { text: `${JSON.stringify(report)}\n`, usable };
+  }
+  const width = Math.max(...lines.map(({ name }) => name.length));
   const text = lines
     .map(({ state, name, sentence }) => `${MARKS[state]}  ${name.padEnd(width)}  ${sentence}\n`)
     .join('');
@@ -33,7 +34,7 @@ export async function checkNode(nriSocketPath: string): Promise<{ text: string; 
   return { text: text + verdict, usable };
 }
 
-function kernelLines(): readonly Line[] {
+function kernelLines(): readonly CheckedProperty[] {
   const { addon, probeObject } = builtFiles();
   try {
     return probeNode(loadNative(addon), { objectPath: probeObject }).findings;

@@ -2,6 +2,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { CHECK_FORMAT_VARIABLE, nodeCheckReport } from '@runtime-enforcer/api/platform/node-check';
+import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 
 const AGENT = join(import.meta.dirname, '..', 'main.ts');
@@ -32,6 +34,17 @@ test('on an unsupported node the agent exits with the reason and reports no poli
   expect(stderr).toMatch(/^agent: this node cannot run the agent: .*CAP_BPF and CAP_PERFMON/m);
   expect(stderr).toMatch(/No hook can deny an exec here\./);
   expect(stderr).not.toMatch(/policy loaded|agent is ready/);
+});
+
+test('agent check prints a report for doctor', () => {
+  const { status, stdout } = spawnSync(
+    process.execPath,
+    [AGENT, 'check', '--nri-socket-path', join(directory, 'nri.sock')],
+    { encoding: 'utf8', env: { ...process.env, [CHECK_FORMAT_VARIABLE]: 'json' } },
+  );
+  const report = parseWith(nodeCheckReport, JSON.parse(stdout));
+  expect(status).toBe(1);
+  expect(report.ok && report.value.checks.find(({ name }) => name === 'nri')?.state).toBe('missing');
 });
 
 test('agent check prints one line for each thing, with a remedy, and whether the node can run the agent', () => {

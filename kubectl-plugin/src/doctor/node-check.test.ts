@@ -19,7 +19,17 @@ it('reports every line of agent check that is not ok', () => {
   ]);
 });
 
-it.each(['', 'ok  kernel  Kernel 6.12.\n', 'exec format error\n'])(
+it('reads the report of an agent, whatever else its log holds', () => {
+  const checks = [
+    { name: 'kernel', state: 'ok', sentence: 'Kernel 6.12.' },
+    { name: 'nri', state: 'missing', sentence: 'NRI is off.\nMISSING hook Two lines.', later: true },
+  ];
+  expect(parseCheckOutput(`libbpf: a warning\n{\n${JSON.stringify({ checks })}\n`, NODE)).toEqual([
+    { check: 'node-nri', severity: 'error', message: 'nri: NRI is off.\nMISSING hook Two lines.' },
+  ]);
+});
+
+it.each(['', '{"checks":7}\n', 'ok  kernel  Kernel 6.12.\n', 'exec format error\n'])(
   'does not pass a node that prints %j',
   (text) => {
     expect(parseCheckOutput(text, NODE)).toMatchObject([{ check: 'node-check', severity: 'error' }]);

@@ -3,12 +3,14 @@ import { ApiError, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
 import type { V1Pod } from '@kubernetes/client-node';
 import { parseNodeRuntime } from '@runtime-enforcer/api/platform/container-runtime';
+import { CHECK_FORMAT_VARIABLE, type CheckedProperty } from '@runtime-enforcer/api/platform/node-check';
+import { readCheckOutput } from './check-output.ts';
 import { isFinished, type Model, type Node, type Pod, type Stored } from '../base/kube-types.ts';
 import { isReady } from '../cluster/components.ts';
 import { getObject, PODS } from '../cluster/objects.ts';
 import { type Attempt, poll } from '../base/poll.ts';
 import { counted } from '../output/named.ts';
-import type { Finding, Severity } from './facts.ts';
+import type { Finding } from './facts.ts';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import { PARALLEL_NODES, readText } from './gather-facts.ts';
 import { describePullFailure, findPullFailures, PUSH_COMMAND } from './image-checks.ts';
@@ -18,8 +20,6 @@ import { groupsOf } from '../base/groups.ts';
 /** A new namespace gets its service account within seconds, and admits no pod until then. */
 const ACCOUNT_WAIT_MS = 30_000;
 const SHOWN_NODES = 3;
-const CHECK_LINE = /^(limited|MISSING|unknown) +(\S+) +(.*)$/gm;
-const VERDICT = /^This node can(not)? run the agent/m;
 
 export interface NodeCheck {
   readonly client: ApiClient;
@@ -71,17 +71,22 @@ export function mergeNodeFindings(results: readonly NodeResult[]): Finding[] {
   });
 }
 
-/** Converts the output of `agent check`. Output without a verdict is an error. */
+/** Converts the output of `agent check`. Output without a report is an error. */
 export function parseCheckOutput(text: string, node: Node): NodeFinding[] {
-  if (!VERDICT.test(text)) return [notChecked(`agent check failed: ${text.trim().split('\n').at(-1) ?? ''}`)];
-  return Array.from(text.matchAll(CHECK_LINE), ([, state, name = '', message = '']) => {
-    if (name === 'bpffs' && node.spec?.providerID?.startsWith('kind://') === true) return MOUNTED_ON_KIND;
-    // A limited hook lets execs pass unchecked. Other limits, such as a missing validator, are usual.
-    const severity: Severity = state === 'MISSING' ? 'error' : name === 'hook' ? 'warning' : 'note';
-    const step = state === 'MISSING' ? findPlatformStep(node, name) : undefined;
-    const advice = step === undefined ? '' : ` For this platform: ${step}.`;
-    return { check: `node-${name}`, severity, message: `${name}: ${message}${advice}` };
-  });
+  const checks = readCheckOutput(text);
+  if (checks === undefined)
+    return [notChecked(`agent check failed: ${text.trim().split('\n').at(-1) ?? ''}`)];
+  return checks.filter(({ state }) => state !== 'ok').map((check) => toFinding(check, node));
+}
+
+function toFinding({ name, state, sentence }: CheckedProperty, node: Node): NodeFinding {
+  if (name === 'bpffs' && node.spec?.providerID?.startsWith('kind://') === true) return MOUNTED_ON_KIND;
+  const [check, message] = [`node-${name}`, `${name}: ${sentence}`];
+  // A limited hook lets execs pass unchecked. Other limits, such as a missing validator, are usual.
+  if (state !== 'missing') return { check, severity: name === 'hook' ? 'warning' : 'note', message };
+  const step = findPlatformStep(node, name);
+  const advice = step === undefined ? '' : ` For this platform: ${step}.`;
+  return { check, severity: 'error', message: `${message}${advice}` };
 }
 
 async function checkNode(node: Node, namespace: string, check: NodeCheck): Promise<NodeFinding[]> {
@@ -185,6 +190,7 @@ export function createCheckPod(node: Node, image: string): Model<V1Pod> {
           image,
           imagePullPolicy: 'IfNotPresent',
           args: ['check'],
+          env: [{ name: CHECK_FORMAT_VARIABLE, value: 'json' }],
           securityContext: {
             privileged: false,
             allowPrivilegeEscalation: false,

@@ -101,7 +101,7 @@ describe('podProtections', () => {
     };
     expect(podProtections({ ...facts, pods: [refused] })[0]?.enforcement).toEqual({
       state: 'notEnforced',
-      why: 'container app was refused: pod shop/web-0 has policy web associated, but the policy does not exist',
+      why: `container app was refused: ${message}`,
     });
   });
 

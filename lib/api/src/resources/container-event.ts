@@ -12,6 +12,9 @@ export const CONTAINER_EVENT = {
   notEnforceable: 'ContainerNotEnforceable',
 } as const;
 
+/** Part of every error with which an agent refuses a container. The runtime passes on nothing but that text. */
+export const REFUSAL_MARK = 'was prevented from starting by runtime-enforcer';
+
 /** The `fieldPath` of a container in an Event about its pod. */
 export function containerFieldPath(containerName: string): string {
   return `spec.containers{${containerName}}`;

@@ -1,4 +1,4 @@
-import { CONTAINER_EVENT, containerFieldPath } from '../resources/container-event.ts';
+import { CONTAINER_EVENT, containerFieldPath, REFUSAL_MARK } from '../resources/container-event.ts';
 import { MAX_IMAGE_CHARACTERS } from '../resources/limits.ts';
 
 /** The fields of a pod that describe its containers, as the API server returns them. */
@@ -31,7 +31,7 @@ export interface PodContainers {
   /** Those that run or can still start. */
   readonly active: readonly string[];
   readonly running: readonly string[];
-  /** Why the agent refused one, if the runtime reports it. */
+  /** The runtime's error for a container that the agent refused. */
   readonly refusal: string | undefined;
   /** Empty for the default runtime. */
   readonly runtimeClassName: string;
@@ -63,9 +63,6 @@ const UNCHECKED_REASONS: ReadonlySet<string> = new Set([
   CONTAINER_EVENT.notEnforceable,
 ]);
 
-/** Extracts the agent's reason from the runtime's error message. */
-const REFUSAL = /was prevented from starting by runtime-enforcer: (.*?)(?:; NRI_FAILOPEN=|$)/s;
-
 export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): PodContainers {
   const { initContainers = [], containers = [], ephemeralContainers = [], runtimeClassName = '' } = spec;
   const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
@@ -73,8 +70,8 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
   // A debug container stays in the spec after it has ended, and never starts again.
   const ended = namesOf(ephemeralContainerStatuses.filter(({ state }) => state?.terminated !== undefined));
   const [refusal] = statuses.flatMap(({ name, state }) => {
-    const reason = REFUSAL.exec(state?.waiting?.message ?? state?.terminated?.message ?? '')?.[1];
-    return reason === undefined ? [] : [`container ${name} was refused: ${reason}`];
+    const message = state?.waiting?.message ?? state?.terminated?.message ?? '';
+    return message.includes(REFUSAL_MARK) ? [`container ${name} was refused: ${message}`] : [];
   });
   return {
     active: namesOf([...initContainers, ...containers, ...ephemeralContainers]).filter(
@@ -149,14 +146,13 @@ export function findPodProblem(
   { refusal, running, runtimeClassName }: PodContainers,
   events: readonly ContainerEvent[] | undefined,
 ): string | undefined {
-  if (refusal !== undefined) return refusal;
   // Only an Event shows that a runtime is sandboxed.
-  if (events === undefined && runtimeClassName !== '')
+  if (refusal === undefined && events === undefined && runtimeClassName !== '')
     return `RuntimeClass ${runtimeClassName} may not be enforceable; permission to list Events is required to verify it`;
-  // Some runtimes omit the refusal from the container status.
+  // The Event has the reason alone, and some runtimes omit the refusal from the container status.
   const isRefused = ({ reason, fieldPath }: ContainerEvent): boolean =>
     reason === CONTAINER_EVENT.refused && !running.map(containerFieldPath).includes(fieldPath);
-  return events?.find((event) => isUnchecked(event) || isRefused(event))?.message;
+  return events?.find((event) => isUnchecked(event) || isRefused(event))?.message ?? refusal;
 }
 
 function namesOf(containers: readonly { readonly name: string }[]): string[] {
