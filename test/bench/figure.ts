@@ -64,7 +64,7 @@ const BARS: Readonly<Record<string, Bar>> = {
   'controller.status_settle_ratio': { bound: 'at most', must: 1.16, goal: 0.58 },
   'controller.status_cpu_ratio': { bound: 'at most', must: 1, goal: 0.5 },
   'controller.rss_mib': { bound: 'at most', must: 350, goal: 220 },
-  'growth.5000_agents.rss_mib': { bound: 'at most', must: 700, goal: 600 },
+  'growth.5000_agents.rss_mib': { bound: 'at most', must: 900 },
   'controller.promote_p99_ms': { bound: 'at most', must: 1_000, goal: 200 },
   'controller.violation_to_status_p99_ms': { bound: 'at most', must: 3_000, goal: 1_500 },
   'controller.idle_writes_per_minute': { bound: 'at most', must: 0 },

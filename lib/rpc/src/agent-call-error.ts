@@ -1,4 +1,5 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import { status, type ServiceError } from '@grpc/grpc-js';
 
 /** Why a call to an agent failed. */
 export type AgentCallProblem =
@@ -28,20 +29,26 @@ export class AgentCallError extends Error {
 /** @param agent name of the agent for the message */
 export function toAgentCallError(agent: string, error: unknown): AgentCallError {
   if (error instanceof AgentCallError) return error;
-  return new AgentCallError('failed', `agent ${agent}: ${describeError(error)}`, { cause: error });
+  const { code, details } = error as Partial<ServiceError>;
+  const text = details ?? describeError(error);
+  return new AgentCallError(problemOf(code), `agent ${agent}: ${text}`, { cause: error });
 }
 
-/** By gRPC's status codes. */
-const PROBLEMS: Readonly<Record<number, AgentCallProblem>> = {
-  1: 'cancelled',
-  4: 'deadline',
-  7: 'forbidden',
-  12: 'incompatible',
-  13: 'incompatible',
-  14: 'unreachable',
-  16: 'forbidden',
-};
-
-export function problemOfStatus(code: number): AgentCallProblem {
-  return PROBLEMS[code] ?? 'failed';
+function problemOf(code: status | undefined): AgentCallProblem {
+  switch (code) {
+    case status.UNAVAILABLE:
+      return 'unreachable';
+    case status.DEADLINE_EXCEEDED:
+      return 'deadline';
+    case status.PERMISSION_DENIED:
+    case status.UNAUTHENTICATED:
+      return 'forbidden';
+    case status.CANCELLED:
+      return 'cancelled';
+    case status.UNIMPLEMENTED:
+    case status.INTERNAL:
+      return 'incompatible';
+    default:
+      return 'failed';
+  }
 }

@@ -1,7 +1,8 @@
-import type { MethodDefinition } from '@grpc/grpc-js';
+import { isIPv6 } from 'node:net';
+import { Client, type ClientReadableStream, type MethodDefinition } from '@grpc/grpc-js';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
-import { AgentCallError } from './agent-call-error.ts';
-import { type AgentCall, createAgentChannel } from './agent-channel.ts';
+import { AgentCallError, toAgentCallError } from './agent-call-error.ts';
+import { AgentCredentials } from './agent-credentials.ts';
 import { watchAgent, type WatchEvent, type WatchOptions } from './agent-watch.ts';
 import { healthMethods, HEALTH_SERVING } from './health-service.ts';
 import {
@@ -13,11 +14,16 @@ import {
 } from './observer-service.ts';
 import { type PolicyEntryPool, createPolicyEntryPool } from './policy-entry-pool.ts';
 import { readReport } from './report-codec.ts';
-import type { ReportedBinding, ReportedPod, ReportedPolicy } from './reported.ts';
+import type { NodeReport, ReportedBinding, ReportedPod, ReportedPolicy, WatchRequest } from './reported.ts';
 
 const CALL_MS = 10_000;
 /** No node has more pages; an agent that sends more is faulty. */
 const MAX_PAGES = 1_000;
+/**
+ * A watch starts on a new connection if the present one is older. An agent ends a watch after at most 27.5 minutes, and a
+ * connection after at least 31.5 minutes, together with its calls.
+ */
+const MAX_AGE_FOR_WATCH_MS = 120_000;
 
 export interface AgentClientOptions {
   /** IP address of the agent's pod. */
@@ -53,6 +59,29 @@ export interface AgentClient {
   close(): void;
 }
 
+const CHANNEL_OPTIONS = {
+  // A controller with a thousand agents buffers this much for each: one page.
+  'grpc-node.flow_control_window': 16 * 1024,
+  'grpc.max_receive_message_length': 4 * 1024 * 1024,
+  'grpc.max_send_message_length': 64 * 1024,
+  // Detects a hanging agent within twenty seconds. With a thousand agents, shorter intervals slow down the controller.
+  'grpc.keepalive_time_ms': 15_000,
+  'grpc.keepalive_timeout_ms': 5_000,
+  // A proxy for external traffic cannot reach agents.
+  'grpc.enable_http_proxy': 0,
+  // Calls fail at once until the next attempt to connect. The default is two minutes.
+  'grpc.max_reconnect_backoff_ms': 10_000,
+  'grpc.enable_channelz': 0,
+  'grpc.use_local_subchannel_pool': 1,
+};
+
+interface Connection {
+  readonly channel: Client;
+  readonly credentials: AgentCredentials;
+  /** Monotonic. */
+  readonly createdMs: number;
+}
+
 /**
  * Creates a client for the agent of one pod. The agent's certificate must be valid for the server name. It connects with
  * the first call.
@@ -62,41 +91,60 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
   const pod = `${podName}.${namespace}`;
   const { serverName = pod } = options;
   const agent = `${pod} at ${address}:${port}`;
+  const target = isIPv6(address) ? `ipv6:[${address}]:${port}` : `ipv4:${address}:${port}`;
   const { certificates, handshakeMs, policyPool = createPolicyEntryPool() } = options;
-  const watchMethod = {
-    ...observerMethods.watch,
-    responseDeserialize: (bytes: Buffer) => readReport(bytes, policyPool),
-  };
-  const channel = createAgentChannel(agent, { address, port, certificates, serverName, handshakeMs });
+  let connection: Connection | undefined;
   let isClosed = false;
 
-  function stream<Request, Response>(
-    method: MethodDefinition<Request, Response>,
-    request: Request,
-  ): AgentCall<Response> {
-    const started = channel.call(method, request);
-    if (isClosed) started.cancel();
-    return started;
+  /** @throws AgentCallError after `close` */
+  function channel(): Client {
+    if (isClosed) throw new AgentCallError('cancelled', `agent ${agent}: the client is closed`);
+    if (connection === undefined) {
+      const credentials = new AgentCredentials({ certificates, serverName, handshakeMs });
+      const created = new Client(target, credentials, CHANNEL_OPTIONS);
+      connection = { channel: created, credentials, createdMs: performance.now() };
+    }
+    return connection.channel;
+  }
+
+  /** The next call connects again. Open calls complete on the previous connection. */
+  function retireConnection(): void {
+    connection?.channel.close();
+    connection = undefined;
+  }
+
+  function disconnect(): void {
+    const credentials = connection?.credentials;
+    retireConnection();
+    credentials?.destroyConnections();
   }
 
   async function call<Request, Response>(
     method: MethodDefinition<Request, Response>,
     request: Request,
   ): Promise<Response> {
-    const started = stream(method, request);
-    const timer = setTimeout(
-      () => started.cancel(new AgentCallError('deadline', `agent ${agent}: no answer within ${callMs} ms`)),
-      callMs,
-    );
-    const responses: Response[] = [];
-    try {
-      for await (const response of started) if (responses.push(response) > 1) break;
-    } finally {
-      clearTimeout(timer);
+    return await new Promise((resolve, reject) => {
+      channel().makeUnaryRequest(
+        method.path,
+        method.requestSerialize,
+        method.responseDeserialize,
+        request,
+        { deadline: Date.now() + callMs },
+        (error, response) => {
+          if (error === null && response !== undefined) resolve(response);
+          else reject(toAgentCallError(agent, error ?? new Error('the response is missing')));
+        },
+      );
+    });
+  }
+
+  function openWatch(request: WatchRequest): ClientReadableStream<NodeReport> {
+    if (connection !== undefined && performance.now() - connection.createdMs > MAX_AGE_FOR_WATCH_MS) {
+      retireConnection();
     }
-    const [response] = responses;
-    if (response !== undefined && responses.length === 1) return response;
-    throw new AgentCallError('incompatible', `agent ${agent}: a call has no response, or more than one`);
+    const { path, requestSerialize } = observerMethods.watch;
+    const deserialize = (bytes: Buffer): NodeReport => readReport(bytes, policyPool);
+    return channel().makeServerStreamRequest(path, requestSerialize, deserialize, request);
   }
 
   async function* pages<P extends { readonly nextPageToken: string }>(
@@ -113,15 +161,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
   }
 
   return {
-    watch: (watchOptions) =>
-      watchAgent(
-        {
-          agent,
-          open: (request) => stream(watchMethod, request),
-          renew: () => channel.disconnect(),
-        },
-        watchOptions,
-      ),
+    watch: (watchOptions) => watchAgent({ agent, open: openWatch, renew: disconnect }, watchOptions),
     acknowledge: (acknowledgement) => call(observerMethods.acknowledge, acknowledgement),
     async listPoliciesStatus() {
       const policies = new Map<string, ReportedPolicy>();
@@ -147,7 +187,7 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
     },
     close() {
       isClosed = true;
-      channel.disconnect();
+      disconnect();
     },
   };
 }

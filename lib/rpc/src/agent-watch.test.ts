@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { status, type ClientReadableStream } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
-import { AgentCallError } from './agent-call-error.ts';
 import { watchAgent, type WatchOptions, reconnectDelayMs } from './agent-watch.ts';
 import type { NodeReport, WatchCursors } from './reported.ts';
 
@@ -21,10 +21,7 @@ function watch(attempts: readonly Attempt[], options: Partial<WatchOptions> = {}
         attempts[Math.min(opened.length, attempts.length - 1)]?.(stream);
         opened.push(cursors);
         const cancel = (): void => void stream.destroy();
-        return Object.assign(
-          stream.on('error', () => undefined),
-          { cancel },
-        );
+        return Object.assign(stream, { cancel }) as unknown as ClientReadableStream<NodeReport>;
       },
     },
     { signal: ended.signal, delayMs: () => 1, ...options },
@@ -33,7 +30,7 @@ function watch(attempts: readonly Attempt[], options: Partial<WatchOptions> = {}
 }
 
 const fails: Attempt = (stream) =>
-  stream.destroy(new AgentCallError('unreachable', 'agent agent-1: no route'));
+  stream.destroy(Object.assign(new Error('14'), { code: status.UNAVAILABLE, details: 'no route' }));
 const reports =
   (...sequences: readonly number[]): Attempt =>
   (stream) => {

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { ClientReadableStream } from '@grpc/grpc-js';
 import { AgentCallError, toAgentCallError } from './agent-call-error.ts';
-import type { AgentCall } from './agent-channel.ts';
 import {
   NO_CURSOR,
   type NodeReport,
@@ -44,7 +44,7 @@ export type WatchEvent =
 export interface WatchSource {
   /** Name of the agent for messages. */
   readonly agent: string;
-  open(request: WatchRequest): AgentCall<NodeReport>;
+  open(request: WatchRequest): ClientReadableStream<NodeReport>;
   /** The next `open` uses a new connection. */
   renew(): void;
 }
@@ -69,14 +69,15 @@ export async function* watchAgent(
   let pagesFirst = false;
   const isOver = (): boolean => signal.aborted;
   while (!isOver()) {
-    const call = source.open({
-      ...cursors,
-      withRoles: true,
-      ...(summaries && { summaries: { salt: summaries.salt, pagesFirst } }),
-    });
-    const cancel = (): void => call.cancel();
+    let call: ClientReadableStream<NodeReport> | undefined;
+    const cancel = (): void => call?.cancel();
     signal.addEventListener('abort', cancel);
     try {
+      call = source.open({
+        ...cursors,
+        withRoles: true,
+        ...(summaries && { summaries: { salt: summaries.salt, pagesFirst } }),
+      });
       let waitMs = delayMs(1);
       for await (const report of reports(call, source.agent, silenceMs)) {
         if (report.summary !== undefined && (await summaries?.accept(report.summary)) !== true) {
@@ -102,7 +103,7 @@ export async function* watchAgent(
       await pause(retryMs, signal);
     } finally {
       signal.removeEventListener('abort', cancel);
-      call.cancel();
+      cancel();
     }
   }
 }
@@ -117,11 +118,13 @@ export function advance(cursors: WatchCursors, report: NodeReport): WatchCursors
 }
 
 async function* reports(
-  call: AgentCall<NodeReport>,
+  call: ClientReadableStream<NodeReport>,
   agent: string,
   silenceMs: number,
 ): AsyncGenerator<NodeReport, void> {
-  const iterator = call[Symbol.asyncIterator]();
+  // The iterator passes on errors. This handler takes one that follows its end.
+  call.on('error', () => undefined);
+  const iterator = (call as AsyncIterable<NodeReport>)[Symbol.asyncIterator]();
   for (let limitMs = Math.min(FIRST_REPORT_MS, silenceMs); ; limitMs = silenceMs) {
     const next = await within(limitMs, iterator.next(), () => {
       call.cancel();

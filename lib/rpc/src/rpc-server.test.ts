@@ -118,6 +118,17 @@ describe('authentication and authorization', () => {
     });
   });
 
+  it('verifies both sides also with NODE_TLS_REJECT_UNAUTHORIZED=0', async () => {
+    vi.stubEnv('NODE_TLS_REJECT_UNAUTHORIZED', '0');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { client } = await start();
+    const distrustful = await testPair(authority, 'controller', { trusts: other });
+    const foreign = await testPair(other, 'controller', { trusts: authority });
+    for (const pair of [distrustful, foreign]) {
+      await expect(client(pair).listPoliciesStatus()).rejects.toMatchObject({ problem: 'unreachable' });
+    }
+  });
+
   it('succeeds if the client expects the name that all agents share', async () => {
     const { client, store } = await start();
     store.replace(await testPair(authority, 'release-agent'));
@@ -204,6 +215,16 @@ describe('error handling', () => {
     expect(log.lines.filter(({ level }) => level === 'error')).toHaveLength(2);
     await expect(client(controller).isServing()).resolves.toBe(true);
   });
+});
+
+it('a closed client ends its open calls, and makes no further one', async () => {
+  const client = (await start()).client(controller);
+  const events = client.watch({ signal: new AbortController().signal });
+  await events.next();
+  client.close();
+  expect((await events.next()).value).toMatchObject({ kind: 'lost' });
+  await events.return();
+  await expect(client.isServing()).rejects.toMatchObject({ problem: 'cancelled' });
 });
 
 describe('health', () => {

@@ -1,0 +1,129 @@
+import { constants, type X509Certificate } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { connect, createSecureContext, type SecureContext } from 'node:tls';
+import { ChannelCredentials, CallCredentials, type experimental } from '@grpc/grpc-js';
+import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
+import type { KeyPair } from '@runtime-enforcer/certs/key-pair';
+
+/** Time limit of a handshake. */
+const HANDSHAKE_MS = 10_000;
+
+export interface AgentCredentialsOptions {
+  readonly certificates: Pick<CertificateStore, 'current'>;
+  /** DNS name in the agent's certificate. */
+  readonly serverName: string;
+  readonly handshakeMs?: number | undefined;
+}
+
+/**
+ * Mutual TLS 1.3 for a channel to one agent. Each connection uses the current pair of the store. The credentials of
+ * grpc-js have no time limit for a handshake, and no TLS version together with certificates that change.
+ */
+export class AgentCredentials extends ChannelCredentials {
+  readonly #options: AgentCredentialsOptions;
+  readonly #sockets = new Set<Socket>();
+  #isDestroyed = false;
+
+  constructor(options: AgentCredentialsOptions) {
+    super();
+    this.#options = options;
+  }
+
+  /** Ends every connection at once. A closed channel waits for its calls and for the agent, which may hang. */
+  destroyConnections(): void {
+    this.#isDestroyed = true;
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  override _isSecure(): boolean {
+    return true;
+  }
+
+  override _equals(other: ChannelCredentials): boolean {
+    return this === other;
+  }
+
+  override _createSecureConnector(): experimental.SecureConnector {
+    return {
+      connect: (socket) => this.#connect(socket),
+      waitForReady: () => Promise.resolve(),
+      getCallCredentials: () => CallCredentials.createEmpty(),
+      destroy: () => undefined,
+    };
+  }
+
+  async #connect(socket: Socket): Promise<experimental.SecureConnectResult> {
+    if (this.#isDestroyed) throw new Error('the client is closed');
+    this.#sockets.add(socket);
+    socket.once('close', () => this.#sockets.delete(socket));
+    return await secure(socket, this.#options);
+  }
+}
+
+/** Connections with the same pair share the parsed certificates. */
+const contexts = new WeakMap<KeyPair, SecureContext>();
+
+function secureContextOf(pair: KeyPair): SecureContext {
+  const known = contexts.get(pair);
+  if (known !== undefined) return known;
+  const context = createSecureContext({
+    cert: pair.certificate,
+    key: pair.key,
+    ca: pair.authorities,
+    minVersion: 'TLSv1.3',
+    secureOptions: constants.SSL_OP_NO_TICKET,
+  });
+  contexts.set(pair, context);
+  return context;
+}
+
+async function secure(
+  socket: Socket,
+  { certificates, serverName, handshakeMs = HANDSHAKE_MS }: AgentCredentialsOptions,
+): Promise<experimental.SecureConnectResult> {
+  const secureContext = secureContextOf(certificates.current());
+  return await new Promise((resolve, reject) => {
+    const tls = connect({
+      socket,
+      secureContext,
+      servername: serverName,
+      ALPNProtocols: ['h2'],
+      // The default depends on NODE_TLS_REJECT_UNAUTHORIZED.
+      rejectUnauthorized: true,
+      // The check below replaces the default one: wildcards and names in the subject do not count.
+      checkServerIdentity: () => undefined,
+    });
+    const timer = setTimeout(() => {
+      fail(new Error(`no TLS handshake within ${handshakeMs} ms`));
+    }, handshakeMs);
+    const fail = (error: Error): void => {
+      clearTimeout(timer);
+      reject(error);
+      tls.destroy();
+      socket.destroy();
+    };
+    tls.once('error', fail);
+    tls.once('close', () => fail(new Error('the agent closed the connection during the TLS handshake')));
+    tls.once('secureConnect', () => {
+      const wrong = identityError(tls.getPeerX509Certificate(), serverName);
+      if (wrong !== undefined) {
+        fail(wrong);
+        return;
+      }
+      if (tls.alpnProtocol !== 'h2') {
+        fail(new Error('the agent does not support HTTP/2'));
+        return;
+      }
+      clearTimeout(timer);
+      tls.off('error', fail);
+      resolve({ socket: tls, secure: true });
+    });
+  });
+}
+
+function identityError(certificate: X509Certificate | undefined, serverName: string): Error | undefined {
+  if (certificate?.checkHost(serverName, { subject: 'never', wildcards: false }) !== undefined)
+    return undefined;
+  const names = certificate?.subjectAltName ?? 'no name';
+  return new Error(`the agent's certificate is for ${names}; expected DNS:${serverName}`);
+}
