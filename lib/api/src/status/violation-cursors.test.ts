@@ -1,10 +1,10 @@
 import { hash } from 'node:crypto';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { NO_STATUS, type WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
 import { policyStatus } from './merge-status.ts';
 import { readStoredStatus, toStatusObject } from './stored-status.ts';
-import { advanceCursors, readCursors } from './violation-cursors.ts';
+import { advanceCursors, readCursors, type StoredCursors } from './violation-cursors.ts';
 import { isFull } from './violation-status.ts';
 
 const NOW = '2026-01-31T12:00:00.000Z';
@@ -104,6 +104,45 @@ it('keeps the cursors of present nodes while nodes are replaced and an agent flo
     const kept = [...present, ...moved.slice(-2)];
     expect(kept.filter((each) => cursors.sequenceOf(each) !== each.sequence)).toEqual([]);
   }
+});
+
+describe('two nodes with the same hash', () => {
+  const one = { nodeName: 'node-1765', incarnation: 'first', sequence: 7 };
+  const other = { nodeName: 'node-3028', incarnation: 'first', sequence: 9 };
+  const fleet = positionsOf(5_000, 1);
+  const fleetNames = fleet.map(({ nodeName }) => nodeName);
+  const names = [...fleetNames, one.nodeName, other.nodeName];
+  const sequences = (stored: StoredCursors) =>
+    [one, other].map((each) => readCursors(stored).sequenceOf(each));
+
+  it('keep their cursors when a rollout of the agents exceeds the limit', () => {
+    // The first is packed before the second joins, and each is packed while the other has no agent.
+    let packed = advanceCursors(NO_STATUS, [...fleet, one], fleetNames);
+    expect(readCursors(packed).has(other.nodeName), 'the names have the same hash').toBe(true);
+    packed = advanceCursors(packed, [other], fleetNames);
+    const together = advanceCursors(NO_STATUS, [...fleet, one, other], names);
+
+    const restarted = fleet.map((each) => ({ ...each, incarnation: 'second' }));
+    const earlier = fleet.map((each) => ({ ...each, incarnation: 'third' }));
+    for (const stored of [packed, together]) {
+      expect(sequences(advanceCursors(stored, [...earlier, ...restarted], names))).toEqual([7, 9]);
+    }
+  });
+
+  it('do not displace each other by restarts, also while one has no agent', () => {
+    let stored = advanceCursors(NO_STATUS, [...fleet.slice(0, 300), one, other], names);
+    for (const incarnation of ['a', 'b', 'c', 'd', 'e']) {
+      stored = advanceCursors(stored, [{ ...other, incarnation }], fleetNames);
+    }
+    expect(readCursors(stored).sequenceOf(one)).toBe(7);
+    expect(readCursors(stored).sequenceOf({ ...other, incarnation: 'e' })).toBe(9);
+  });
+
+  it('are no longer written out when both have left', () => {
+    const stored = advanceCursors(NO_STATUS, [...fleet.slice(0, 300), one, other], names);
+    expect(stored.mergedFrom).toEqual([one, other]);
+    expect(advanceCursors(stored, fleet.slice(0, 1)).mergedFrom).toEqual([]);
+  });
 });
 
 it('names the field if the packed cursors are damaged', () => {

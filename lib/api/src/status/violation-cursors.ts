@@ -11,6 +11,7 @@ import type { WorkloadPolicyStatus } from '../resources/workload-policy-status.t
  * The cursors of a status. A few are written out in `mergedFrom`, where every release reads them. More are packed, in
  * about 11 characters each: Base64 of a list that is sorted by node. An entry is the difference to the previous entry's
  * node hash as a varint, three bytes of a hash of node and incarnation, and the sequence as a varint.
+ * The packed list cannot separate two nodes with the same hash, so their cursors stay written out.
  */
 export type StoredCursors = Pick<WorkloadPolicyStatus, 'mergedFrom' | 'mergedFromPacked'>;
 
@@ -26,6 +27,14 @@ type Source = Omit<MergePosition, 'sequence'>;
 
 /** By the hash of the node's name, which an agent cannot choose. The latest incarnation comes first. */
 type PackedCursors = Map<number, readonly { readonly source: number; readonly sequence: number }[]>;
+
+interface PackedEntry {
+  readonly node: number;
+  /** 0 for the latest entry of the node hash. */
+  readonly age: number;
+  readonly source: number;
+  readonly sequence: number;
+}
 
 export interface CursorReader {
   /** The last sequence that is counted, or 0. */
@@ -64,9 +73,14 @@ export function advanceCursors(
     const written = advancePositions(mergedFrom, moved);
     if (written.length <= MAX_WRITTEN_OUT) return { mergedFrom: written };
   }
+  const presentNames = new Set([...nodeNames, ...moved.map(({ nodeName }) => nodeName)]);
+  const { present, shared } = hashNodes(presentNames, mergedFrom);
+  const isShared = ({ nodeName }: MergePosition): boolean => shared.has(hashOf(nodeName));
   const cursors = unpack(mergedFromPacked ?? '');
+  const keptWritten = advancePositions(mergedFrom.filter(isShared), moved.filter(isShared));
   for (const each of [...mergedFrom, ...moved]) {
     const [node, source] = [hashOf(each.nodeName), hashOf(sequenceKey(each))];
+    if (shared.has(node)) continue;
     const known = cursors.get(node) ?? [];
     const sequence = Math.max(each.sequence, known.find((cursor) => cursor.source === source)?.sequence ?? 0);
     const others = known.filter((cursor) => cursor.source !== source);
@@ -76,14 +90,39 @@ export function advanceCursors(
     own.map((cursor, age) => ({ node, age, ...cursor })),
   );
   if (entries.length > MAX_PACKED) {
-    const present = new Set([...nodeNames, ...moved.map(({ nodeName }) => nodeName)].map(hashOf));
-    const rankOf = ({ node, age }: (typeof entries)[number]): number =>
-      age + (present.has(node) ? 0 : MAX_PER_NODE_HASH);
+    const rankOf = ({ node, age }: PackedEntry): number => {
+      // Any entry of a shared hash can be the current cursor of one of its nodes.
+      if (shared.has(node)) return 0;
+      return present.has(node) ? age : age + MAX_PER_NODE_HASH;
+    };
     entries = entries.sort((one, other) => rankOf(one) - rankOf(other)).slice(0, MAX_PACKED);
   }
+  return { mergedFrom: keptWritten, mergedFromPacked: pack(entries) };
+}
+
+/** The hashes of the present nodes, and those of them that a second node has too, which may be absent for a moment. */
+function hashNodes(
+  presentNames: ReadonlySet<string>,
+  written: readonly MergePosition[],
+): { readonly present: ReadonlySet<number>; readonly shared: ReadonlySet<number> } {
+  const present = new Set<number>();
+  const shared = new Set<number>();
+  for (const name of presentNames) {
+    const node = hashOf(name);
+    if (present.has(node)) shared.add(node);
+    present.add(node);
+  }
+  for (const { nodeName } of written) {
+    const node = hashOf(nodeName);
+    if (!presentNames.has(nodeName) && present.has(node)) shared.add(node);
+  }
+  return { present, shared };
+}
+
+function pack(entries: readonly PackedEntry[]): string {
   const bytes: number[] = [];
   let previous = 0;
-  for (const { node, source, sequence } of entries.sort(
+  for (const { node, source, sequence } of entries.toSorted(
     (one, other) => one.node - other.node || one.age - other.age,
   )) {
     bytes.push(
@@ -95,7 +134,7 @@ export function advanceCursors(
     );
     previous = node;
   }
-  return { mergedFrom: [], mergedFromPacked: Buffer.from(bytes).toString('base64') };
+  return Buffer.from(bytes).toString('base64');
 }
 
 function unpack(text: string): PackedCursors {
