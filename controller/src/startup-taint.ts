@@ -1,5 +1,7 @@
+import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict, isNotFound } from '@runtime-enforcer/kube/api-error';
+import { backOffMs, type BackOffSettings } from '@runtime-enforcer/kube/back-off';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
@@ -12,8 +14,31 @@ import type { AgentStream } from './status/agent-stream.ts';
 /** Interval at which the last report of a tainted node's agent is read. That needs no request. */
 const POLL_MS = 500;
 const CONCURRENCY = 8;
+/** The wait before a taint that has returned is removed again. */
+const RETURN_BACK_OFF: BackOffSettings = { baseMs: 1_000, maxMs: 300_000, jitter: 0 };
+/** A taint that returns after this time starts a new series of waits. */
+const FORGET_MS = 900_000;
+/** The largest cluster that Kubernetes supports. */
+const MAX_REMOVALS = 5_000;
+const RETURN_WARNING =
+  "the startup taint was added again after its removal; will retry with backoff. Set it with the kubelet's registerWithTaints, not in a Machine or node pool whose controller restores taints";
+
+/** The last removal of the taint from a node. */
+interface Removal {
+  /** Another node can get the same name. */
+  readonly uid: string | undefined;
+  /** The version of the node that had the taint. */
+  readonly resourceVersion: string | undefined;
+  /** Monotonic, as is `nextMs`. */
+  readonly atMs: number;
+  /** How often the taint has returned in this series. */
+  returns: number;
+  /** The earliest time of the next removal. It is set when the taint returns. */
+  nextMs?: number;
+}
 
 interface TaintedNode {
+  readonly uid: string | undefined;
   readonly resourceVersion: string | undefined;
   readonly otherTaints: readonly unknown[];
 }
@@ -30,7 +55,7 @@ export interface StartupTaintOptions {
   readonly log: Logger;
 }
 
-/** Removes the startup taint from each node whose agent enforces. Never adds it. */
+/** Removes the startup taint from each node whose agent enforces. Never adds it, and backs off if something else does. */
 export function createStartupTaintRemover(options: StartupTaintOptions): StartupTaintRemover {
   const { client, key, agentOn, log } = options;
 
@@ -38,8 +63,28 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
     const taints: readonly unknown[] =
       isJsonObject(spec) && Array.isArray(spec['taints']) ? spec['taints'] : [];
     const otherTaints = taints.filter((taint) => !isJsonObject(taint) || taint['key'] !== key);
-    const { resourceVersion } = metadata;
-    return otherTaints.length === taints.length ? undefined : { resourceVersion, otherTaints };
+    const { uid, resourceVersion } = metadata;
+    return otherTaints.length === taints.length ? undefined : { uid, resourceVersion, otherTaints };
+  }
+
+  const removals = new Map<string, Removal>();
+
+  /** The removal after which the taint has returned to this node, if any. */
+  function previousRemoval(name: string, node: TaintedNode): Removal | undefined {
+    const removal = removals.get(name);
+    if (removal === undefined || removal.uid !== node.uid) return undefined;
+    return performance.now() - removal.atMs < FORGET_MS ? removal : undefined;
+  }
+
+  /** Milliseconds until a taint that has returned may be removed. Warns once for each return. */
+  function remainingBackOffMs(name: string, removal: Removal): number {
+    if (removal.nextMs === undefined) {
+      removal.returns++;
+      const waitMs = backOffMs(RETURN_BACK_OFF, removal.returns, 0);
+      removal.nextMs = performance.now() + waitMs;
+      log.warn({ node: name, taint: key, returns: removal.returns, waitMs }, RETURN_WARNING);
+    }
+    return removal.nextMs - performance.now();
   }
 
   const store = createObjectStore<TaintedNode>({ transform: toTaintedNode });
@@ -49,6 +94,13 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
     async process(name, signal) {
       const node = store.get(name);
       if (node === undefined) return undefined;
+      const previous = previousRemoval(name, node);
+      if (previous !== undefined) {
+        // The watch has not delivered the removal yet.
+        if (previous.resourceVersion === node.resourceVersion) return undefined;
+        const waitMs = remainingBackOffMs(name, previous);
+        if (waitMs > 0) return waitMs;
+      }
       if (!isEnforcing(agentOn(name))) return POLL_MS;
       try {
         // The patch replaces the list, so the resource version protects taints that others add or remove meanwhile.
@@ -59,6 +111,9 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
           body: { metadata: { resourceVersion: node.resourceVersion }, spec: { taints: node.otherTaints } },
           signal,
         });
+        const { uid, resourceVersion } = node;
+        const removal = { uid, resourceVersion, atMs: performance.now(), returns: previous?.returns ?? 0 };
+        setNewest(removals, name, removal, MAX_REMOVALS);
         log.info({ node: name, taint: key }, 'removed the startup taint');
       } catch (error) {
         // The watch delivers the change.

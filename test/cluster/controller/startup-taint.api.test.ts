@@ -149,3 +149,27 @@ it('a Job waits for a new node until its agent enforces', async () => {
   await expect.poll(jobPod).toHaveProperty('spec.nodeName', 'new');
   await expect.poll(metrics).not.toMatch(/startup_taint\{node_name="(new|later)"/);
 });
+
+it('backs off and warns if something adds the taint again', async () => {
+  const { client } = plane.admin;
+  await joinNode(client, 'machine', [TAINT]);
+  await startAgent('machine');
+  await expect.poll(async () => await taintsOf('machine')).toEqual([]);
+  expect(await controller.logTail()).not.toContain('added again');
+
+  for (const waitMs of [1_000, 2_000]) {
+    const addedMs = performance.now();
+    await client.request({
+      method: 'PATCH',
+      path: objectPath({ resource: NODES, name: 'machine' }),
+      patchType: 'application/merge-patch+json',
+      body: { spec: { taints: [TAINT] } },
+    });
+    await expect.poll(async () => await taintsOf('machine')).toEqual([]);
+    expect(performance.now() - addedMs).toBeGreaterThanOrEqual(waitMs);
+  }
+
+  const warnings = async () =>
+    (await controller.logTail()).match(/"node":"machine".*added again.*registerWithTaints/g);
+  await expect.poll(warnings).toHaveLength(2);
+});
