@@ -38,6 +38,18 @@ agent:
   grpcExporterPort: 50051
   metricsPort: 8080
   healthPort: 8081
+  startupProbe:
+    periodSeconds: 2
+    timeoutSeconds: 60
+    failureThreshold: 150
+  livenessProbe:
+    periodSeconds: 20
+    timeoutSeconds: 60
+    failureThreshold: 3
+  readinessProbe:
+    periodSeconds: 5
+    timeoutSeconds: 60
+    failureThreshold: 3
   hostPID: true
   mountBpfFs: auto
   nriSocketPath: /var/run/nri/

@@ -125,3 +125,11 @@ periodSeconds: 2
 timeoutSeconds: 5
 failureThreshold: 150
 {{- end }}
+
+{{/* A probe of the agent. Arguments: (list path values periodSeconds failureThreshold). The numbers apply if the values
+lack them, as after `helm upgrade --reuse-values`. */}}
+{{- define "runtime-enforcer.agentProbe" -}}
+{{- $probe := dict "periodSeconds" (index . 2) "timeoutSeconds" 60 "failureThreshold" (index . 3) -}}
+{{- $_ := set $probe "httpGet" (dict "path" (index . 0) "port" "health") -}}
+{{- toYaml (mergeOverwrite $probe (index . 1 | default dict)) }}
+{{- end }}

@@ -84,6 +84,17 @@ describe.each(COMBINATIONS)('with %s', (_, values) => {
     }
   });
 
+  it("the agent's probes wait a minute for a starved node, also with the values of an earlier chart", async () => {
+    const probesOf = (objects: Awaited<typeof rendering>) => {
+      const container = workloadsOf(objects).get('agent')?.container;
+      return [container?.startupProbe, container?.livenessProbe, container?.readinessProbe];
+    };
+    const defaults = probesOf(await rendering);
+    expect(defaults.map((probe) => probe?.timeoutSeconds)).toEqual([60, 60, 60]);
+    const agent = { startupProbe: null, livenessProbe: null, readinessProbe: null };
+    expect(probesOf(await renderChart({ values: { agent } }))).toEqual(defaults);
+  });
+
   it('ports, service accounts and selectors refer to existing objects', async () => {
     const objects = await rendering;
     const workloads = [...workloadsOf(objects).values()];

@@ -36,6 +36,16 @@ const SELECTOR = '--learning-namespace-selector=';
 export const VALUE_CASES: readonly ValueCase[] = [
   ...LAYER_CASES,
   ...PLATFORM_CASES,
+  ...(['startupProbe', 'livenessProbe', 'readinessProbe'] as const).map((probe): ValueCase => {
+    const timing = { periodSeconds: 7, timeoutSeconds: 11, failureThreshold: 13 };
+    const path = probe === 'readinessProbe' ? '/readyz' : '/healthz';
+    return [
+      `agent.${probe}`,
+      { agent: { [probe]: timing } },
+      (rendered) => workloadsOf(rendered).get('agent')?.container[probe],
+      { ...timing, httpGet: { path, port: 'health' } },
+    ];
+  }),
   [
     'nameOverride',
     { nameOverride: 'guard' },

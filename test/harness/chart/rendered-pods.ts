@@ -9,6 +9,7 @@ interface Port {
 interface Probe {
   readonly httpGet: { readonly port: string; readonly path: string };
   readonly periodSeconds: number;
+  readonly timeoutSeconds: number;
   readonly failureThreshold?: number;
 }
 

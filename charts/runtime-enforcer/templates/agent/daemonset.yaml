@@ -91,20 +91,13 @@ spec:
             - name: health
               containerPort: {{ $agent.healthPort }}
           # Do not probe readiness here: an agent that is released or cannot reach the API server must not be restarted.
+          {{- /* A starved node answers late, and a failed agent answers 503 at once. So the timeouts are long, and the thresholds low. */}}
           startupProbe:
-            {{- include "runtime-enforcer.startupProbe" "/healthz" | nindent 12 }}
+            {{- include "runtime-enforcer.agentProbe" (list "/healthz" $agent.startupProbe 2 150) | nindent 12 }}
           livenessProbe:
-            httpGet:
-              path: /healthz
-              port: health
-            periodSeconds: 20
-            timeoutSeconds: 5
+            {{- include "runtime-enforcer.agentProbe" (list "/healthz" $agent.livenessProbe 20 3) | nindent 12 }}
           readinessProbe:
-            httpGet:
-              path: /readyz
-              port: health
-            periodSeconds: 5
-            timeoutSeconds: 5
+            {{- include "runtime-enforcer.agentProbe" (list "/readyz" $agent.readinessProbe 5 3) | nindent 12 }}
           resources:
             {{- toYaml $agent.resources | nindent 12 }}
           securityContext:
