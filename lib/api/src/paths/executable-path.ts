@@ -84,6 +84,11 @@ export function displayExecutable(bytes: Uint8Array, kind: ExecutableKind): stri
   }
 }
 
+/** Reverses {@link displayExecutable} for an unlinked file. Undefined for any other text. */
+export function pathOfDeleted(display: string): string | undefined {
+  return display.endsWith(DELETED_SUFFIX) ? display.slice(0, -DELETED_SUFFIX.length) : undefined;
+}
+
 /** Escapes an argument of a command like a path. */
 export function escapeArgument(argument: string): string {
   return encode(encoder.encode(argument));

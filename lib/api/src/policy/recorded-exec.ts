@@ -1,5 +1,11 @@
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
-import { parseExecutablePath, unescapeArgument, type ExecutableKind } from '../paths/executable-path.ts';
+import {
+  parseExecutablePath,
+  pathOfDeleted,
+  unescapeArgument,
+  type ExecutableKind,
+  type ExecutablePath,
+} from '../paths/executable-path.ts';
 import { toFileFacts, type FileFacts } from '../resources/file-state.ts';
 import { hasValidFacts, isHostFile, type ExecFacts, type ViolationReason } from '../resources/violation.ts';
 import {
@@ -39,9 +45,20 @@ const KIND_BY_REASON = new Map<string | undefined, ExecutableKind>([
 ]);
 const PATHLESS_REASONS = new Set<string | undefined>(['Unresolved', 'TooLong', 'NoScratch']);
 
+type RecordedFile = Pick<RecordedExec, 'executablePath' | 'reason' | 'origin'>;
+
+/** A tenant can give a file any name, so the reason from the kernel decides. A snapshot or an observation has none. */
+function kindOf({ executablePath, reason, origin }: RecordedFile): ExecutableKind {
+  const kind = KIND_BY_REASON.get(reason);
+  if (kind !== undefined) return kind;
+  const isFromKernel = reason !== undefined && origin !== 'snapshot';
+  return !isFromKernel && pathOfDeleted(executablePath) !== undefined ? 'deleted' : 'file';
+}
+
 /** The path by which a list can name the file, also a deleted one. */
-export function listablePath({ executablePath }: Pick<RecordedExec, 'executablePath'>) {
-  const path = parseExecutablePath(executablePath.replace(/ \(deleted\)$/, ''));
+export function listablePath(file: RecordedFile): ExecutablePath | undefined {
+  const formerPath = kindOf(file) === 'deleted' ? pathOfDeleted(file.executablePath) : undefined;
+  const path = parseExecutablePath(formerPath ?? file.executablePath);
   return path.ok ? path.value : undefined;
 }
 
@@ -73,14 +90,13 @@ function isOpaque(exec: RecordedExec): boolean {
 }
 
 function toRecordedAttempt(exec: RecordedExec): ExecAttempt {
-  const { executablePath, reason } = exec;
-  const kind = KIND_BY_REASON.get(reason) ?? (executablePath.endsWith(' (deleted)') ? 'deleted' : 'file');
+  const { reason } = exec;
   // Even without a path, the matcher decides whether the container is restricted.
   return toAttempt(isOpaque(exec) ? undefined : listablePath(exec), {
     ...(reason === 'Changed' && { fileState: 'Modified' }),
     ...(isUnderstood(exec) && toFileFacts(exec)),
     ...toCallFacts(exec),
-    kind,
+    kind: kindOf(exec),
     mountNamespace: reason === 'OtherMountNamespace' ? 'other' : 'own',
     foreignRoot: isHostFile(exec),
   });

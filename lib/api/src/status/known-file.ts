@@ -5,7 +5,7 @@ import { isConditionReason, type ViolationRecord } from '../resources/violation.
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { EnforcementFacts } from './confirmation.ts';
 import { recordsOf } from '../policy/links.ts';
-import { toRecordedCall, type RecordedExec } from '../policy/recorded-exec.ts';
+import { listablePath, toRecordedCall, type RecordedExec } from '../policy/recorded-exec.ts';
 
 /**
  * An exec in a container, and its context. Without `fileState`, the pod's violations of the path describe the file, and
@@ -81,7 +81,9 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
 /** The violations of this file in this container, the latest first. */
 function findOwnRecords(exec: JudgedExec, path: string): readonly ViolationRecord[] {
   const { podName, workload, container, containerId } = exec;
-  const paths = new Set([path, path.replace(/^\/run\//, '/var/run/'), `${path} (deleted)`]);
+  const paths = new Set([path, path.replace(/^\/run\//, '/var/run/')]);
+  const isOfPath = (record: ViolationRecord): boolean =>
+    paths.has(record.executablePath) || listablePath(record) === path;
   const isOwn = (record: ViolationRecord): boolean =>
     record.podName === podName ||
     (workload !== undefined &&
@@ -92,7 +94,7 @@ function findOwnRecords(exec: JudgedExec, path: string): readonly ViolationRecor
     (fileState === 'Modified' || fileState === 'Metadata') && containerId?.includes(recorded) === false;
   return exec.policies
     .flatMap(recordsOf)
-    .filter((each) => each.containerName === container && paths.has(each.executablePath))
+    .filter((each) => each.containerName === container && isOfPath(each))
     .filter((each) => isOwn(each) && !isUndone(each))
     .sort((one, other) => Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp));
 }
