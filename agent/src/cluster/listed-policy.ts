@@ -3,6 +3,7 @@ import {
   API_VERSION,
   CLUSTER_POLICY_LABEL,
   PROMOTED_FROM_LABEL,
+  TEMPORARY_EXCEPTIONS_KEY,
   WORKLOAD_POLICY_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -20,6 +21,8 @@ export interface ListedPolicy {
   readonly namespace: string;
   readonly uid: string | undefined;
   readonly generation: number | undefined;
+  /** The label of its temporary exceptions, which change no generation. */
+  readonly temporaryDigest: string | undefined;
   readonly promotedFrom: string | undefined;
   readonly manager: string | undefined;
   readonly mode: PolicyMode;
@@ -41,15 +44,27 @@ export const POLICY_ROWS: TableView = {
     'Default',
     'Cluster Policy',
     'Promoted From',
+    'Temporary Exceptions',
   ],
-  toObject: ([name, namespace, uid, generation, mode, allPods, namespaceDefault, manager, promotedFrom]) => ({
+  toObject: ([
+    name,
+    namespace,
+    uid,
+    generation,
+    mode,
+    allPods,
+    namespaceDefault,
+    manager,
+    promotedFrom,
+    digest,
+  ]) => ({
     kind: ROW_KIND,
     metadata: {
       name: String(name),
       namespace: String(namespace),
       uid: String(uid),
       generation,
-      labels: toLabels(promotedFrom, manager),
+      labels: toLabels(promotedFrom, manager, digest),
     },
     spec: { mode, binding: { allPods, namespaceDefault } },
   }),
@@ -71,6 +86,7 @@ export function toListedPolicy(
     namespace,
     uid,
     generation: typeof generation === 'number' ? generation : undefined,
+    temporaryDigest: labels?.[TEMPORARY_EXCEPTIONS_KEY],
     promotedFrom: labels?.[PROMOTED_FROM_LABEL],
     manager: labels?.[CLUSTER_POLICY_LABEL],
     mode: mode === 'monitor' ? 'monitor' : 'protect',
@@ -93,6 +109,7 @@ export function toStoredPolicy(policy: WorkloadPolicy): ListedPolicy {
     namespace,
     uid,
     generation,
+    temporaryDigest: labels.get(TEMPORARY_EXCEPTIONS_KEY),
     promotedFrom,
     manager,
     mode,
@@ -105,7 +122,8 @@ export function toStoredPolicy(policy: WorkloadPolicy): ListedPolicy {
 export function isUpToDate(held: ListedPolicy | undefined, listed: ListedPolicy): boolean {
   if (held === undefined || held.uid !== listed.uid) return false;
   const ahead = (held.generation ?? -1) - (listed.generation ?? 0);
-  return ahead > 0 || (ahead === 0 && held.manager === listed.manager);
+  if (ahead !== 0) return ahead > 0;
+  return held.manager === listed.manager && held.temporaryDigest === listed.temporaryDigest;
 }
 
 function isSame(one: ListedPolicy, other: ListedPolicy): boolean {
@@ -113,6 +131,7 @@ function isSame(one: ListedPolicy, other: ListedPolicy): boolean {
     one.generation !== undefined &&
     one.generation === other.generation &&
     one.uid === other.uid &&
+    one.temporaryDigest === other.temporaryDigest &&
     one.promotedFrom === other.promotedFrom &&
     one.manager === other.manager
   );
@@ -123,8 +142,9 @@ function read(
   listed: ListedPolicy,
   share: PathSharing,
 ): NonNullable<ListedPolicy['reading']> {
-  const { name, namespace, uid, generation, promotedFrom, manager } = listed;
-  const labels = toLabels(promotedFrom, manager);
+  const { name, namespace, uid, generation, promotedFrom, manager, temporaryDigest } = listed;
+  const labels = toLabels(promotedFrom, manager, temporaryDigest);
+  const exceptions = object.metadata.annotations?.[TEMPORARY_EXCEPTIONS_KEY];
   const parsed = parseWorkloadPolicy({
     apiVersion: API_VERSION,
     kind: WORKLOAD_POLICY_KIND,
@@ -135,6 +155,7 @@ function read(
       generation,
       creationTimestamp: object.metadata['creationTimestamp'],
       ...(Object.keys(labels).length > 0 && { labels }),
+      annotations: exceptions === undefined ? {} : { [TEMPORARY_EXCEPTIONS_KEY]: exceptions },
     },
     spec: object['spec'],
   });
@@ -144,9 +165,10 @@ function read(
   return { ok: false, problem: errors.join('; ') };
 }
 
-function toLabels(promotedFrom: unknown, manager: unknown): Record<string, string> {
+function toLabels(promotedFrom: unknown, manager: unknown, digest: unknown): Record<string, string> {
   return {
     ...(typeof promotedFrom === 'string' && { [PROMOTED_FROM_LABEL]: promotedFrom }),
     ...(typeof manager === 'string' && { [CLUSTER_POLICY_LABEL]: manager }),
+    ...(typeof digest === 'string' && { [TEMPORARY_EXCEPTIONS_KEY]: digest }),
   };
 }

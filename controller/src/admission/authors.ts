@@ -10,11 +10,14 @@ import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/aut
 import { acknowledgementRequests, authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
 import { recordGrants } from '@runtime-enforcer/api/policy/exception-list';
 import {
+  clusterException,
   clusterExceptions,
+  policyException,
   policyExceptions,
   type PolicyException,
 } from '@runtime-enforcer/api/resources/policy-exception';
 import { isObject, parseWith } from '@runtime-enforcer/api/schema/validators';
+import { readTemporaryExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';
 
@@ -52,10 +55,20 @@ export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now
 
 /** Invalid ones are refused later. The exceptions of a managed policy have their users in the cluster policy. */
 function exceptionsOf(object: KubeObject | undefined): readonly PolicyException[] {
-  const spec = object?.metadata.labels?.[CLUSTER_POLICY_LABEL] === undefined ? object?.['spec'] : undefined;
-  const check = object?.kind === CLUSTER_WORKLOAD_POLICY_KIND ? clusterExceptions : policyExceptions;
-  return [spec, isObject(spec) ? spec['trial'] : undefined].flatMap((each) => {
+  if (object === undefined || object.metadata.labels?.[CLUSTER_POLICY_LABEL] !== undefined) return [];
+  const { spec, kind, metadata } = object;
+  const isOfCluster = kind === CLUSTER_WORKLOAD_POLICY_KIND;
+  const check = isOfCluster ? clusterExceptions : policyExceptions;
+  const temporary = readTemporaryExceptions(
+    {
+      labels: new Map(Object.entries(metadata.labels ?? {})),
+      annotations: new Map(Object.entries(metadata.annotations ?? {})),
+    },
+    isOfCluster ? clusterException : policyException,
+  );
+  const lasting = [spec, isObject(spec) ? spec['trial'] : undefined].flatMap((each) => {
     const parsed = parseWith(check, (isObject(each) ? each['exceptions'] : undefined) ?? []);
     return parsed.ok ? parsed.value : [];
   });
+  return [...lasting, ...temporary.exceptions];
 }

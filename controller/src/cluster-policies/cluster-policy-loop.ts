@@ -15,6 +15,10 @@ import {
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { parseWith, preserving } from '@runtime-enforcer/api/schema/validators';
 import { type NamespaceVerdict, summarizeNamespaces } from '@runtime-enforcer/api/status/namespace-summary';
+import {
+  temporaryDigestOf,
+  withObservedExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isConflict, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -202,14 +206,14 @@ export function createClusterPolicyLoop(options: ClusterPolicyLoopOptions): Clus
     if (known === undefined) return;
     const valid = validPolicies(policies.values());
     const verdicts = Array.from(namespaces.values()).flatMap((each) => verdictOf(known, each, valid) ?? []);
-    const { object, problem } = known;
+    const { object, policy, problem } = known;
     const { generation } = object.metadata;
     const before = storedStatus(object);
     const status = summarizeNamespaces({
       generation: typeof generation === 'number' ? generation : undefined,
       problem,
       verdicts,
-      before,
+      before: withObservedExceptions(before, policy && temporaryDigestOf(policy.spec)),
       now: new Date().toISOString(),
     });
     if (isDeepStrictEqual(status, before)) return;

@@ -12,6 +12,14 @@ import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-obje
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { PolicyPhase } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import {
+  lastingExceptions,
+  type StoredExceptions,
+  storedExceptionsOf,
+  temporaryDigestOf,
+  toStoredExceptions,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { isJsonObject, type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
 import { statusOf, toPolicy } from '../status/known-policy.ts';
 
@@ -23,13 +31,19 @@ export type KnownClusterPolicy = { readonly object: KubeObject } & (
   | { readonly policy?: undefined; readonly problem: string }
 );
 
-/** Keeps the parsed spec of `previous` if only the status or the metadata has changed. */
+/** Keeps the parsed spec of `previous` if only the status or other metadata has changed. */
 export function toKnownClusterPolicy(given: KubeObject, previous?: KnownClusterPolicy): KnownClusterPolicy {
   const object = withoutManagedFields(given);
   const { apiVersion, kind, metadata, spec } = object;
   if (previous !== undefined && versionOf(previous.object) === versionOf(object))
     return { ...previous, object };
-  const parsed = readClusterPolicy({ apiVersion, kind, metadata: { name: metadata.name }, spec });
+  const temporary = withStoredExceptions({}, storedExceptionsOf(metadata));
+  const parsed = readClusterPolicy({
+    apiVersion,
+    kind,
+    metadata: { name: metadata.name, ...temporary },
+    spec,
+  });
   return parsed.ok
     ? { object, policy: parsed.value }
     : { object, problem: parsed.errors.map(formatFieldError).join('; ') };
@@ -45,13 +59,16 @@ export interface ManagedCopy {
   readonly name: string;
   readonly uid: string | undefined;
   readonly createdAt: number;
-  /** Changes with the spec. */
+  /** Changes with the spec and the temporary exceptions. */
   readonly version: string;
   readonly clusterPolicy: string;
   /** It holds the rules on trial. */
   readonly isTrial: boolean;
-  /** Empty if the spec is invalid. */
+  /** Of the spec and the temporary exceptions. Empty if the spec is invalid. */
   readonly specHash: string;
+  /** The digest of the temporary exceptions that have an effect. */
+  readonly temporaryDigest: string | undefined;
+  readonly annotationKeys: readonly string[];
   /** Whether it has finalizers or owners, which would let others delay or cause its deletion. */
   readonly hasDependencies: boolean;
   readonly isExcludedFromBackups: boolean;
@@ -67,6 +84,7 @@ export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): Manag
   const { namespace = '', name, uid, labels, generation, finalizers, ownerReferences } = object.metadata;
   const {
     observedGeneration,
+    observedTemporaryExceptions,
     phase,
     conditions,
     pods = 0,
@@ -74,6 +92,8 @@ export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): Manag
     activeViolationCount,
   } = statusOf(object);
   const version = versionOf(object);
+  const { specHash, temporaryDigest } = previous?.version === version ? previous : hashStored(object);
+  const isObserved = observedGeneration === generation && observedTemporaryExceptions === temporaryDigest;
   const binding = isJsonObject(object['spec']) ? object['spec']['binding'] : undefined;
   return {
     namespace,
@@ -83,10 +103,12 @@ export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): Manag
     version,
     clusterPolicy: labels?.[CLUSTER_POLICY_LABEL] ?? '',
     isTrial: isJsonObject(binding) && binding['trial'] === true,
-    specHash: previous?.version === version ? previous.specHash : storedSpecHash(object),
+    specHash,
+    temporaryDigest,
+    annotationKeys: Object.keys(object.metadata.annotations ?? {}),
     hasDependencies: finalizers !== undefined || ownerReferences !== undefined,
     isExcludedFromBackups: labels?.[NO_BACKUP_LABEL] === 'true',
-    phase: (observedGeneration === generation ? phase : undefined) ?? 'Transitioning',
+    phase: (isObserved ? phase : undefined) ?? 'Transitioning',
     message: conditions.find(({ type }) => type === 'Ready')?.message ?? '',
     pods,
     violationCount,
@@ -106,7 +128,7 @@ export function isCopyOf(copy: ManagedCopy, policy: ClusterWorkloadPolicy): bool
   if (hashes === undefined) {
     const hashesOf = (namespace: string) => {
       const trial = toTrialPolicy(policy, namespace);
-      return { enforced: specHash(toManagedPolicy(policy, namespace)), trial: trial && specHash(trial) };
+      return { enforced: hashWanted(toManagedPolicy(policy, namespace)), trial: trial && hashWanted(trial) };
     };
     hashes = new Map(Array.from(distinctNamespaces(policy), (each) => [each, hashesOf(each)]));
     wantedHashes.set(policy, hashes);
@@ -117,16 +139,26 @@ export function isCopyOf(copy: ManagedCopy, policy: ClusterWorkloadPolicy): bool
   return copy.clusterPolicy === policy.metadata.name && copy.specHash === wanted;
 }
 
-function versionOf({ metadata: { uid, generation } }: KubeObject): string {
-  return `${uid}/${String(generation)}`;
+function versionOf({ metadata }: KubeObject): string {
+  const temporary = storedExceptionsOf(metadata);
+  return `${metadata.uid}/${String(metadata['generation'])}/${temporary ? fingerprint(temporary) : ''}`;
 }
 
-function storedSpecHash(object: KubeObject): string {
+function hashStored(object: KubeObject): Pick<ManagedCopy, 'specHash' | 'temporaryDigest'> {
   const policy = toPolicy(object);
-  return policy === undefined ? '' : specHash(policy);
+  if (policy === undefined) return { specHash: '', temporaryDigest: undefined };
+  return {
+    specHash: hashPolicy(policy, storedExceptionsOf(object.metadata)),
+    temporaryDigest: temporaryDigestOf(policy.spec),
+  };
 }
 
-function specHash({ metadata, spec }: WorkloadPolicy): string {
-  const { exceptions = [], ...rules } = spec;
-  return fingerprint([workloadPolicyObject({ metadata, spec: rules })['spec'], exceptions.map(exceptionKey)]);
+function hashWanted(policy: WorkloadPolicy): string {
+  return hashPolicy(policy, toStoredExceptions(policy.spec.exceptions));
+}
+
+function hashPolicy({ metadata, spec }: WorkloadPolicy, temporary: StoredExceptions | undefined): string {
+  const { exceptions, ...rules } = spec;
+  const lasting = lastingExceptions(exceptions).map(exceptionKey);
+  return fingerprint([workloadPolicyObject({ metadata, spec: rules })['spec'], lasting, temporary]);
 }

@@ -1,9 +1,13 @@
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import {
+  toStoredExceptions,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { isAlreadyExists, isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -54,8 +58,7 @@ export async function createManagedPolicy(call: Call, managed: WorkloadPolicy): 
   const query = { labelSelector: CLUSTER_POLICY_LABEL };
   const { objects } = await listAllPages(call.client, { path, query, signal: call.signal });
   const existing = objects.find((each) => toManagedCopy(each).isTrial === isTrial(wanted));
-  const { name, labels } = wanted.metadata;
-  const metadata = { generateName: `${name}-`, labels: Object.fromEntries(labels) };
+  const metadata = { generateName: `${wanted.metadata.name}-`, ...labelsAndAnnotations(wanted) };
   return toManagedCopy(existing ?? (await send(call, { method: 'POST', path, body: { ...body, metadata } })));
 }
 
@@ -64,8 +67,9 @@ export async function updateManagedPolicy(
   call: Call,
   policy: ClusterWorkloadPolicy,
   managed: WorkloadPolicy,
-  { namespace, name, uid }: ManagedCopy,
+  copy: ManagedCopy,
 ): Promise<void> {
+  const { namespace, name, uid } = copy;
   const wanted = toStoredPolicy(managed);
   const stored = await send(call, {
     method: 'PATCH',
@@ -74,7 +78,8 @@ export async function updateManagedPolicy(
     patchType: 'application/json-patch+json',
     body: [
       { op: 'test', path: '/metadata/uid', value: uid },
-      { op: 'add', path: '/metadata/labels', value: Object.fromEntries(wanted.metadata.labels) },
+      { op: 'add', path: '/metadata/labels', value: labelsAndAnnotations(wanted).labels },
+      ...patchAnnotation(copy, toStoredExceptions(wanted.spec.exceptions)?.text),
       { op: 'add', path: '/metadata/finalizers', value: [] },
       { op: 'add', path: '/metadata/ownerReferences', value: [] },
       { op: 'add', path: '/spec', value: workloadPolicyObject(wanted)['spec'] },
@@ -85,6 +90,20 @@ export async function updateManagedPolicy(
     `the API server changed WorkloadPolicy ${name} while storing it; upgrade the CustomResourceDefinitions, ` +
       'and exclude managed policies from mutating webhooks',
   );
+}
+
+function labelsAndAnnotations({ metadata, spec }: WorkloadPolicy) {
+  const labels = Object.fromEntries(metadata.labels);
+  return withStoredExceptions({ labels }, toStoredExceptions(spec.exceptions));
+}
+
+/** Sets or removes the temporary exceptions. The other annotations are requests to acknowledge violations. */
+function patchAnnotation({ annotationKeys }: ManagedCopy, text: string | undefined): readonly object[] {
+  const path = `/metadata/annotations/${TEMPORARY_EXCEPTIONS_KEY.replace('/', '~1')}`;
+  if (text === undefined)
+    return annotationKeys.includes(TEMPORARY_EXCEPTIONS_KEY) ? [{ op: 'remove', path }] : [];
+  if (annotationKeys.length > 0) return [{ op: 'add', path, value: text }];
+  return [{ op: 'add', path: '/metadata/annotations', value: { [TEMPORARY_EXCEPTIONS_KEY]: text } }];
 }
 
 export async function deleteManagedPolicy(call: Call, copy: ManagedCopy): Promise<void> {

@@ -11,6 +11,10 @@ import { statusMessage } from '@runtime-enforcer/api/status/status-message';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import {
+  storedExceptionsOf,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { type KubeObject, withoutManagedFields, isJsonObject } from '@runtime-enforcer/kube/kube-object';
 
 /** A policy in the cache. */
@@ -70,22 +74,18 @@ export function toPolicy(object: KubeObject): WorkloadPolicy | undefined {
   return parsed.ok ? parsed.value : undefined;
 }
 
-/** The spec, and the metadata that the selection of policies and the verdict on a pod read. */
+/** The spec, the temporary exceptions, and the metadata that the selection of policies and the verdict on a pod read. */
 function specOf({ apiVersion, kind, metadata, spec }: KubeObject): object {
   const { name, namespace, creationTimestamp, generation } = metadata;
-  const labels = { [CLUSTER_POLICY_LABEL]: metadata.labels?.[CLUSTER_POLICY_LABEL] };
-  return {
-    apiVersion,
-    kind,
-    metadata: {
-      name,
-      namespace,
-      creationTimestamp,
-      generation,
-      ...(labels[CLUSTER_POLICY_LABEL] !== undefined && { labels }),
-    },
-    spec,
+  const manager = metadata.labels?.[CLUSTER_POLICY_LABEL];
+  const read = {
+    name,
+    namespace,
+    creationTimestamp,
+    generation,
+    labels: manager === undefined ? {} : { [CLUSTER_POLICY_LABEL]: manager },
   };
+  return { apiVersion, kind, metadata: withStoredExceptions(read, storedExceptionsOf(metadata)), spec };
 }
 
 /**

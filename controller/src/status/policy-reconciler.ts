@@ -25,6 +25,7 @@ import { policyStatus, type StatusInput } from '@runtime-enforcer/api/status/mer
 import { readStoredStatus, toStatusObject } from '@runtime-enforcer/api/status/stored-status';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict, isNotFound } from '@runtime-enforcer/kube/api-error';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
@@ -134,7 +135,11 @@ export function createPolicyReconciler(
     const wanted = known?.policy && {
       mode: known.policy.spec.mode,
       digest: digestWithRoles(known.digest, rolesFor(known)),
-      revision: toRevision({ uid: known.object.metadata.uid, generation: known.generation }),
+      revision: toRevision({
+        uid: known.object.metadata.uid,
+        generation: known.generation,
+        temporaryDigest: known.object.metadata.labels?.[TEMPORARY_EXCEPTIONS_KEY],
+      }),
     };
     const isChanged = context.policyReports.setWanted(key, wanted);
     if (!isChanged || !isSynced || known === undefined) return;

@@ -14,9 +14,34 @@ export function parseDuration(text: string, flag: string): number {
 /** The end of the time of `--for`, in whole seconds (RFC 3339). Undefined for 0. Throws a UsageError. */
 export function parseEnd(text: string, now: Date): string | undefined {
   const ms = parseDuration(text, '--for');
-  const end = new Date(Math.ceil((now.getTime() + ms) / 1_000) * 1_000);
+  const end = new Date(now.getTime() + ms);
   if (!(end.getUTCFullYear() <= 9999)) throw new UsageError(`--for: ${quote(text)} is too long`);
-  return ms === 0 ? undefined : end.toISOString().replace('.000', '');
+  return ms === 0 ? undefined : toTimestamp(end);
+}
+
+/** RFC 3339, rounded up to whole seconds. */
+export function toTimestamp(time: Date): string {
+  return new Date(Math.ceil(time.getTime() / 1_000) * 1_000).toISOString().replace('.000', '');
+}
+
+const SPOKEN_UNITS = [
+  { name: 'day', ms: UNIT_MS.d, from: 2 * UNIT_MS.d },
+  { name: 'hour', ms: UNIT_MS.h, from: 2 * UNIT_MS.h },
+  { name: 'minute', ms: UNIT_MS.m, from: 2 * UNIT_MS.m },
+];
+
+/** `in 40 minutes` or `3 days ago`, rounded to the largest unit of which there are at least two. */
+export function formatRelative(time: string, nowMs: number): string {
+  const ms = Date.parse(time) - nowMs;
+  const unit = SPOKEN_UNITS.find(({ from }) => Math.abs(ms) >= from) ?? { name: 'second', ms: UNIT_MS.s };
+  const count = Math.round(Math.abs(ms) / unit.ms);
+  const span = `${count} ${unit.name}${count === 1 ? '' : 's'}`;
+  return ms > 0 ? `in ${span}` : `${span} ago`;
+}
+
+/** `2026-01-31T12:00:00Z (in 40 minutes)` */
+export function describeEnd(until: string, nowMs: number): string {
+  return `${until} (${formatRelative(until, nowMs)})`;
 }
 
 /** Formats an age like kubectl: two units while the first is below 10, otherwise one. */

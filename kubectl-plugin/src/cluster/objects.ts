@@ -28,6 +28,8 @@ import {
   quote,
 } from '@runtime-enforcer/api/schema/field-error';
 import { parseWith, tolerant, type Check } from '@runtime-enforcer/api/schema/validators';
+import { TEMPORARY_EXCEPTIONS_MANAGER } from '@runtime-enforcer/api/resources/api-names';
+import { storedExceptionsOf, temporaryDigestOf } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -157,9 +159,15 @@ export function objectAt<T extends KubeObject = Stored>(
 ): ObjectHandle<T> {
   const isClusterWide = resource === CLUSTER_POLICIES;
   const reference = { resource, namespace: isClusterWide ? undefined : namespace, name };
-  const request: ApiClient['request'] = async (given) =>
-    await client.request(given.method === 'PUT' ? { ...given, query: { ...given.query, ...STRICT } } : given);
-  async function update(change: Change): Promise<KubeObject> {
+  async function update(edit: Change): Promise<KubeObject> {
+    let fieldManager: string | undefined;
+    const change: Change = (current) => {
+      const wanted = edit(current);
+      fieldManager = wanted && fieldManagerFor(current, wanted);
+      return wanted;
+    };
+    const request: ApiClient['request'] = async (given) =>
+      await client.request(given.method === 'PUT' ? { ...given, query: { ...STRICT, fieldManager } } : given);
     try {
       return await optimisticUpdate({ client: { ...client, request }, reference, change });
     } catch (error) {
@@ -183,6 +191,13 @@ export function objectAt<T extends KubeObject = Stored>(
   };
 }
 
+/** Undefined: the default, which is derived from the name of the plugin. */
+function fieldManagerFor(current: KubeObject, wanted: KubeObject): string | undefined {
+  const text = storedExceptionsOf(wanted.metadata)?.text;
+  const writesExceptions = text !== undefined && text !== storedExceptionsOf(current.metadata)?.text;
+  return writesExceptions ? TEMPORARY_EXCEPTIONS_MANAGER : undefined;
+}
+
 /** Replaces fields of the spec, and keeps those that this version does not know. */
 export function withSpec(object: KubeObject, fields: object): KubeObject {
   return { ...object, spec: { ...recordOf(object['spec']), ...fields } };
@@ -190,7 +205,7 @@ export function withSpec(object: KubeObject, fields: object): KubeObject {
 
 /** Parses a policy. Its status may be a newer version's. One that cannot be read is omitted: see {@link statusErrorOf}. */
 export function policyOf(object: KubeObject): WorkloadPolicy {
-  return readable(object, parseWorkloadPolicy, workloadPolicyStatus);
+  return withCurrentObservation(readable(object, parseWorkloadPolicy, workloadPolicyStatus));
 }
 
 /** Sets the mode of a policy or cluster policy. */
@@ -211,7 +226,15 @@ export function storedManagerOf(object: KubeObject): string | undefined {
 }
 
 export function clusterPolicyOf(object: KubeObject): ClusterWorkloadPolicy {
-  return readable(object, parseClusterWorkloadPolicy, clusterPolicyStatus);
+  return withCurrentObservation(readable(object, parseClusterWorkloadPolicy, clusterPolicyStatus));
+}
+
+/** Temporary exceptions change no generation. A status that describes other ones has not observed this version. */
+function withCurrentObservation<T extends WorkloadPolicy | ClusterWorkloadPolicy>(policy: T): T {
+  const { spec, status } = policy;
+  if (status === undefined || status.observedTemporaryExceptions === temporaryDigestOf(spec)) return policy;
+  const { observedGeneration: _outdated, ...others } = status;
+  return { ...policy, status: others };
 }
 
 export function proposalOf(object: KubeObject): WorkloadPolicyProposal {

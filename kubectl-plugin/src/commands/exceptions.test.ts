@@ -79,7 +79,14 @@ it('opens a namespace with a reason, and closes it', async () => {
   );
   for (const time of ['1h', '2h']) await run(`unprotect namespace shop --for ${time} --reason t7 --no-wait`);
   expect(spec().exceptions).toEqual([
-    { namespace: 'shop', mode: 'monitor', reason: 't7', until: expect.any(String) as unknown },
+    {
+      namespace: 'shop',
+      mode: 'monitor',
+      reason: 't7',
+      since: expect.any(String) as unknown,
+      until: expect.any(String) as unknown,
+      temporary: true,
+    },
   ]);
   await run('unprotect namespace shop --for 0 --no-wait');
   expect(spec().exceptions).toEqual([]);

@@ -1,22 +1,42 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
+import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import {
+  containsScope,
+  isOpening,
+  isSameScope,
+  type OpenedScope,
+  setOpening,
+} from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import {
+  storedExceptionsOf,
+  toStoredExceptions,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { UsageError } from '@runtime-enforcer/api/base/errors';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { parseEnd } from '../base/duration.ts';
+import { describeEnd, parseEnd, toTimestamp } from '../base/duration.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { ignoreForbidden, objectAt, policyOf, CLUSTER_POLICIES, POLICIES } from '../cluster/objects.ts';
-import { editClusterExceptions, editExceptions } from '../rules/policy-exceptions.ts';
-import { PLUGIN, saying, type Plan, type Wait } from './plan.ts';
+import {
+  type Change,
+  clusterPolicyOf,
+  ignoreForbidden,
+  objectAt,
+  CLUSTER_POLICIES,
+  POLICIES,
+} from '../cluster/objects.ts';
+import { placedExceptions, toExceptionChange, workloadOperand } from '../rules/policy-exceptions.ts';
+import { awaitEdit } from './exception-waits.ts';
+import { PLUGIN, saying, toWarnings, type Plan, type Wait, type Write } from './plan.ts';
 import { isDenying } from './unprotection.ts';
-import { awaitPolicy } from './waits.ts';
 
 /** Without an end, it closes what is open. */
-export type Opening = Pick<PolicyException, 'until' | 'reason'>;
+export type Opening = Pick<PolicyException, 'since' | 'until' | 'reason'>;
 
 /** A namespace or one of its workloads, with the policies that apply to it. */
 export interface OpenedPlace {
@@ -32,12 +52,20 @@ export function readOpening({ now }: CommandContext, options: CommandOptions): O
   if (time === undefined) return undefined;
   const until = parseEnd(time, now());
   if (until !== undefined && reason.trim() === '') throw new UsageError('--for requires --reason');
-  return until === undefined ? {} : { until, reason };
+  return until === undefined ? {} : { until, reason, since: toTimestamp(now()) };
+}
+
+/** The opening of one place in one policy. */
+interface PolicyOpening {
+  readonly write: Write;
+  /** Without a controller, the nodes get the opening of a cluster policy through this step. */
+  readonly copy: Write | undefined;
+  readonly wait: Wait;
 }
 
 /**
- * Gives each policy that denies an exception in monitor mode, which replaces an earlier one. A policy that the user may
- * not change fails the command after all others are in force.
+ * Gives each policy that denies a temporary exception in monitor mode, which replaces an earlier one. A policy that the
+ * user may not change fails the command after all others are in force.
  *
  * @param scope the arguments that select the places
  */
@@ -47,71 +75,107 @@ export function planOpening(
   opening: Opening,
   scope: string,
 ): Plan {
-  const { until } = opening;
-  const refused: string[] = [];
-  const changes = places.flatMap(({ namespace, workload, policies }) => {
-    const place = { namespace, ...(workload && { workload }) };
-    const isEarlier = ({ until: end, reason: _reason, ...each }: PolicyException): boolean =>
-      end !== undefined && isDeepStrictEqual(each, { ...place, mode: 'monitor' });
-    const edit = (exceptions: readonly PolicyException[]) => [
-      ...exceptions.filter((each) => !isEarlier(each)),
-      ...(until === undefined ? [] : [{ ...place, mode: 'monitor', ...opening } as const]),
-    ];
-    const isOpen = ({ spec }: WorkloadPolicy) =>
-      spec.exceptions?.some((each) => isEarlier({ ...each, namespace }));
-    return policies
-      .filter((policy) => !isTrial(policy) && (until === undefined ? isOpen(policy) : isDenying(policy)))
-      .map((policy) => {
-        const own = objectAt({ ...connection, namespace }, POLICIES, policy.metadata.name);
-        const manager = managerOf(policy);
-        const target = manager === undefined ? own : objectAt(connection, CLUSTER_POLICIES, manager);
-        const wanted = edit([]).map(({ namespace: _own, ...each }) => each);
-        const change = (object: KubeObject) => {
-          const open =
-            policyOf(object).spec.exceptions?.filter((each) => isEarlier({ ...each, namespace })) ?? [];
-          return isDeepStrictEqual(open, wanted) ? undefined : editExceptions(object, edit);
-        };
-        const subject = `${target.title} for ${describeScope(place)}`;
-        const write = async () =>
-          await target
-            .update(
-              manager === undefined ? change : (object) => editClusterExceptions(object, 'enforced', edit),
-            )
-            .catch((error: unknown) => {
-              ignoreForbidden(error);
-              refused.push(subject);
-            });
-        const { check } = awaitPolicy(own, { change, isQuiet: true });
-        const state = until === undefined ? 'denies again' : `only reports until ${until}`;
-        const done = `${target.title} ${state}, for ${describeScope(place)}.`;
-        const wait: Wait = {
-          async check(attempt) {
-            if (refused.includes(subject)) return { done: [] };
-            const progress = await check(attempt);
-            return 'done' in progress ? { done: [done] } : progress;
-          },
-        };
-        return {
-          step: { write, would: [`Would ${until === undefined ? 'close' : 'open'} ${subject}.`] },
-          wait,
-        };
-      });
-  });
-  if (changes.length === 0)
-    return { steps: [saying(until === undefined ? 'Nothing is open there.' : 'No policy denies there.')] };
+  const isClosing = opening.until === undefined;
+  const refused = new Set<string>();
+  const parts: PolicyOpening[] = [];
+  const notes: string[] = [];
+  for (const { namespace, workload, policies } of places) {
+    const place = workload === undefined ? { namespace } : { namespace, workload };
+    for (const policy of policies.filter((each) => !isTrial(each))) {
+      const openings = placedExceptions(policy).filter(
+        (each) => isOpening(each) && !hasEnded(each, Date.now()),
+      );
+      if (isClosing ? openings.some((each) => isSameScope(each, place)) : isDenying(policy))
+        parts.push(planPolicyOpening(connection, policy, { ...place, ...opening }, refused));
+      const others = openings.filter((each) => !isSameScope(each, place));
+      notes.push(...others.flatMap((each) => describeOther(each, { ...place, ...opening }) ?? []));
+    }
+  }
+  if (parts.length === 0)
+    return {
+      notes: toWarnings(notes),
+      steps: [saying(isClosing ? 'Nothing is open there.' : 'No policy denies there.')],
+    };
   const reportRefused = (): void => {
-    if (refused.length === 0) return;
+    if (refused.size === 0) return;
     throw new PluginError(
-      `you may not change ${refused.join(', nor ')}, which still ${until === undefined ? 'only reports' : 'denies'}`,
+      `you may not change ${[...refused].join(', nor ')}, which still ${isClosing ? 'only reports' : 'denies'}`,
       'ask an administrator to run the same command',
     );
   };
   return {
+    notes: toWarnings(notes),
     // Denials stop everywhere before the first wait.
-    steps: [...changes.map(({ step }) => step), ...changes.map(({ wait }) => wait), { show: reportRefused }],
-    next:
-      until === undefined
-        ? []
-        : [`It closes by itself. To close it now: ${PLUGIN} unprotect ${scope} --for 0`],
+    steps: [
+      ...parts.map(({ write }) => write),
+      ...parts.flatMap(({ copy }) => copy ?? []),
+      ...parts.map(({ wait }) => wait),
+      { show: reportRefused },
+    ],
+    next: isClosing ? [] : [`It closes by itself. To close it now: ${PLUGIN} unprotect ${scope} --for 0`],
+  };
+}
+
+/** Names another opening that keeps containers of the place open for longer. */
+function describeOther(other: PolicyException, wanted: OpenedScope & Opening): string | undefined {
+  const { namespace = '', workload, container, image, until = '' } = other;
+  const overlaps = containsScope(other, wanted) || containsScope(wanted, other);
+  if (!overlaps || (wanted.until !== undefined && Date.parse(until) <= Date.parse(wanted.until)))
+    return undefined;
+  const text = `${describeScope(other)} stays open until ${until}`;
+  if ((container ?? image) !== undefined) return text;
+  const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
+  return `${text}. To close it: ${PLUGIN} unprotect ${operand} --for 0`;
+}
+
+/** @param refused receives what the user may not change */
+function planPolicyOpening(
+  connection: Connection,
+  policy: WorkloadPolicy,
+  opening: OpenedScope & Opening,
+  refused: Set<string>,
+): PolicyOpening {
+  const { name, namespace } = policy.metadata;
+  const { until } = opening;
+  const own = objectAt({ ...connection, namespace }, POLICIES, name);
+  const manager = managerOf(policy);
+  const source = manager === undefined ? own : objectAt(connection, CLUSTER_POLICIES, manager);
+  const change = toExceptionChange((exceptions) => setOpening(exceptions, opening, Date.now()));
+  const subject = `${source.title} for ${describeScope(opening)}`;
+  const end = until === undefined ? '' : ` until ${describeEnd(until, Date.now())}`;
+  let written: KubeObject | undefined;
+  // The lines are printed after the write, so a refusal can take this one back.
+  const done = [until === undefined ? `Closed ${subject}.` : `Opened ${subject}: it only reports${end}.`];
+  async function write(): Promise<void> {
+    written = await source.update(change).catch(ignoreForbidden);
+    if (written !== undefined) return;
+    refused.add(subject);
+    done.length = 0;
+  }
+  async function copy(): Promise<void> {
+    if (written === undefined) return;
+    const stored = toStoredExceptions(toManagedPolicy(clusterPolicyOf(written), namespace).spec.exceptions);
+    const withCopy: Change = (object) =>
+      isDeepStrictEqual(storedExceptionsOf(object.metadata), stored)
+        ? undefined
+        : { ...object, metadata: withStoredExceptions(object.metadata, stored) };
+    // The controller makes the same change.
+    await own.update(withCopy).catch(ignoreForbidden);
+  }
+  // An opening that has ended during the wait was not undone.
+  const isMissing: Change = (object) => (hasEnded(opening, Date.now()) ? undefined : change(object));
+  const { check } = awaitEdit({ policy: own, source, change: isMissing, isQuiet: true });
+  const state = until === undefined ? 'denies again' : `only reports until ${until}`;
+  return {
+    write: { write, done, would: [`Would ${until === undefined ? 'close' : 'open'} ${subject}${end}.`] },
+    copy: manager === undefined ? undefined : { write: copy, isDependent: true },
+    wait: {
+      async check(attempt) {
+        if (refused.has(subject)) return { done: [] };
+        const progress = await check(attempt);
+        if (!('done' in progress)) return progress;
+        return { done: [`${source.title} ${state}, for ${describeScope(opening)}.`] };
+      },
+    },
   };
 }

@@ -2,6 +2,7 @@ import { withTrialAdopted } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { joinSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { isDeepStrictEqual } from 'node:util';
 import { clusterPolicyOf, withSpec } from '../cluster/objects.ts';
@@ -37,6 +38,7 @@ export function withRequest(
   const part = needsTrial(object, request) ? 'trial' : 'enforced';
   const adopts = mode === 'protect' && trial !== undefined;
   const { spec } = adopts ? withTrialAdopted(policy) : policy;
+  const lasting = lastingExceptions(spec.exceptions);
   const edited = withSpec(
     object,
     part === 'trial'
@@ -46,7 +48,7 @@ export function withRequest(
           ...((adopts || additions) && { executables: joinSettings(spec.executables, additions ?? {}) }),
           ...(adopts && {
             trial: undefined,
-            ...(spec.exceptions.length > 0 && { exceptions: spec.exceptions }),
+            ...(lasting.length > 0 && { exceptions: lasting }),
           }),
         },
   );

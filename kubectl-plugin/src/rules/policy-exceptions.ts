@@ -1,17 +1,24 @@
 import { isDeepStrictEqual } from 'node:util';
-import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { findTemporaryProblem, readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { addException } from '@runtime-enforcer/api/policy/exception-edits';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import { EXCEPTION_KINDS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { UsageError } from '@runtime-enforcer/api/base/errors';
+import { exceptionKey } from '@runtime-enforcer/api/policy/exceptions';
+import {
+  isTemporary,
+  lastingExceptions,
+  toStoredExceptions,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, validValue } from '../base/plugin-error.ts';
-import { clusterPolicyOf, policyOf, withSpec } from '../cluster/objects.ts';
+import { type Change, clusterPolicyOf, policyOf, withSpec } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import type { NarrowScope, RuleChange } from './rule-edits.ts';
 
@@ -41,6 +48,11 @@ export function parseExceptedWorkload(operand: string): NonNullable<PolicyExcept
   return { kind, name };
 }
 
+/** The operand that {@link parseExceptedWorkload} reads. */
+export function workloadOperand({ kind, name }: NonNullable<PolicyException['workload']>): string {
+  return `${kind.toLowerCase()}/${name}`;
+}
+
 /** The exceptions that make these changes. `common` has what they all share. */
 export function toExceptions(changes: readonly RuleChange[], common: PolicyException): PolicyException[] {
   const groups = Map.groupBy(changes, ({ container, scope }) => JSON.stringify([container, scope]));
@@ -54,49 +66,82 @@ export function toExceptions(changes: readonly RuleChange[], common: PolicyExcep
   );
 }
 
-type Edit = (exceptions: readonly PolicyException[]) => readonly PolicyException[];
+export type ExceptionEdit = (exceptions: readonly PolicyException[]) => readonly PolicyException[];
 
-/** Adds each exception that no other one has already. */
-export function adding(added: readonly PolicyException[]): Edit {
-  const has = (one: PolicyException, other: PolicyException) =>
-    isDeepStrictEqual(addException([one], other, 0), [one]);
-  return (exceptions) =>
-    added.reduce(
-      (all, each) => (all.some((one) => has(one, each)) ? all : addException(all, each, Date.now())),
-      exceptions,
-    );
+/** Grants each exception. See {@link addException}. */
+export function adding(added: readonly PolicyException[], nowMs = Date.now()): ExceptionEdit {
+  return (exceptions) => added.reduce((all, each) => addException(all, each, nowMs), exceptions);
 }
 
-/** Edits the exceptions of a WorkloadPolicy, which have no namespace. Throws a PluginError beyond a limit. */
-export function editExceptions(object: KubeObject, edit: Edit): KubeObject {
-  const { metadata, spec } = policyOf(object);
-  const { namespace } = metadata;
-  const exceptions = edit((spec.exceptions ?? []).map((each) => ({ ...each, namespace }))).map(
-    ({ namespace: _own, ...each }) => each,
-  );
-  // An unused field is removed, because earlier agents reject it.
-  const edited = withSpec(object, { exceptions: exceptions.length > 0 ? exceptions : undefined });
-  validValue(parseWorkloadPolicy({ ...edited, status: undefined }), toError('WorkloadPolicy', object));
+/** The exceptions of a WorkloadPolicy, each with the namespace of the policy. */
+export function placedExceptions({ metadata, spec }: WorkloadPolicy): PolicyException[] {
+  return (spec.exceptions ?? []).map((each) => ({ namespace: metadata.namespace, ...each }));
+}
+
+/** Edits the exceptions of a WorkloadPolicy. Returns `object` if nothing changes. Throws a PluginError beyond a limit. */
+export function editExceptions(object: KubeObject, edit: ExceptionEdit): KubeObject {
+  const policy = policyOf(object);
+  const after = edit(placedExceptions(policy)).map(({ namespace: _own, ...each }) => each);
+  const edited = withExceptionsStored(object, policy.spec.exceptions ?? [], after);
+  const invalid = toError('WorkloadPolicy', object);
+  const { exceptionProblem } = validValue(parseWorkloadPolicy({ ...edited, status: undefined }), invalid);
+  if (exceptionProblem !== undefined && exceptionProblem !== policy.exceptionProblem)
+    throw invalid(exceptionProblem);
   return edited;
 }
 
-/** Edits the exceptions of a cluster policy, or those of its trial. Throws a PluginError beyond a limit. */
+/** Like {@link editExceptions}, for a cluster policy or its trial. A trial has no temporary exceptions. */
 export function editClusterExceptions(
   object: KubeObject,
   part: 'enforced' | 'trial',
-  edit: Edit,
+  edit: ExceptionEdit,
 ): KubeObject {
-  const { exceptions, trial } = clusterPolicyOf(object).spec;
+  const before = clusterPolicyOf(object);
+  const { exceptions, trial } = before.spec;
   const invalid = toError('ClusterWorkloadPolicy', object);
-  if (part === 'trial' && trial === undefined) throw invalid('its trial has ended');
-  const edited = withSpec(
-    object,
-    part === 'trial'
-      ? { trial: { ...trial, exceptions: edit(trial?.exceptions ?? []) } }
-      : { exceptions: edit(exceptions) },
-  );
-  validValue(readClusterPolicy({ ...edited, status: undefined }), invalid);
+  let edited = object;
+  if (part === 'enforced') {
+    edited = withExceptionsStored(object, exceptions, edit(exceptions));
+  } else {
+    if (trial === undefined) throw invalid('its trial has ended');
+    const { exceptions: previous = [], ...rules } = trial;
+    const next = edit(previous);
+    if (!isSameList(previous, next))
+      edited = withSpec(object, { trial: next.length > 0 ? { ...rules, exceptions: next } : rules });
+  }
+  const after = validValue(readClusterPolicy({ ...edited, status: undefined }), invalid);
+  const problem = findTemporaryProblem(after);
+  if (problem !== undefined && problem !== findTemporaryProblem(before)) throw invalid(problem);
   return edited;
+}
+
+/** Changes the spec only if the lasting exceptions change, so that it stays what a repository has. */
+function withExceptionsStored(
+  object: KubeObject,
+  before: readonly PolicyException[],
+  after: readonly PolicyException[],
+): KubeObject {
+  let edited = object;
+  const lasting = lastingExceptions(after);
+  // An unused field is removed, because earlier agents reject it.
+  if (!isSameList(lastingExceptions(before), lasting))
+    edited = withSpec(edited, { exceptions: lasting.length > 0 ? lasting : undefined });
+  if (!isSameList(before.filter(isTemporary), after.filter(isTemporary)))
+    edited = { ...edited, metadata: withStoredExceptions(edited.metadata, toStoredExceptions(after)) };
+  return edited;
+}
+
+function isSameList(one: readonly PolicyException[], other: readonly PolicyException[]): boolean {
+  return isDeepStrictEqual(one.map(exceptionKey), other.map(exceptionKey));
+}
+
+/** Edits the exceptions of a policy of either kind. Undefined if nothing changes. */
+export function toExceptionChange(edit: ExceptionEdit, part: 'enforced' | 'trial' = 'enforced'): Change {
+  return (object) => {
+    const isOfCluster = object.metadata.namespace === undefined;
+    const edited = isOfCluster ? editClusterExceptions(object, part, edit) : editExceptions(object, edit);
+    return edited === object ? undefined : edited;
+  };
 }
 
 function toError(kind: string, { metadata }: KubeObject) {

@@ -41,6 +41,17 @@ spec:
         key.startsWith('runtimeenforcer.kubewarden.io/acknowledge-')
         || key.startsWith('runtimeenforcer.kubewarden.io/acknowledged-by-')
         || variables.after.metadata.?annotations[?key] == variables.before.metadata.?annotations[?key]))
+    # Break glass must work without a controller. A user who may change the cluster policy may copy its temporary exceptions.
+    - name: isCopyOfExceptions
+      expression: >-
+        request.operation == 'UPDATE'
+        && ['spec', 'status'].all(f, variables.after[?f] == variables.before[?f])
+        && ['finalizers', 'ownerReferences'].all(f, variables.after.metadata[?f] == variables.before.metadata[?f])
+        && ['labels', 'annotations'].all(f, [variables.before, variables.after].all(o, o.metadata[?f].orValue({}).all(key,
+        key == 'runtimeenforcer.kubewarden.io/temporary-exceptions'
+        || variables.after.metadata[?f][?key] == variables.before.metadata[?f][?key])))
+        && authorizer.group('runtimeenforcer.kubewarden.io').resource('clusterworkloadpolicies')
+        .name(variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']).check('update').allowed()
     # The namespace controller has this permission. A tenant must not remove the policy ahead of the pods.
     - name: isNamespaceDeletion
       expression: >-
@@ -50,7 +61,8 @@ spec:
     - expression: variables.isManaged
       message: only the controller sets the label runtimeenforcer.kubewarden.io/cluster-policy; remove it
       reason: Forbidden
-    - expression: '!variables.isManaged || variables.isAcknowledgement || variables.isNamespaceDeletion'
+    - expression: >-
+        !variables.isManaged || variables.isAcknowledgement || variables.isCopyOfExceptions || variables.isNamespaceDeletion
       messageExpression: >-
         'this policy is managed by ClusterWorkloadPolicy "'
         + variables.before.metadata.labels['runtimeenforcer.kubewarden.io/cluster-policy']

@@ -155,6 +155,10 @@ spec:
                   format: int64
                   description: The generation of the spec that this status describes.
                   minimum: 0
+                observedTemporaryExceptions:
+                  type: string
+                  description: The digest of the temporary exceptions that this status describes. They change no generation.
+                  maxLength: 63
                 phase:
                   type: string
                   description: Failed if a namespace has failed, Transitioning while one is changing, otherwise Ready.

@@ -69,6 +69,10 @@ spec:
           type: string
           jsonPath: .metadata.uid
           priority: 1
+        - name: Temporary Exceptions
+          type: string
+          jsonPath: .metadata.labels.runtimeenforcer\.kubewarden\.io/temporary-exceptions
+          priority: 1
       schema:
         openAPIV3Schema:
           type: object
@@ -174,6 +178,10 @@ spec:
                   description: The generation of the policy that this status describes.
                   format: int64
                   minimum: 0
+                observedTemporaryExceptions:
+                  type: string
+                  description: The digest of the temporary exceptions that this status describes. They change no generation.
+                  maxLength: 63
                 phase:
                   type: string
                   description: Failed if a node has failed, Transitioning while one has other rules or there is no node, and otherwise Ready.

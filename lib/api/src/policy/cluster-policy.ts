@@ -9,6 +9,7 @@ import { extendRules, withExecutables, type ContainerRules } from '../resources/
 import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '../resources/workload-policy.ts';
 import { fieldError, quote, type FieldError, type Parsed } from '../schema/field-error.ts';
+import { isTemporary, lastingExceptions } from '../resources/temporary-exceptions.ts';
 
 /** The name of a managed policy, unless a user's policy has it. Only the label identifies a managed policy. */
 export const MANAGED_POLICY_NAME = 'cluster-policy';
@@ -106,7 +107,8 @@ export function withTrialAdopted(policy: ClusterWorkloadPolicy): ClusterWorkload
   if (trial === undefined) return policy;
   const { executables } = extendRules(withExecutables(undefined, spec.executables), trial);
   const { allowed, ...others } = executables;
-  const exceptions = [...spec.exceptions, ...(trial.exceptions ?? [])];
+  const temporary = spec.exceptions.filter(isTemporary);
+  const exceptions = [...lastingExceptions(spec.exceptions), ...(trial.exceptions ?? []), ...temporary];
   return { ...policy, spec: { ...spec, executables: allowed.length > 0 ? executables : others, exceptions } };
 }
 
@@ -142,6 +144,19 @@ export function readClusterPolicy(input: unknown): Parsed<ClusterWorkloadPolicy>
       return { ok: false, errors: [{ ...ofTrial, path: 'spec.trial', segments: ['spec', 'trial'] }] };
   }
   return parsed;
+}
+
+/** Why temporary exceptions of a cluster policy have no effect, in all namespaces or in one. */
+export function findTemporaryProblem(policy: ClusterWorkloadPolicy): string | undefined {
+  if (policy.exceptionProblem !== undefined) return policy.exceptionProblem;
+  const adding = policy.spec.exceptions.filter(({ temporary, executables }) => temporary && executables);
+  if (adding.length === 0) return undefined;
+  const isEverywhere = adding.some(({ namespace }) => namespace === undefined);
+  for (const namespace of isEverywhere ? distinctNamespaces(policy) : adding.map((each) => each.namespace)) {
+    const managed = parseWorkloadPolicy(workloadPolicyObject(toManagedPolicy(policy, namespace ?? '')));
+    if (managed.ok && managed.value.exceptionProblem !== undefined) return managed.value.exceptionProblem;
+  }
+  return undefined;
 }
 
 function limitError(policy: ClusterWorkloadPolicy, namespace: string): FieldError | undefined {

@@ -1,28 +1,160 @@
+// Edits of a list of exceptions. Each function returns a new list, and leaves ended exceptions alone unless it needs their
+// room: the controller removes those, and records them in Events.
+import { isDeepStrictEqual } from 'node:util';
+import { lookedUpInVolume } from '../paths/dated-directory.ts';
+import type { ExecutablePath } from '../paths/executable-path.ts';
+import { type AllowedCommand, commandKey } from '../resources/allowed-command.ts';
 import { MAX_EXCEPTIONS, type PolicyException } from '../resources/policy-exception.ts';
-import { joinSettings } from '../resources/rule-settings.ts';
-import { fingerprint, hasEnded } from './exceptions.ts';
+import { joinSettings, type Settings } from '../resources/rule-settings.ts';
+import { isTemporary, MAX_TEMPORARY_BYTES, toStoredExceptions } from '../resources/temporary-exceptions.ts';
+import { isSameWorkload } from '../resources/workload.ts';
+import { repositoryOf } from '../schema/image-reference.ts';
+import { type ExceptionScope, hasEnded } from './exceptions.ts';
+
+type Exceptions = readonly PolicyException[];
+
+/** Whether `outer` covers every container that `inner` covers. */
+export function containsScope(outer: ExceptionScope, inner: ExceptionScope): boolean {
+  if (outer.namespace !== undefined && outer.namespace !== inner.namespace) return false;
+  if (outer.container !== undefined && outer.container !== inner.container) return false;
+  if (outer.workload && !(inner.workload && isSameWorkload(outer.workload, inner.workload))) return false;
+  if (outer.image === undefined) return true;
+  return inner.image !== undefined && repositoryOf(outer.image) === repositoryOf(inner.image);
+}
+
+export function isSameScope(one: ExceptionScope, other: ExceptionScope): boolean {
+  return containsScope(one, other) && containsScope(other, one);
+}
+
+export interface SplitSettings {
+  /** The entries and switches that the other settings have too. */
+  readonly common: Settings;
+  readonly rest: Settings;
+}
+
+/** Neither part has an empty list, or the default that the API server writes. */
+export function splitSettings(settings: Settings = {}, others: Settings = {}): SplitSettings {
+  const common: Record<string, unknown> = {};
+  const rest: Record<string, unknown> = {};
+  for (const [name, value] of Object.entries(settings)) {
+    const other: unknown = Reflect.get(others, name);
+    if (typeof value === 'string') {
+      if (name !== 'otherMountNamespaces' || value !== 'deny')
+        (value === other ? common : rest)[name] = value;
+      continue;
+    }
+    const keys = new Set(((other ?? []) as readonly Entry[]).map((each) => keyOf(name, each)));
+    const parts = Object.groupBy<string, Entry>(value, (each) =>
+      keys.has(keyOf(name, each)) ? 'common' : 'rest',
+    );
+    if (parts['common']) common[name] = parts['common'];
+    if (parts['rest']) rest[name] = parts['rest'];
+  }
+  return { common, rest };
+}
+
+type Entry = string | AllowedCommand;
+
+/** Each dated form of a volume's file allows that file. */
+function keyOf(list: string, entry: Entry): string {
+  if (typeof entry !== 'string') return commandKey(entry);
+  return list === 'allowed' ? lookedUpInVolume(entry as ExecutablePath).path : entry;
+}
+
+export function hasNoSettings(settings: Settings): boolean {
+  return Object.keys(settings).length === 0;
+}
+
+/** Takes settings out of the selected exceptions, and removes those that have nothing else. */
+export function withdrawSettings(
+  exceptions: Exceptions,
+  settings: Settings,
+  isSelected: (exception: PolicyException) => boolean,
+): PolicyException[] {
+  const result: PolicyException[] = [];
+  for (const exception of exceptions) {
+    const { executables, ...others } = exception;
+    const { common, rest } = splitSettings(executables, settings);
+    if (hasNoSettings(common) || !isSelected(exception)) result.push(exception);
+    else if (!hasNoSettings(rest)) result.push({ ...others, executables: rest });
+    else if (others.mode !== undefined) result.push(others);
+  }
+  return result;
+}
 
 /**
- * Adds the settings of an exception to the one with the same scope and end, and the same reason if it gives one.
- * Otherwise appends it. Ended exceptions make room only in a full list.
+ * Grants settings. The last end counts: exceptions with the same scope and another end lose these settings, and pass on
+ * their reason. The settings join the exception with the same scope and end, and the same reason if one is given.
  */
 export function addException(
-  exceptions: readonly PolicyException[],
-  added: PolicyException,
+  exceptions: Exceptions,
+  given: PolicyException,
   nowMs: number,
 ): PolicyException[] {
-  const keyOf = ({ executables: _settings, reason, mode, ...others }: PolicyException) =>
-    fingerprint({ ...others, reason: added.reason && reason, mode: added.mode && mode });
-  const key = keyOf(added);
-  const index = exceptions.findIndex((each) => keyOf(each) === key);
-  const previous = exceptions[index];
-  if (previous === undefined)
-    return [
-      ...exceptions.filter((each) => exceptions.length < MAX_EXCEPTIONS || !hasEnded(each, nowMs)),
-      added,
-    ];
-  const executables = added.executables && {
-    executables: joinSettings(previous.executables ?? {}, added.executables),
-  };
-  return exceptions.with(index, { ...previous, ...executables });
+  const { executables: settings = {} } = given;
+  const hasSameEnd = (each: PolicyException) =>
+    each.until === given.until && isTemporary(each) === isTemporary(given);
+  const isReplaced = (each: PolicyException) =>
+    isSameScope(each, given) && !hasSameEnd(each) && !hasEnded(each, nowMs);
+  const renewed = exceptions.findLast(
+    (each) => isReplaced(each) && !hasNoSettings(splitSettings(each.executables, settings).common),
+  );
+  const added = renewed?.reason === undefined ? given : { reason: renewed.reason, ...given };
+  let others = withdrawSettings(exceptions, settings, isReplaced);
+  // Temporary exceptions come last, so their switches would override those of a later command.
+  for (const each of isTemporary(given) ? [] : others.filter(isTemporary).filter(isReplaced))
+    others = withdrawSettings(others, switchesAmong(each.executables, settings), (one) => one === each);
+
+  const isJoinable = (each: PolicyException) =>
+    isSameScope(each, added) &&
+    hasSameEnd(each) &&
+    (!added.reason || each.reason === added.reason) &&
+    (added.mode === undefined || each.mode === added.mode);
+  const joinable = others.filter(isJoinable);
+  if (joinable.some((each) => hasNoSettings(splitSettings(settings, each.executables).rest))) return others;
+  const previous = joinable.at(-1);
+  if (previous === undefined) return append(others, added, nowMs);
+  const executables = joinSettings(previous.executables ?? {}, settings);
+  return others.with(others.indexOf(previous), { ...previous, executables });
+}
+
+/** The switches of `settings` to which `others` gives any value. */
+function switchesAmong(settings: Settings = {}, others: Settings): Settings {
+  const entries = Object.entries(settings);
+  return Object.fromEntries(entries.filter(([name, value]) => typeof value === 'string' && name in others));
+}
+
+/** A namespace, or one of its workloads. */
+export type OpenedScope = Pick<PolicyException, 'namespace' | 'workload'>;
+
+/** Whether an exception puts its containers into monitor mode for a time, and does nothing else. */
+export function isOpening({ mode, until, executables }: PolicyException): boolean {
+  return mode === 'monitor' && until !== undefined && hasNoSettings(splitSettings(executables).rest);
+}
+
+/** Replaces the opening of a scope. Without an end, closes it. */
+export function setOpening(
+  exceptions: Exceptions,
+  opening: OpenedScope & Pick<PolicyException, 'since' | 'until' | 'reason'>,
+  nowMs: number,
+): PolicyException[] {
+  const isCurrent = (each: PolicyException) =>
+    isOpening(each) && isSameScope(each, opening) && !hasEnded(each, nowMs);
+  const others = exceptions.filter((each) => !isCurrent(each));
+  if (opening.until === undefined) return others;
+  const wanted: PolicyException = { ...opening, mode: 'monitor', temporary: true };
+  // A repeated edit must not change the order.
+  if (isDeepStrictEqual(exceptions.filter(isCurrent), [wanted])) return [...exceptions];
+  return append(others, wanted, nowMs);
+}
+
+/** Temporary exceptions stay behind the others. Ended exceptions make room only where there is none. */
+function append(exceptions: Exceptions, added: PolicyException, nowMs: number): PolicyException[] {
+  const isAlike = (each: PolicyException) => isTemporary(each) === isTemporary(added);
+  let alike = [...exceptions.filter(isAlike), added];
+  const bytes = Buffer.byteLength(toStoredExceptions(alike)?.text ?? '');
+  if (alike.length > MAX_EXCEPTIONS || bytes > MAX_TEMPORARY_BYTES)
+    alike = alike.filter((each) => each === added || !hasEnded(each, nowMs));
+  const others = exceptions.filter((each) => !isAlike(each));
+  return isTemporary(added) ? [...others, ...alike] : [...alike, ...others];
 }

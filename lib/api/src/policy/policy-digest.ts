@@ -140,15 +140,18 @@ export function digestWithRoles(digest: string, roles: readonly ImplicitRole[] =
   return hash('sha256', [digest, ...roles].join(' ')).slice(0, POLICY_DIGEST_BYTES * 2);
 }
 
-/** Names a version of a policy's spec, for a node that has not loaded it. */
+/** Names a version of a policy's spec and temporary exceptions, for a node that has not loaded it. */
 export function toRevision({
   uid,
   generation,
+  temporaryDigest,
 }: {
   readonly uid?: string | undefined;
   readonly generation?: number | undefined;
+  readonly temporaryDigest?: string | undefined;
 }): string {
-  return `${uid ?? ''}/${generation ?? 0}`;
+  const ofSpec = `${uid ?? ''}/${generation ?? 0}`;
+  return temporaryDigest ? `${ofSpec}/${temporaryDigest}` : ofSpec;
 }
 
 /** Hexadecimal SHA-256 of sorted, unique paths and patterns. Their text maps one-to-one to their bytes and has no NUL. */

@@ -40,6 +40,11 @@ export const CHANGED_BY_ANNOTATION = `${GROUP}/changed-by`;
 /** Policy annotation, set at admission: the fingerprints of the exceptions that each user has written, as JSON. */
 export const GRANTED_BY_ANNOTATION = `${GROUP}/granted-by`;
 
+/** Policy annotation: the exceptions that a command has given an end, as JSON. Policy label: its digest. */
+export const TEMPORARY_EXCEPTIONS_KEY = `${GROUP}/temporary-exceptions`;
+/** Writes that label and annotation. Flux removes what a field manager named `kubectl…` has written. */
+export const TEMPORARY_EXCEPTIONS_MANAGER = 'runtime-enforcer-exceptions';
+
 export const DEFAULT_NAMESPACE = 'default';
 
 /** The label of every pod of the product. It counts only in the product's namespace. */

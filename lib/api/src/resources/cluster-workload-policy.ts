@@ -2,7 +2,7 @@ import { API_VERSION, CLUSTER_WORKLOAD_POLICY_KIND } from './api-names.ts';
 import { clusterPolicyStatus, type ClusterPolicyStatus } from './cluster-policy-status.ts';
 import { executables, POLICY_MODES } from './container-rules.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
-import { clusterExceptions } from './policy-exception.ts';
+import { clusterException, clusterExceptions } from './policy-exception.ts';
 import type { PlainObject } from './plain-object.ts';
 import type { Parsed } from '../schema/field-error.ts';
 import { MAX_LABEL_CHARACTERS } from '../schema/kubernetes-name.ts';
@@ -20,6 +20,12 @@ import {
   type ValueOf,
   withDefaults,
 } from '../schema/validators.ts';
+import {
+  lastingExceptions,
+  readTemporaryExceptions,
+  toStoredExceptions,
+  withStoredExceptions,
+} from './temporary-exceptions.ts';
 
 const MAX_PRIORITY = 1000;
 const MAX_SELECTOR_TERMS = 64;
@@ -30,6 +36,8 @@ export interface ClusterWorkloadPolicy {
   readonly metadata: Omit<ObjectMeta, 'namespace'>;
   readonly spec: ClusterWorkloadPolicySpec;
   readonly status?: ClusterPolicyStatus;
+  /** Why temporary exceptions of the stored policy have no effect. */
+  readonly exceptionProblem?: string;
 }
 
 export type ClusterWorkloadPolicySpec = ValueOf<typeof spec>;
@@ -102,28 +110,35 @@ const clusterWorkloadPolicy: Check<ClusterWorkloadPolicy> = mapped(
     },
     { status: clusterPolicyStatus },
   ),
-  ({ metadata: { namespace: _namespace, ...metadata }, spec, status }) => ({
-    metadata,
-    spec,
-    ...(status && { status }),
-  }),
+  ({ metadata: { namespace: _namespace, ...metadata }, spec, status }) =>
+    withTemporaryExceptions({ metadata, spec, ...(status && { status }) }),
 );
+
+function withTemporaryExceptions(policy: ClusterWorkloadPolicy): ClusterWorkloadPolicy {
+  const { exceptions, problem } = readTemporaryExceptions(policy.metadata, clusterException);
+  if (problem !== undefined) return { ...policy, exceptionProblem: problem };
+  return { ...policy, spec: { ...policy.spec, exceptions: [...policy.spec.exceptions, ...exceptions] } };
+}
 
 /** Reads a ClusterWorkloadPolicy from what JSON or YAML yields. Every unknown field of the spec is an error. */
 export function parseClusterWorkloadPolicy(input: unknown): Parsed<ClusterWorkloadPolicy> {
   return parseWith(clusterWorkloadPolicy, input);
 }
 
-/** Serializes the name and the spec of a cluster policy. */
+/** Serializes the name, the spec and the temporary exceptions of a cluster policy. */
 export function clusterWorkloadPolicyObject(policy: {
   readonly metadata: { readonly name: string };
   readonly spec: ClusterWorkloadPolicySpec;
 }): PlainObject {
-  const { mode, namespaceSelector, priority, executables, exceptions, trial } = policy.spec;
+  const { mode, namespaceSelector, priority, executables, trial } = policy.spec;
+  const exceptions = lastingExceptions(policy.spec.exceptions);
   return {
     apiVersion: API_VERSION,
     kind: CLUSTER_WORKLOAD_POLICY_KIND,
-    metadata: { name: policy.metadata.name },
+    metadata: {
+      name: policy.metadata.name,
+      ...withStoredExceptions({}, toStoredExceptions(policy.spec.exceptions)),
+    },
     spec: {
       mode,
       namespaceSelector,

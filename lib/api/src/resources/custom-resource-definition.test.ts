@@ -64,9 +64,16 @@ describe('the CRDs', () => {
       { name: 'Total Violations', type: 'string', jsonPath: '.status.violationCount' },
       { name: 'Pods', type: 'integer', jsonPath: '.status.pods' },
       { name: 'State', type: 'string', jsonPath: '.status.state' },
-      ...['All Pods', 'Default', 'Cluster Policy', 'Promoted From', 'Generation', 'Namespace', 'UID'].map(
-        (name): unknown => expect.objectContaining({ name, priority: 1 }),
-      ),
+      ...[
+        'All Pods',
+        'Default',
+        'Cluster Policy',
+        'Promoted From',
+        'Generation',
+        'Namespace',
+        'UID',
+        'Temporary Exceptions',
+      ].map((name): unknown => expect.objectContaining({ name, priority: 1 })),
     ]);
     expect(proposal.crd.spec.versions[0].additionalPrinterColumns).toBeUndefined();
   });

@@ -7,8 +7,10 @@ import {
   API_VERSION,
   CHANGED_BY_ANNOTATION,
   EVIDENCE_ANNOTATION,
+  GRANTED_BY_ANNOTATION,
 } from './api-names.ts';
 import type { PlainObject } from './plain-object.ts';
+import { withStoredExceptions } from './temporary-exceptions.ts';
 
 type Texts = Readonly<Record<string, string>>;
 
@@ -31,6 +33,7 @@ const HISTORY = [
   ACKNOWLEDGED_BY_ANNOTATION_PREFIX,
   CHANGED_BY_ANNOTATION,
   EVIDENCE_ANNOTATION,
+  GRANTED_BY_ANNOTATION,
 ];
 /** The API server sets these again. */
 const DEFAULTS = new Map<string, unknown>([
@@ -41,11 +44,11 @@ const DEFAULTS = new Map<string, unknown>([
 ]);
 
 /**
- * A policy as a repository keeps it: without status, defaults and the metadata of the server. Lists keep their order,
+ * A policy as a repository keeps it: without status, defaults, temporary exceptions and the metadata of the server. Lists keep their order,
  * because applying another one would be a change. Fields that this version does not know are kept.
  */
 export function toExported({ kind = '', metadata, spec }: StoredPolicy): PlainObject {
-  const { name, namespace, labels = {}, annotations = {} } = metadata;
+  const { name, namespace, labels = {}, annotations = {} } = withStoredExceptions(metadata, undefined);
   const lasting = Object.entries(annotations).filter(
     ([key]) => !HISTORY.some((start) => key.startsWith(start)),
   );

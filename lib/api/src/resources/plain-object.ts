@@ -6,16 +6,20 @@ import type { ObjectMeta } from './object-meta.ts';
 import { DEFAULT_UNLISTED_CONTAINERS, type WorkloadPolicy } from './workload-policy.ts';
 import type { WorkloadPolicyStatus } from './workload-policy-status.ts';
 import type { WorkloadPolicyProposal } from './workload-policy-proposal.ts';
+import { lastingExceptions, toStoredExceptions, withStoredExceptions } from './temporary-exceptions.ts';
 
 /** A plain object for JSON or YAML, its fields in the order in which people read them. */
 export type PlainObject = Readonly<Record<string, unknown>>;
 
 /** Serializes a policy. Omits defaults and sorts containers and paths, so that equal policies are equal objects. */
 export function workloadPolicyObject({ metadata, spec, status }: WorkloadPolicy): PlainObject {
+  const exceptions = lastingExceptions(spec.exceptions);
+  const temporary = toStoredExceptions(spec.exceptions);
+  const hasOnlyTemporary = temporary !== undefined && exceptions.length === 0;
   return {
     apiVersion: API_VERSION,
     kind: WORKLOAD_POLICY_KIND,
-    metadata: metadataObject(metadata),
+    metadata: withStoredExceptions(metadataObject(metadata), temporary),
     spec: {
       mode: spec.mode,
       ...(spec.unlistedContainers !== DEFAULT_UNLISTED_CONTAINERS && {
@@ -25,7 +29,7 @@ export function workloadPolicyObject({ metadata, spec, status }: WorkloadPolicy)
       ...((spec.binding.autoBind || Object.keys(spec.binding).length > 1) && { binding: spec.binding }),
       ...(spec.defaultRules && { defaultRules: containerRulesObject(spec.defaultRules) }),
       rulesByContainer: rulesObject(spec.rulesByContainer),
-      ...(spec.exceptions && { exceptions: spec.exceptions }),
+      ...(spec.exceptions && !hasOnlyTemporary && { exceptions }),
     },
     ...(status && { status: workloadPolicyStatusObject(status) }),
   };

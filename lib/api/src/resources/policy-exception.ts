@@ -27,11 +27,18 @@ const FIELDS = {
 const clusterFields = object({}, { namespace: dnsLabel, ...FIELDS });
 
 /** Adds to the rules of the containers that fit all of its fields. Only that of a cluster policy has a namespace. */
-export type PolicyException = ValueOf<typeof clusterFields>;
+export type PolicyException = ValueOf<typeof clusterFields> & {
+  /** It is stored beside the spec, and has an end. See temporary-exceptions.ts. */
+  readonly temporary?: true;
+  /** When a temporary exception was granted (RFC 3339). */
+  readonly since?: string;
+};
 
-export const policyExceptions: Check<PolicyException[]> = list(object({}, FIELDS), { max: MAX_EXCEPTIONS });
+export const policyException: Check<PolicyException> = object({}, FIELDS);
 
-const clusterException: Check<PolicyException> = (input, at, findings) => {
+export const policyExceptions: Check<PolicyException[]> = list(policyException, { max: MAX_EXCEPTIONS });
+
+export const clusterException: Check<PolicyException> = (input, at, findings) => {
   const parsed = clusterFields(input, at, findings);
   if (parsed === null || (parsed.namespace ?? parsed.workload ?? parsed.image) !== undefined) return parsed;
   return report(findings, [...at, 'namespace'], {

@@ -94,6 +94,8 @@ export const workloadPolicyStatus = withDefaults(
     {},
     {
       observedGeneration: count,
+      /** The digest of the temporary exceptions that the status describes. They change no generation. */
+      observedTemporaryExceptions: text({ max: 63 }),
       phase: oneOf(POLICY_PHASES),
       ...usage,
       totalNodes: count,

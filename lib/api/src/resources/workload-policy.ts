@@ -1,10 +1,10 @@
 import { rulesByContainer, POLICY_MODES, containerRules } from './container-rules.ts';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from './api-names.ts';
 import { MAX_LABEL_CHARACTERS } from '../schema/kubernetes-name.ts';
-import { policyExceptions } from './policy-exception.ts';
+import { policyException, policyExceptions } from './policy-exception.ts';
 import { checkRuleLimits } from './rule-limits.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
-import type { Parsed } from '../schema/field-error.ts';
+import { formatFieldError, type Parsed } from '../schema/field-error.ts';
 import {
   flag,
   mapped,
@@ -12,6 +12,7 @@ import {
   oneOf,
   parseWith,
   type Check,
+  type Findings,
   text,
   type ValueOf,
   withDefaults,
@@ -19,12 +20,15 @@ import {
 import { timestamp } from '../schema/timestamp.ts';
 import { workloadPolicyStatus, type WorkloadPolicyStatus } from './workload-policy-status.ts';
 import { OWNER_KINDS, REFERENCE_KIND } from './workload.ts';
+import { readTemporaryExceptions } from './temporary-exceptions.ts';
 
 /** The allow-lists for the pods that name this policy. Absent fields have their defaults. */
 export interface WorkloadPolicy {
   readonly metadata: ObjectMeta;
   readonly spec: WorkloadPolicySpec;
   readonly status?: WorkloadPolicyStatus;
+  /** Why temporary exceptions of the stored policy have no effect. */
+  readonly exceptionProblem?: string;
 }
 
 export type WorkloadPolicySpec = ValueOf<typeof specFields>;
@@ -96,8 +100,27 @@ const workloadPolicy: Check<WorkloadPolicy> = mapped(
     },
     { status: workloadPolicyStatus },
   ),
-  ({ metadata, spec, status }) => ({ metadata, spec, ...(status && { status }) }),
+  ({ metadata, spec, status }) => withTemporaryExceptions({ metadata, spec, ...(status && { status }) }),
 );
+
+/** Temporary exceptions never make a policy invalid, because nodes would then keep its previous version. */
+function withTemporaryExceptions(policy: WorkloadPolicy): WorkloadPolicy {
+  const { exceptions: temporary, problem } = readTemporaryExceptions(policy.metadata, policyException);
+  if (problem !== undefined) return { ...policy, exceptionProblem: problem };
+  if (temporary.length === 0) return policy;
+  const { exceptions: lasting = [] } = policy.spec;
+  const whole = { ...policy.spec, exceptions: [...lasting, ...temporary] };
+  const findings: Findings = { errors: [] };
+  checkRuleLimits(whole, ['spec'], findings);
+  const [error] = findings.errors;
+  if (error === undefined) return { ...policy, spec: whole };
+  const openings = temporary.filter(({ executables }) => executables === undefined);
+  return {
+    ...policy,
+    spec: { ...policy.spec, exceptions: [...lasting, ...openings] },
+    exceptionProblem: `the temporary exceptions that add to the rules have no effect: ${formatFieldError(error)}`,
+  };
+}
 
 /** Reads a WorkloadPolicy from what JSON or YAML yields. Every unknown field is an error. */
 export function parseWorkloadPolicy(input: unknown): Parsed<WorkloadPolicy> {

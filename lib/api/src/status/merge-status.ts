@@ -16,6 +16,7 @@ import {
   toUsage,
   type WorkloadPolicyStatus,
 } from '../resources/workload-policy-status.ts';
+import { temporaryDigestOf, withObservedExceptions } from '../resources/temporary-exceptions.ts';
 
 /** A spec, or why it is invalid. The API server limits characters, so it can store a path with too many bytes. */
 export type SpecReading =
@@ -65,7 +66,7 @@ export function policyStatus(input: StatusInput): StatusOutcome {
   );
   const acknowledged = acknowledge({ ...before, violations: active }, requests, now);
   const unbounded = {
-    ...before,
+    ...withObservedExceptions(before, reading.ok ? temporaryDigestOf(reading.spec) : undefined),
     ...nodes,
     phase,
     ...toUsage(phase, input.pods),

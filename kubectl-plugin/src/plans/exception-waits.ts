@@ -1,0 +1,45 @@
+import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
+import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { PluginError } from '../base/plugin-error.ts';
+import { type Change, clusterPolicyOf, type ObjectHandle, policyOf } from '../cluster/objects.ts';
+import type { Wait } from './plan.ts';
+import { awaitPolicy, CHECK_CONTROLLER } from './waits.ts';
+
+export interface AwaitedEdit {
+  /** The policy that nodes load. */
+  readonly policy: ObjectHandle;
+  /** The object that was changed: the policy, or its cluster policy. */
+  readonly source: ObjectHandle;
+  /** Returns undefined for a source that has the change. */
+  readonly change: Change;
+  readonly isQuiet?: boolean;
+}
+
+/** Until a policy has a change of its rules or exceptions, and every node has loaded it. */
+export function awaitEdit({ policy, source, change, isQuiet = false }: AwaitedEdit): Wait {
+  const loaded = awaitPolicy(policy, { isQuiet });
+  return {
+    async check(attempt) {
+      const object = await source.get();
+      if (change(object) !== undefined) {
+        throw new PluginError(
+          `the change of ${source.title} was undone`,
+          'an operator or a tool that applies it from git may have done that; make the change there',
+        );
+      }
+      if (source === policy || isCopyOf(policyOf(await policy.get()), object))
+        return await loaded.check(attempt);
+      const pending = `the controller has not copied the exception to ${policy.title} yet`;
+      return { pending, timeout: new PluginError(pending, CHECK_CONTROLLER) };
+    },
+  };
+}
+
+function isCopyOf(managed: WorkloadPolicy, source: KubeObject): boolean {
+  const toCopy = isTrial(managed) ? toTrialPolicy : toManagedPolicy;
+  const wanted = toCopy(clusterPolicyOf(source), managed.metadata.namespace);
+  return wanted?.spec.mode === managed.spec.mode && policyDigest(wanted.spec) === policyDigest(managed.spec);
+}

@@ -1,0 +1,141 @@
+// Openings and the exceptions that a command gives an end are stored beside the spec, so that a tool that applies the spec
+// from a repository leaves them alone. An annotation has the list, and a label with the same key has its digest: agents
+// watch the label, because an annotation changes no generation. Parsing appends the entries to `spec.exceptions`, and
+// serializing takes them out again.
+import { hash } from 'node:crypto';
+import { formatFieldError } from '../schema/field-error.ts';
+import { timestamp } from '../schema/timestamp.ts';
+import { list, object, parseWith, tolerant, type Check } from '../schema/validators.ts';
+import { TEMPORARY_EXCEPTIONS_KEY } from './api-names.ts';
+import type { ObjectMeta } from './object-meta.ts';
+import { MAX_EXCEPTIONS, type PolicyException } from './policy-exception.ts';
+
+/** Half of the API server's limit for all annotations of an object. */
+export const MAX_TEMPORARY_BYTES = 128 * 1024;
+const DIGEST_CHARACTERS = 16;
+
+type Texts = Readonly<Record<string, string>>;
+type ParsedMetadata = Pick<ObjectMeta, 'labels' | 'annotations'>;
+
+/** Metadata as the API server returns it. */
+interface StoredMetadata {
+  readonly labels?: Texts | undefined;
+  readonly annotations?: Texts | undefined;
+}
+
+/** The values of the annotation and of the label. */
+export interface StoredExceptions {
+  readonly text: string;
+  readonly digest: string;
+}
+
+export interface TemporaryReading {
+  /** Empty if there is a problem. */
+  readonly exceptions: readonly PolicyException[];
+  readonly problem?: string;
+}
+
+export function isTemporary({ temporary }: PolicyException): boolean {
+  return temporary === true;
+}
+
+/** The exceptions that belong into a spec. */
+export function lastingExceptions(exceptions: readonly PolicyException[] = []): PolicyException[] {
+  return exceptions.filter((each) => !isTemporary(each));
+}
+
+/** How the temporary ones among these exceptions are stored. Undefined if there is none. */
+export function toStoredExceptions(
+  exceptions: readonly PolicyException[] = [],
+): StoredExceptions | undefined {
+  const entries = exceptions.filter(isTemporary).map(({ temporary: _mark, ...entry }) => entry);
+  if (entries.length === 0) return undefined;
+  const text = JSON.stringify(entries);
+  return { text, digest: digestOf(text) };
+}
+
+/** Identifies the temporary exceptions of a parsed spec in a status. Undefined if it has none. */
+export function temporaryDigestOf(spec: {
+  readonly exceptions?: readonly PolicyException[];
+}): string | undefined {
+  return toStoredExceptions(spec.exceptions)?.digest;
+}
+
+/** @param entry the check of an exception of this kind of policy */
+export function readTemporaryExceptions(
+  { labels, annotations }: ParsedMetadata,
+  entry: Check<PolicyException>,
+): TemporaryReading {
+  const text = annotations.get(TEMPORARY_EXCEPTIONS_KEY);
+  const digest = labels.get(TEMPORARY_EXCEPTIONS_KEY);
+  if (text === undefined && digest === undefined) return { exceptions: [] };
+  if (text === undefined) return ignored('the annotation is missing');
+  if (digest === undefined) return ignored('the label is missing');
+  if (Buffer.byteLength(text) > MAX_TEMPORARY_BYTES)
+    return ignored(`the annotation is larger than ${MAX_TEMPORARY_BYTES} bytes`);
+  if (digest !== digestOf(text)) return ignored('the label is not the digest of the annotation');
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch {
+    return ignored('the annotation is not JSON');
+  }
+  const parsed = parseWith(list(asTemporary(entry), { max: MAX_EXCEPTIONS }), json);
+  if (parsed.ok) return { exceptions: parsed.value };
+  return ignored(parsed.errors.slice(0, 1).map(formatFieldError).join());
+}
+
+function ignored(cause: string): TemporaryReading {
+  return { exceptions: [], problem: `${TEMPORARY_EXCEPTIONS_KEY} has no effect: ${cause}` };
+}
+
+function asTemporary(entry: Check<PolicyException>): Check<PolicyException> {
+  const times = tolerant(object({ until: timestamp }, { since: timestamp }));
+  return (input, at, findings) => {
+    const period = times(input, at, findings);
+    if (period === null) return null;
+    const exception = entry({ ...(input as object), since: undefined }, at, findings);
+    return exception && { ...exception, ...period, temporary: true };
+  };
+}
+
+function digestOf(text: string): string {
+  return hash('sha256', text).slice(0, DIGEST_CHARACTERS);
+}
+
+/** Replaces the label and the annotation. Undefined removes them, and a map that becomes empty. */
+export function withStoredExceptions<Metadata extends StoredMetadata>(
+  metadata: Metadata,
+  stored: StoredExceptions | undefined,
+): Metadata {
+  const result = { ...metadata };
+  for (const [field, value] of [
+    ['labels', stored?.digest],
+    ['annotations', stored?.text],
+  ] as const) {
+    const texts = new Map(Object.entries(metadata[field] ?? {}));
+    if (value === undefined) texts.delete(TEMPORARY_EXCEPTIONS_KEY);
+    else texts.set(TEMPORARY_EXCEPTIONS_KEY, value);
+    if (texts.size > 0) Reflect.set(result, field, Object.fromEntries(texts));
+    else Reflect.deleteProperty(result, field);
+  }
+  return result;
+}
+
+/** The label and the annotation as they are, valid or not. A missing one of the two is empty. */
+export function storedExceptionsOf({ labels, annotations }: StoredMetadata): StoredExceptions | undefined {
+  const digest = labels?.[TEMPORARY_EXCEPTIONS_KEY];
+  const text = annotations?.[TEMPORARY_EXCEPTIONS_KEY];
+  if (digest === undefined && text === undefined) return undefined;
+  return { digest: digest ?? '', text: text ?? '' };
+}
+
+/** A status that records which temporary exceptions it describes. */
+export function withObservedExceptions<Status extends { readonly observedTemporaryExceptions?: string }>(
+  status: Status,
+  digest: string | undefined,
+): Status {
+  if (digest !== undefined) return { ...status, observedTemporaryExceptions: digest };
+  const { observedTemporaryExceptions: _previous, ...others } = status;
+  return others as Status;
+}
