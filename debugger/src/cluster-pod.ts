@@ -8,6 +8,7 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { readController, type Controller } from '@runtime-enforcer/api/resources/pod-workload';
 
 /** A container in the status of a pod. */
 export interface ClusterContainer {
@@ -30,6 +31,7 @@ export interface ClusterPod {
   readonly nodeName: string;
   readonly phase: string;
   readonly labels: ReadonlyMap<string, string>;
+  readonly controller?: Controller | undefined;
   /** Containers with an id, including the previous one of each restarted container. */
   readonly containers: readonly ClusterContainer[];
   /** Undefined until it is assigned. */
@@ -54,6 +56,7 @@ export function toClusterPod({ metadata, spec, status }: KubeObject): ClusterPod
     nodeName,
     phase: textAt(status, 'phase'),
     labels: new Map(Object.entries(metadata.labels ?? {})),
+    controller: readController(metadata),
     containers: CONTAINER_LISTS.flatMap((list) => containersOf(isJsonObject(status) ? status[list] : [])),
     address: address === '' ? undefined : address,
     isDeleting: metadata['deletionTimestamp'] !== undefined,

@@ -1,6 +1,6 @@
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
+import { findOwnerToRead, workloadOfPod } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ReportedPod } from '@runtime-enforcer/rpc/reported';
 import type { ClusterPod } from './cluster-pod.ts';
 import { containerLabel, type Difference, podLabel } from './difference.ts';
@@ -49,12 +49,16 @@ export function isCompared({ phase }: Pick<ClusterPod, 'phase'>): boolean {
 }
 
 function podDifferences(pod: ClusterPod, cached: ReportedPod): Difference[] {
-  const workload = workloadFromPod(pod.name, pod.labels);
   const fields: ComparedField[] = [
     ['namespace', pod.namespace, cached.namespace],
     ['name', pod.name, cached.name],
-    ['workload', `${workload.kind}/${workload.name}`, `${cached.workloadKind}/${cached.workloadName}`],
   ];
+  const owned = { name: pod.name, labels: pod.labels, controller: pod.controller };
+  // The debugger has no permission to read ReplicaSets and Jobs.
+  if (findOwnerToRead(owned) === undefined) {
+    const { kind, name } = workloadOfPod(owned);
+    fields.push(['workload', `${kind}/${name}`, `${cached.workloadKind}/${cached.workloadName}`]);
+  }
   if (cached.omitted === 0 || cached.labels.has(POLICY_LABEL))
     fields.push([
       `label ${POLICY_LABEL}`,

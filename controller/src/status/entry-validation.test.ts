@@ -48,6 +48,8 @@ function context(
     createdAt: () => createdAt,
     uidOf: () => undefined,
     imageOf: () => undefined,
+    workloadOf: ({ traits }) => traits.workload,
+    find: () => undefined,
     namespaces: () => new Set(),
     podsIn: () => [],
     podsOf: () => nodes.map((nodeName) => ({ nodeName }) as IndexedPod),

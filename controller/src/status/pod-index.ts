@@ -1,8 +1,13 @@
-import { isDeepStrictEqual } from 'node:util';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { type Workload, workloadFromPod } from '@runtime-enforcer/api/resources/workload';
+import {
+  findOwnerToRead,
+  toOwnedPod,
+  workloadOfPod,
+  type OwnedPod,
+} from '@runtime-enforcer/api/resources/pod-workload';
+import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import {
   imagesOf,
   type PodContainers,
@@ -14,6 +19,7 @@ import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-objec
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { PODS } from '@runtime-enforcer/kube/resource-path';
+import { PodOwners } from './pod-owners.ts';
 
 /** Deleted pods that are remembered: agents report their last violations later. */
 const MAX_DELETED = 20_000;
@@ -25,7 +31,8 @@ interface PodTraits {
   /** Only those that select a policy or a mode. */
   readonly labels: ReadonlyMap<string, string>;
   readonly isProductPod: boolean;
-  readonly workload: Workload;
+  /** As far as the pod alone shows it; see {@link PodIndex.workloadOf}. */
+  readonly workload: PodWorkload;
   readonly containers: PodContainers;
 }
 
@@ -39,8 +46,8 @@ export interface IndexedPod {
   readonly isFinished: boolean;
   /** As the spec names them. */
   readonly images: readonly (readonly [container: string, image: string])[];
-  /** As the runtime names them, which decides about exceptions. */
-  readonly runtimeImages: IndexedPod['images'];
+  /** Set if the workload depends on the controller of the pod's ReplicaSet or Job. */
+  readonly owned: OwnedPod | undefined;
   /** Milliseconds since 1970. */
   readonly createdAt: number;
 }
@@ -64,6 +71,9 @@ export interface PodIndex {
   uidOf(key: string): string | undefined;
   /** The image of a container, for runtimes that do not report it. */
   imageOf(key: string, containerName: string): string | undefined;
+  workloadOf(pod: IndexedPod): PodWorkload;
+  /** The pod with this `namespace/name`, also if it was deleted recently. */
+  find(key: string): IndexedPod | undefined;
   /** The unfinished pods that name the policy, `namespace/name`. */
   podsOf(policy: string): readonly IndexedPod[];
   /** The unfinished pods of the namespace. */
@@ -78,6 +88,9 @@ export interface PodIndexOptions {
   readonly productNamespace: string;
   /** A pod was added, changed or deleted. `policy` is empty if it names none. */
   readonly onChange: (pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>) => void;
+  /** The workloads of the pods in a namespace may have other names now. */
+  readonly onOwnerRead: (namespace: string) => void;
+  readonly onOwnerError: (error: unknown, retryMs: number) => void;
   readonly onWatchError: (error: unknown, retryMs: number) => void;
   readonly timings?: Partial<ReflectorTimings>;
 }
@@ -93,6 +106,12 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     },
   });
   const deleted = new Map<string, IndexedPod>();
+  const owners = new PodOwners({ client, onRead: options.onOwnerRead, onError: options.onOwnerError });
+  const workloadOf = ({ namespace, traits, owned }: IndexedPod): PodWorkload => {
+    const wanted = owned && findOwnerToRead(owned);
+    if (owned === undefined || wanted === undefined) return traits.workload;
+    return workloadOfPod(owned, owners.get(namespace, wanted));
+  };
   const watch = createReflector({
     client,
     resource: PODS,
@@ -103,6 +122,8 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     onChange(change) {
       const { key, value } = change;
       if (change.type === 'deleted') setNewest(deleted, key, value, MAX_DELETED);
+      // Requests the owner, so that it is known before the pod's first violation.
+      else if (!value.isFinished) workloadOf(value);
       if (change.type === 'updated') {
         const { traits, isFinished: wasFinished, policy } = change.previous;
         if (traits === value.traits && wasFinished === value.isFinished) return;
@@ -112,8 +133,13 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     },
   });
   return {
-    start: () => watch.start(),
-    stop: async () => await watch.stop(),
+    start() {
+      owners.start();
+      watch.start();
+    },
+    async stop() {
+      await Promise.all([watch.stop(), owners.stop()]);
+    },
     synced: watch.synced,
     wasOn(key, nodeName, seenAt, policy) {
       const pods = [store.get(key), deleted.get(key)].filter((pod) => pod !== undefined);
@@ -126,6 +152,8 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     uidOf: (key) => store.get(key)?.uid,
     imageOf: (key, containerName) =>
       (store.get(key) ?? deleted.get(key))?.images.find(([name]) => name === containerName)?.[1],
+    workloadOf,
+    find: (key) => store.get(key) ?? deleted.get(key),
     podsOf: (policy) => store.byIndex('policy', policy),
     podsIn: (namespace) => store.byIndex('namespace', namespace),
     namespaces: () => new Set(Array.from(store.values(), ({ namespace }) => namespace)),
@@ -135,12 +163,12 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
 function createTraitsReader(productNamespaces: ReadonlySet<string>): (pod: KubeObject) => PodTraits {
   const shared = new Map<string, PodTraits>();
   return (pod) => {
-    const { name, namespace = '' } = pod.metadata;
+    const { namespace = '' } = pod.metadata;
     const labels = new Map(Object.entries(pod.metadata.labels ?? {}));
     const selecting = [...labels].filter(([key]) => key === POLICY_LABEL || key === MODE_LABEL);
     const others = {
       isProductPod: isProductPod({ namespace, labels }, productNamespaces),
-      workload: workloadFromPod(name, labels),
+      workload: workloadOfPod(toOwnedPod(pod.metadata)),
       containers: toPodContainers(pod as PodWithContainers),
     };
     const key = JSON.stringify([selecting, others]);
@@ -160,7 +188,7 @@ function toIndexedPod(pod: KubeObject, traitsOf: (pod: KubeObject) => PodTraits)
   const createdAt = Date.parse(String(metadata['creationTimestamp'])) || 0;
   // `slice` drops the spare capacity of the array.
   const images = imagesOf({ spec } as PodWithContainers).slice();
-  const runtimeImages = imagesOf(pod as PodWithContainers);
+  const owned = toOwnedPod(metadata);
   return {
     name: metadata.name,
     traits: traitsOf(pod),
@@ -170,7 +198,7 @@ function toIndexedPod(pod: KubeObject, traitsOf: (pod: KubeObject) => PodTraits)
     policy,
     isFinished: isFinished(status),
     images,
-    runtimeImages: isDeepStrictEqual(runtimeImages, images) ? images : runtimeImages.slice(),
+    owned: findOwnerToRead(owned) === undefined ? undefined : owned,
     createdAt,
   };
 }

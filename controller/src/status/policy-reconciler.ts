@@ -34,6 +34,7 @@ import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/obje
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { createEarlyWrites, type EarlyWrites, hasOpenRequest, hasPath } from './early-writes.ts';
 import { toStatusEntry, validateViolation } from './entry-validation.ts';
 import { type KnownPolicy, toKnownPolicy, statusOf, storedPods, asksToBeImplicit } from './known-policy.ts';
@@ -229,7 +230,7 @@ export function createPolicyReconciler(
     );
     const batches = validated.map((batch) => ({
       ...batch,
-      entries: batch.entries.map((entry) => withUsers(toStatusEntry(withImage(entry), now), namespace)),
+      entries: batch.entries.map((entry) => withUsers(toStatusEntry(withPodFacts(entry), now), namespace)),
     }));
     const result = await writer.update(object, validated, signal, (current) => {
       const latest = current === object ? policy : toKnownPolicy(current, policy);
@@ -250,7 +251,7 @@ export function createPolicyReconciler(
       const outcome = policyStatus({
         reading,
         generation,
-        before,
+        before: { ...before, violations: before.violations.map((each) => withWorkload(namespace, each)) },
         ...nodes,
         ...supersedersOf(latest, selectionWith),
         pods: using.length,
@@ -279,10 +280,25 @@ export function createPolicyReconciler(
     return isNew ? newForMs + 10 : undefined;
   }
 
-  function withImage(entry: PendingEntry<ReportedViolation>): PendingEntry<ReportedViolation> {
-    const { namespace, podName, containerName, image: reported } = entry.value;
-    const image = reported ?? pods.imageOf(`${namespace}/${podName}`, containerName);
-    return image === undefined || image === reported ? entry : { ...entry, value: { ...entry.value, image } };
+  function withPodFacts(entry: PendingEntry<ReportedViolation>): PendingEntry<ReportedViolation> {
+    const { namespace, podName, containerName } = entry.value;
+    const value = withWorkload(namespace, entry.value);
+    const image = value.image ?? pods.imageOf(`${namespace}/${podName}`, containerName);
+    return { ...entry, value: image === undefined ? value : { ...value, image } };
+  }
+
+  /** Replaces the name that an agent has derived without the pod's owners. */
+  function withWorkload<T extends Pick<ViolationRecord, 'podName' | 'workloadKind' | 'workloadName'>>(
+    namespace: string,
+    record: T,
+  ): T {
+    const pod = pods.find(`${namespace}/${record.podName}`);
+    if (pod === undefined) return record;
+    const { kind, name, alias } = pods.workloadOf(pod);
+    const { workloadKind, workloadName } = record;
+    const isAlias = alias !== undefined && workloadKind === alias.kind && workloadName === alias.name;
+    const isProvisional = alias !== undefined && workloadKind === 'Pod' && workloadName === pod.name;
+    return isAlias || isProvisional ? { ...record, workloadKind: kind, workloadName: name } : record;
   }
 
   function withUsers(entry: ViolationLogEntry, namespace: string): ViolationLogEntry {

@@ -103,6 +103,9 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
       policies.podChanged(pod);
       onNamespaceChange(pod.namespace);
     },
+    onOwnerRead: onNamespaceChange,
+    onOwnerError: (err, retryMs) =>
+      options.log.warn({ err, retryMs }, "failed to read a pod's owner; will retry"),
     onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
   });
   const context = {

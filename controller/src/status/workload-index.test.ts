@@ -16,8 +16,13 @@ function putSpec(name: string, spec: object): void {
   cluster.api.put(`${POLICIES}/${name}`, { ...type, spec: { mode: 'protect', ...spec }, status });
 }
 
-function putPod(name: string, nodeName: string, labels: Record<string, string>): void {
-  cluster.api.put(`${PODS}/${name}`, { ...pod(nodeName), metadata: { labels } });
+function putPod(name: string, nodeName: string, labels: Record<string, string>, owner?: object): void {
+  const ownerReferences = owner === undefined ? [] : [owner];
+  cluster.api.put(`${PODS}/${name}`, { ...pod(nodeName), metadata: { labels, ownerReferences } });
+}
+
+function ownedBy(apiVersion: string, kind: string, name: string): object {
+  return { apiVersion, kind, name, uid: `uid-${name}`, controller: true };
 }
 
 describe('the number of workloads by state', () => {
@@ -36,10 +41,13 @@ describe('the number of workloads by state', () => {
     const counts = start(['n1', 'n2']);
     for (const nodeName of ['n1', 'n2']) {
       cluster.api.remove(`${PODS}/web-${nodeName}`);
-      putPod(`web-abcdefgh-000${nodeName}`, nodeName, {
-        [POLICY_LABEL]: 'web',
-        'pod-template-hash': 'abcdefgh',
-      });
+      const labels = { [POLICY_LABEL]: 'web', 'pod-template-hash': 'abcdefgh' };
+      putPod(
+        `web-abcdefgh-000${nodeName}`,
+        nodeName,
+        labels,
+        ownedBy('apps/v1', 'ReplicaSet', 'web-abcdefgh'),
+      );
     }
     putPod('free', 'n1', {});
     await counts.toEqual({ protected: 1, withoutPolicy: 1 });
@@ -60,6 +68,27 @@ describe('the number of workloads by state', () => {
     for (const name of ['web-abcdefgh-000n1', 'web-abcdefgh-000n2', 'free'])
       cluster.api.remove(`${PODS}/${name}`);
     await counts.toEqual({});
+  });
+
+  it('counts a Rollout, an operator and a CronJob with a manual Job once each', async () => {
+    const counts = start(['n1']);
+    await counts.toEqual({ protected: 1 });
+    const putOwner = (path: string, owner: object): void =>
+      void cluster.api.put(path, { metadata: { ownerReferences: [owner] } });
+    for (const revision of ['a', 'b']) {
+      const [set, job] = [`checkout-${revision}`, `report-${revision}`];
+      putOwner(
+        `/apis/apps/v1/namespaces/shop/replicasets/${set}`,
+        ownedBy('argoproj.io/v1', 'Rollout', 'checkout'),
+      );
+      putOwner(`/apis/batch/v1/namespaces/shop/jobs/${job}`, ownedBy('batch/v1', 'CronJob', 'report'));
+      putPod(`${set}-x7x9z`, 'n1', {}, ownedBy('apps/v1', 'ReplicaSet', set));
+      putPod(`${job}-x7x9z`, 'n1', { 'job-name': job }, ownedBy('batch/v1', 'Job', job));
+      putPod(`orders-${revision}`, 'n1', {}, ownedBy('example.org/v1', 'Cluster', 'orders'));
+    }
+    // The last pod shows that the others have arrived.
+    putPod('last', 'n1', { [POLICY_LABEL]: 'web' });
+    await counts.toEqual({ protected: 2, withoutPolicy: 3 });
   });
 
   it('counts no pod as protected on failed nodes that the status has no room for', async () => {

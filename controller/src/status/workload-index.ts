@@ -99,10 +99,11 @@ export function createWorkloadIndex(
         isAgentDown: fleet().nodes().byName.get(nodeName)?.isReady() === false,
         verdictOf: ({ metadata }: WorkloadPolicy) => verdictOn(toPolicyKey(metadata), nodeName),
       };
-      const { labels, isProductPod, containers, workload } = traits;
+      const { labels, isProductPod, containers } = traits;
+      const workload = pods.workloadOf(pod);
       const problem = findPodProblem(containers, hasEvents ? ownEvents : undefined);
       const facts = { labels, isProductPod, containers: containers.active, node, former, problem, nowMs };
-      return judgePod({ ...facts, workload, images: pod.runtimeImages }, byKey.get(pod.policy), implicit);
+      return judgePod({ ...facts, workload, images: pod.images }, byKey.get(pod.policy), implicit);
     };
   }
 
@@ -112,7 +113,7 @@ export function createWorkloadIndex(
     const oldestPods = new Map<string, IndexedPod>();
     for (const [index, pod] of pods.podsIn(namespace).entries()) {
       if (index % PODS_PER_TURN === 0) await nextTurn();
-      const { kind, name } = pod.traits.workload;
+      const { kind, name } = pods.workloadOf(pod);
       const key = `${kind}/${name}`;
       const known = workloads.get(key);
       if (pod.createdAt < (oldestPods.get(key)?.createdAt ?? Infinity)) oldestPods.set(key, pod);

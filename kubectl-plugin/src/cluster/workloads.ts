@@ -46,21 +46,28 @@ function workload(kind: string, short: string, group: string): WorkloadResource 
   return { kind, short, group, version: 'v1', singular, plural: `${singular}s`, template: POD_TEMPLATE };
 }
 
-/** Splits `TYPE/NAME`, such as `deploy/web`. Throws a UsageError. */
-export function splitWorkload(operand: string): Readonly<{ type: string; name: string }> {
-  const [typeText = '', name = '', ...more] = operand.split('/');
-  const [type = ''] = typeText.toLowerCase().split('.');
+/** Splits `TYPE/NAME`, such as `deploy/web` or `pod/debug`. Throws a UsageError. */
+export function splitTypeAndName(operand: string): Readonly<{ type: string; name: string }> {
+  const [type = '', name = '', ...more] = operand.split('/');
   if (name === '' || more.length > 0) {
     throw new UsageError(`${quote(operand)} is not a workload; expected TYPE/NAME, such as deployment/web`);
   }
-  if (['pod', 'pods', 'po'].includes(type)) {
-    throw new UsageError(
-      'the policy of an existing pod cannot be changed',
-      `set the label ${POLICY_LABEL} in the manifest and recreate the pod`,
-    );
-  }
   if (objectNameError(name, []) !== undefined) throw new UsageError(`invalid workload name ${quote(name)}`);
-  return { type: typeText, name };
+  return { type, name };
+}
+
+export function isPodType(type: string): boolean {
+  return /^(?:po|pods?)(?:\.|$)/i.test(type);
+}
+
+/** Like {@link splitTypeAndName}, for a workload whose pod template is to be changed. */
+export function splitWorkload(operand: string): Readonly<{ type: string; name: string }> {
+  const split = splitTypeAndName(operand);
+  if (!isPodType(split.type)) return split;
+  throw new UsageError(
+    'the policy of an existing pod cannot be changed',
+    `set the label ${POLICY_LABEL} in the manifest and recreate the pod`,
+  );
 }
 
 /** Finds one of Kubernetes' own types, such as `deploy` or `deployments.v1.apps`. */

@@ -13,7 +13,7 @@ import { violationColumns } from '../views/violation-table.ts';
 export const acknowledge = createWriteCommand(EDITING, async (context, [operand, ...idTexts], options) => {
   const name = operand === undefined ? undefined : policyName(operand);
   const ids = [...new Set(idTexts.map(parseId))];
-  const filter = readViolationFilter(options, context.now());
+  const filter = await readViolationFilter(context, options);
   const isEverywhere = options.flag('all-namespaces');
   if ([ids.length > 0, filter !== undefined, options.flag('all')].filter(Boolean).length !== 1)
     throw new UsageError(

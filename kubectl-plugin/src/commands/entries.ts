@@ -1,8 +1,9 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
+import { toExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
+import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { requestAddition, requestChanges, requestRemedies } from '../plans/policy-entries.ts';
@@ -11,19 +12,19 @@ import { planRuleUpdate, type RuleUpdate } from '../plans/rule-update.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd } from '../base/duration.ts';
-import { parseExceptedWorkload } from '../rules/policy-exceptions.ts';
+import { resolveWorkloadOption } from '../views/workload-names.ts';
 
 /** `policy allow`: appends entries to the allow-list of a container, or applies the remedies of violations. */
-export const allow = createRuleCommand('allow', ([container, ...paths], options) => {
+export const allow = createRuleCommand('allow', ([container, ...paths], options, named) => {
   if (!options.flag('from-violations'))
-    return requestAddition({ ...readEntries('allow', container, paths, options), scope: scopeOf(options) });
+    return requestAddition({ ...readEntries('allow', container, paths, options), scope: named });
   if (options.flag('pattern') || options.flag('library'))
     throw new UsageError('--from-violations chooses the list itself; remove --pattern and --library');
   const invalid = options.texts('id').find((id) => !/^\d+$/.test(id));
   if (invalid !== undefined) throw new UsageError(`invalid violation ID ${quote(invalid)}`);
   const ids = options.texts('id').map(Number);
   const consents = (name: string) => options.flag(name);
-  const { workload, ...ofImage } = scopeOf(options) ?? {};
+  const { workload, ...ofImage } = named ?? {};
   const scope = options.flag('all-namespaces') ? { ...ofImage, ...(workload && { workload }) } : undefined;
   return requestRemedies({ container, paths, ids, image: options.text('image'), workload, scope, consents });
 });
@@ -34,8 +35,8 @@ export const deny = createRuleCommand('deny', ([container, ...paths], options) =
 );
 
 /** `policy set`: changes any setting of a container. */
-export const set = createRuleCommand('change', ([container = '', ...texts], options) =>
-  requestChanges(texts.map((text) => ({ ...parseChange(container, text), scope: scopeOf(options) }))),
+export const set = createRuleCommand('change', ([container = '', ...texts], _options, scope) =>
+  requestChanges(texts.map((text) => ({ ...parseChange(container, text), scope }))),
 );
 
 /** `proposal allow` or `proposal deny`. */
@@ -62,17 +63,22 @@ export const pruneProposal = createWriteCommand(
 
 function createRuleCommand(
   verb: string,
-  read: (operands: readonly string[], options: CommandOptions) => RuleUpdate['request'],
+  read: (
+    operands: readonly string[],
+    options: CommandOptions,
+    scope: NarrowScope | undefined,
+  ) => RuleUpdate['request'],
 ): RunCommand {
   return createWriteCommand(
     EDITING,
     async ({ terminal, connect, now }, [operand = '', ...others], options) => {
-      const update = { verb, request: read(others, options), name: policyName(operand) };
+      const scope = await readScope({ connect }, options);
+      const update = { verb, request: read(others, options, scope), name: policyName(operand) };
       const [reason, time] = [options.text('reason'), options.text('for')];
       const until = time === undefined ? undefined : parseEnd(time, now());
       if (time !== undefined && until === undefined) throw new UsageError('--for must be longer than 0');
       const isEverywhere = options.flag('all-namespaces');
-      if (isEverywhere && scopeOf(options) === undefined)
+      if (isEverywhere && scope === undefined)
         throw new UsageError('--all-namespaces requires --image or --workload');
       const exception = { ...(reason !== undefined && { reason }), ...(until !== undefined && { until }) };
       const additions = { addsContainer: options.flag('add-container'), exception, isEverywhere };
@@ -81,12 +87,17 @@ function createRuleCommand(
   );
 }
 
-function scopeOf(options: CommandOptions): NarrowScope | undefined {
+async function readScope(
+  context: Pick<CommandContext, 'connect'>,
+  options: CommandOptions,
+): Promise<NarrowScope | undefined> {
   const [workload, image] = [options.text('workload'), options.text('image')];
   if (workload === undefined && image === undefined) return undefined;
+  const ofImage = image === undefined ? {} : { image: repositoryOf(image) };
+  if (workload === undefined) return ofImage;
   return {
-    ...(workload !== undefined && { workload: parseExceptedWorkload(workload) }),
-    ...(image !== undefined && { image: repositoryOf(image) }),
+    workload: toExceptedWorkload(await resolveWorkloadOption(context, options, workload)),
+    ...ofImage,
   };
 }
 

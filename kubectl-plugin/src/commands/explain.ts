@@ -14,7 +14,8 @@ import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { describeVerdict, type ExecVerdict, judgeExec } from '@runtime-enforcer/api/status/exec-verdict';
-import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { imagesOf, otherImageName } from '@runtime-enforcer/api/status/pod-containers';
+import type { PodWorkload, WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { reportError } from '../base/error-text.ts';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
@@ -24,13 +25,14 @@ import type { RunCommand } from '../cluster/command-context.ts';
 import { nodeOf } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { ignoreForbidden, listObjects, objectAt, PODS, POLICIES, policyOf } from '../cluster/objects.ts';
-import { containerNames, parseWorkload } from '../cluster/workloads.ts';
+import { containerNames, splitTypeAndName } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { uncheckedReason } from '../views/pod-protection.ts';
 import { mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
 import { allowCommand, describeDebugAccess, rulesFor } from '../views/violation-remedies.ts';
-import { groupByWorkload, listWorkloads, toWorkloadObject } from '../views/workload-pods.ts';
+import { findWorkloadPod } from '../views/workload-names.ts';
+import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
 
 /** Files that a violation names, and no list can. */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
@@ -48,7 +50,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const caller = parseCaller(options.text('caller'));
   const connection = await connect();
   const { client, namespace } = connection;
-  const { pod, workload } = await findPod(connection, note);
+  const { pod, podWorkload, workload } = await findPod(connection, note);
   const podName = pod.metadata.name;
   const container = containerOf(pod, options.text('container'), terminal.note);
   const labels = labelsOf(pod);
@@ -69,7 +71,9 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const verdict = judgeExec({
     ...subject,
     image: new Map(imagesOf(pod)).get(container),
+    otherImage: otherImageName(pod, container),
     podName,
+    podWorkload,
     workload,
     node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent: agentNodes?.has(nodeName) },
     outage,
@@ -88,7 +92,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const { file, objecting } = basis;
   const isViolation = verdict.outcome === 'denied' || verdict.outcome === 'reported';
   const { workload: { kind: workloadKind = '', name: workloadName = '' } = {}, image = '' } = basis.subject;
-  const placed = { ...file, workloadKind, workloadName, image };
+  const placed = { ...file, podName, workloadKind, workloadName, image };
   // An exception of the cluster policy reaches its trial too.
   const isOfCluster = objecting.some((each) => managerOf(each) !== undefined && !isTrial(each));
   const remedies = (isViolation ? objecting : [])
@@ -139,24 +143,30 @@ function* remarksOn({ basis, sameName, resolvedPath }: ExecVerdict, path: string
     yield `note: violation ${libraryRecord.id} is about loading this file as a library; add --library to explain that`;
 }
 
+interface ExplainedPod {
+  readonly pod: Pod;
+  /** Undefined for a pod that no longer exists. */
+  readonly podWorkload?: PodWorkload;
+  /** Set if the question is about the whole workload. */
+  readonly workload?: WorkloadReference;
+}
+
 /** A workload stands for its newest pod, or for its pod template if it has none. Throws a UsageError. */
 function parseSubject(operand: string) {
   const podName = operand.replace(/^(pod|pods|po)\//, '');
-  const named = podName.includes('/') ? parseWorkload(operand) : undefined;
-  if (!named && objectNameError(podName, []) !== undefined)
+  const isWorkload = podName.includes('/');
+  if (isWorkload) splitTypeAndName(operand);
+  else if (objectNameError(podName, []) !== undefined)
     throw new UsageError(`invalid pod name ${quote(podName)}`);
-  return async (connection: Connection, note: (line: string) => void) => {
-    const { client, namespace } = connection;
-    if (!named) {
-      const { find, get } = objectAt(connection, { ...PODS, kind: 'Pod' }, podName);
-      return { pod: (await find()) ?? (await recallPod(connection, podName, note)) ?? (await get()) };
+  return async (connection: Connection, note: (line: string) => void): Promise<ExplainedPod> => {
+    if (isWorkload) {
+      const { pod, podWorkload } = await findWorkloadPod(connection, operand);
+      return { pod, podWorkload, workload: podWorkload };
     }
-    const { resource, name } = named;
-    const { key, template } = toWorkloadObject(await objectAt(connection, resource, name).get(), resource);
-    const pods = groupByWorkload((await listWorkloads(client, namespace)).of(namespace)).get(key)?.pods ?? [];
-    const createdAt = ({ metadata }: Pod) => Date.parse(String(metadata.creationTimestamp)) || 0;
-    const [pod = template] = pods.filter(nodeOf).sort((one, other) => createdAt(other) - createdAt(one));
-    return { pod, workload: { kind: resource.kind, name } };
+    const { find, get } = objectAt(connection, { ...PODS, kind: 'Pod' }, podName);
+    const pod = await find();
+    if (pod === undefined) return { pod: (await recallPod(connection, podName, note)) ?? (await get()) };
+    return { pod, podWorkload: findWorkloadOf(pod, await readPodOwners(connection.client, [pod])) };
   };
 }
 

@@ -1,17 +1,27 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import {
+  isSameWorkload,
+  toExceptedWorkload,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
-import { UsageError } from '../base/plugin-error.ts';
-import { modeOf, relaxedModeOf, type RunCommand } from '../cluster/command-context.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
+import { modeOf, relaxedModeOf, type CommandOptions, type RunCommand } from '../cluster/command-context.ts';
 import { findExemptNamespaces } from '../cluster/components.ts';
-import { notFound } from '../cluster/objects.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
-import { parseWorkload } from '../cluster/workloads.ts';
+import { isPodType, splitTypeAndName, splitWorkload } from '../cluster/workloads.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { PLUGIN } from '../plans/plan.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protection.ts';
 import { describeDenying } from '../plans/unprotection.ts';
-import { DEFAULT_PARALLEL, listCandidates, planWorkloads, RESULTS } from '../plans/workload-plan.ts';
+import {
+  type Candidate,
+  DEFAULT_PARALLEL,
+  listCandidates,
+  planWorkloads,
+  RESULTS,
+} from '../plans/workload-plan.ts';
 import {
   commandFor,
   findStep,
@@ -23,7 +33,9 @@ import {
 } from '../plans/workload-steps.ts';
 import type { WorkloadDetails } from '../views/workload-rows.ts';
 import { planOpening, readOpening } from '../plans/opening.ts';
-import { parseExceptedWorkload } from '../rules/policy-exceptions.ts';
+import { findNamedPods, resolveWorkload, workloadNotFound } from '../views/workload-names.ts';
+import { listWorkloads } from '../views/workload-pods.ts';
+import type { Connection } from '../cluster/connection.ts';
 
 /** `protect workloads`: gives workloads their learned allow-lists in monitor mode, or switches those to protect mode. */
 export const protectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
@@ -53,11 +65,17 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
       '--for needs the names of workloads',
       `${PLUGIN} unprotect namespace NAMESPACE --for TIME --reason TEXT`,
     );
-  const { connection, workloads, parallel, scope } = await select(context, operands, options);
+  const pod = operands.find((each) => isPodType(splitTypeAndName(each).type));
+  if (!opening && pod !== undefined)
+    throw new UsageError(
+      'the policy of an existing pod cannot be changed',
+      `to stop its denials for a time: ${PLUGIN} unprotect ${shellWord(pod)} -n ${(await context.connect()).namespace} --for 1h --reason TEXT`,
+    );
+  const { connection, workloads, found, parallel, scope } = await select(context, operands, options);
   if (opening) {
-    const places = workloads.map(({ row, policies, own }) => ({
+    const places = found.map(({ named, workload: { row, policies, own } }) => ({
       namespace: row.namespace,
-      workload: parseExceptedWorkload(operandOf(row)),
+      workload: toExceptedWorkload(named),
       policies: [...new Set([...policies, ...(own ? [own] : [])])],
     }));
     return planOpening(connection, places, opening, scope);
@@ -86,15 +104,23 @@ async function select(...[{ terminal, connect }, operands, options]: Parameters<
   const isEverywhere = options.flag('all-namespaces');
   if (operands.length > 0 && (isEverywhere || selector !== undefined))
     throw new UsageError('names cannot be combined with --all-namespaces or --selector');
-  const wanted = operands.map(parseWorkload);
+  const isOpening = options.text('for') !== undefined;
+  const wanted = new Map<string, WorkloadReference>();
+  for (const operand of operands) {
+    if (!isOpening) splitWorkload(operand);
+    const named = await resolveWorkload(operand, connect);
+    wanted.set(operandOf(named), named);
+  }
   const connection = await connect();
   const { namespace } = connection;
   const all = await listCandidates(connection, isEverywhere ? undefined : namespace, terminal.note);
-  const found = wanted.map(({ resource, name }) => {
-    const workload = all.find(({ row }) => row.kind === resource.kind && row.name === name);
-    if (workload === undefined) throw notFound(resource, { namespace, name });
-    return workload;
-  });
+  const found = [];
+  for (const named of wanted.values()) {
+    const workload =
+      findRow(all, named) ?? (isOpening ? await findOpened(connection, all, named, options) : undefined);
+    if (workload === undefined) throw workloadNotFound(named, namespace);
+    found.push({ named, workload });
+  }
   const where = isEverywhere ? '-A' : `-n ${namespace}`;
   const words =
     operands.length > 0
@@ -102,9 +128,42 @@ async function select(...[{ terminal, connect }, operands, options]: Parameters<
       : ['workloads', ...(selector ? ['-l', options.text('selector') ?? ''] : [])];
   return {
     connection,
-    workloads: wanted.length > 0 ? [...new Set(found)] : all.filter((each) => isSelected(each, selector)),
+    found,
+    workloads:
+      found.length > 0
+        ? found.map(({ workload }) => workload)
+        : all.filter((each) => isSelected(each, selector)),
     parallel: options.flag('no-wait') ? undefined : Number(limit ?? DEFAULT_PARALLEL),
     scope: `${words.map(shellWord).join(' ')} ${where}`,
     where,
   };
+}
+
+function findRow(all: readonly Candidate[], { kind, name }: WorkloadReference): Candidate | undefined {
+  return all.find(({ row }) => row.kind === kind && row.name === name);
+}
+
+/**
+ * The workload of the pods that a name stands for, such as one pod of an operator.
+ * @throws PluginError with the command for the whole workload, if an exception with this name would cover no pod
+ */
+async function findOpened(
+  { client, namespace }: Connection,
+  all: readonly Candidate[],
+  named: WorkloadReference,
+  options: CommandOptions,
+): Promise<Candidate | undefined> {
+  const [first] = findNamedPods((await listWorkloads(client, namespace)).of(namespace), named);
+  if (first === undefined) return undefined;
+  const { podWorkload } = first;
+  if (isSameWorkload(named, podWorkload)) return findRow(all, podWorkload);
+  const words = ['unprotect', operandOf(podWorkload), '-n', namespace];
+  for (const name of ['for', 'reason']) {
+    const value = options.text(name);
+    if (value !== undefined) words.push(`--${name}`, value);
+  }
+  throw new PluginError(
+    `${operandOf(named)} is part of ${operandOf(podWorkload)}, which is opened as a whole`,
+    `${PLUGIN} ${words.map(shellWord).join(' ')}`,
+  );
 }

@@ -4,6 +4,7 @@ import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
+import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -49,7 +50,7 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   const everywhere = options.flag('all-namespaces');
   if (everywhere && policy !== undefined)
     throw new UsageError('--policy cannot be combined with --all-namespaces');
-  const filter = readViolationFilter(options, now());
+  const filter = await readViolationFilter(context, options);
   const watching = options.flag('watch');
   if (watching && format.kind !== 'table') throw new UsageError('--watch supports only table output');
   const connection = await context.connect();
@@ -150,8 +151,10 @@ function* nextSteps(
 /** Names a lasting workload, because its pod may have been deleted. */
 function explainCommand({ namespace, record }: ViolationRow): string {
   const { workloadKind = '', workloadName, podName, containerName, executablePath, loadedAs } = record;
-  const type = workloadName && workloadKind !== 'Job' ? findBuiltInWorkload(workloadKind)?.short : undefined;
-  const subject = type === undefined ? podName : `${type}/${workloadName}`;
+  const type = findBuiltInWorkload(workloadKind)?.short;
+  const isLasting =
+    type !== undefined && workloadKind !== 'Job' && workloadName && !isTruncatedName(workloadName);
+  const subject = isLasting ? `${type}/${workloadName}` : podName;
   const library = loadedAs === 'Library' ? ['--library'] : [];
   const words = [subject, executablePath, ...library, '-c', containerName, '-n', namespace];
   return `kubectl runtime-enforcer explain ${words.map(shellWord).join(' ')}`;

@@ -185,10 +185,14 @@ it.each([
 it('keeps a formula as text in CSV', async () => {
   const cluster = createFakeCluster();
   const ownerReferences = [{ kind: '=HYPERLINK("x")', name: '@a;=1', controller: true }];
-  cluster.put(PODS, { metadata: { name: 'odd', ownerReferences }, spec: { containers: [{ name: 'app' }] } });
+  const spec = { containers: [{ name: 'app' }] };
+  cluster.put(PODS, { metadata: { name: '-SUM(A1)' }, spec });
+  // No object can have this kind or name, so the owner is not shown at all.
+  cluster.put(PODS, { metadata: { name: 'odd', ownerReferences }, spec });
   expect((await cluster.run('workloads -o csv')).stdout.split('\n')).toEqual([
     'NAMESPACE,KIND,NAME,PODS,STATE,POLICIES,VIOLATIONS,NEXT STEP,NOTE,OWN ALLOW-LIST,SHELL',
-    `shop,"'=HYPERLINK(""x"")","'@a;=1",1,without a policy,,0,protect namespace shop,,none,allowed`,
+    `shop,Pod,'-SUM(A1),1,without a policy,,0,protect namespace shop,,none,allowed`,
+    'shop,Pod,odd,1,without a policy,,0,protect namespace shop,,none,allowed',
     '',
   ]);
 });

@@ -529,7 +529,18 @@ describe('diagnose', () => {
     it('are reported once per workload', async () => {
       const [one, other] = ['x2x4l', 'x2x4m'].map((suffix) => {
         const pod = annotated(`web-abc12-${suffix}`, { [KEY]: 'nonsense' });
-        const metadata = { ...pod.metadata, labels: { 'pod-template-hash': 'abc12' } };
+        const owner = {
+          apiVersion: 'apps/v1',
+          kind: 'ReplicaSet',
+          name: 'web-abc12',
+          uid: 'u1',
+          controller: true,
+        };
+        const metadata = {
+          ...pod.metadata,
+          labels: { 'pod-template-hash': 'abc12' },
+          ownerReferences: [owner],
+        };
         return { ...pod, metadata };
       });
       if (one === undefined || other === undefined) throw new Error('two pods are needed');

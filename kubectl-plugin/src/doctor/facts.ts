@@ -8,6 +8,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
+import type { PodOwners } from '../cluster/pod-owners.ts';
 
 export type CustomResource = Stored<Partial<V1CustomResourceDefinition>>;
 /** A validating configuration has the same fields, except `reinvocationPolicy`. */
@@ -43,6 +44,7 @@ export interface ClusterFacts {
   readonly pods: Known<readonly JudgedPod[]>;
   /** The pods with a policy label. */
   readonly podObjects: Known<readonly Pod[]>;
+  readonly owners?: PodOwners | undefined;
   /** The unfinished pods that name a policy, or that one applies to. */
   readonly boundPods: Known<readonly Pod[]>;
   readonly workloads: Known<readonly KnownWorkload[]>;

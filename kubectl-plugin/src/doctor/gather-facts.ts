@@ -36,6 +36,7 @@ import { podProtections } from '../views/pod-protection.ts';
 import { type ClusterFacts, type CustomResource, itemsOf, type Known, type Secret } from './facts.ts';
 import { portOf, PRIVILEGED_LABEL } from './platform-checks.ts';
 import { readStream } from '../base/input-file.ts';
+import { readPodOwners } from '../cluster/pod-owners.ts';
 
 const CRDS: TypedResource<CustomResource> = {
   group: 'apiextensions.k8s.io',
@@ -84,8 +85,10 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
   const { policies, errors } = parsePolicies(itemsOf(policyObjects));
   const podObjects = await list(PODS, boundPodSelector(policies.values()));
   const { agentNodes, productNamespaces } = toAgentFacts(components.ok ? components.value : undefined);
+  const podOwners = await known(readPodOwners(client, itemsOf(podObjects)));
+  const owners = podOwners.ok ? podOwners.value : undefined;
   const judged = mapKnown(podObjects, (pods) =>
-    podProtections({ pods, policies, agentNodes, productNamespaces, containerEvents }),
+    podProtections({ pods, owners, policies, agentNodes, productNamespaces, containerEvents }),
   );
   const bound = new Set(
     itemsOf(judged)
@@ -112,6 +115,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
     clusterPolicies,
     proposals,
     pods: judged,
+    owners,
     boundPods: mapKnown(podObjects, (pods) => pods.filter((pod) => bound.has(objectKey(pod)))),
     podObjects: mapKnown(podObjects, (pods) =>
       pods.filter(({ metadata }) => metadata.labels?.[POLICY_LABEL] !== undefined),

@@ -10,7 +10,7 @@ import {
 import { isImplicit, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { ENDING_SOON_MS, listExceptions } from '@runtime-enforcer/api/policy/exception-list';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { workloadFromPod, workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -31,6 +31,7 @@ import { groupsOf } from '../base/groups.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 import { clusterPolicyOf } from '../cluster/objects.ts';
 import { isParsed, orError } from '../views/protection-facts.ts';
+import { findWorkloadOf } from '../cluster/pod-owners.ts';
 
 /** More workloads with one cause are one finding. */
 const MAX_LISTED_WORKLOADS = 5;
@@ -275,10 +276,10 @@ function checkLearning({ proposals, workloads }: ClusterFacts): readonly Finding
 }
 
 /** Finds pods whose required-plugins annotations are invalid or cover only some containers. */
-function checkRequiredPlugins({ podObjects }: ClusterFacts): readonly Finding[] {
+function checkRequiredPlugins({ podObjects, owners }: ClusterFacts): readonly Finding[] {
   const problems = itemsOf(podObjects).flatMap((pod) => {
     const { name: podName, namespace = '' } = pod.metadata;
-    const { kind: workloadKind, name: workloadName } = workloadFromPod(podName, labelsOf(pod));
+    const { kind: workloadKind, name: workloadName } = findWorkloadOf(pod, owners);
     const place = { namespace, podName, workloadKind, workloadName };
     return problemsOf(pod).map((problem) => ({ place, problem }));
   });

@@ -38,11 +38,7 @@ export const showProtection: RunCommand = async ({ terminal, connect }, _operand
   // A CronJob has no pod between its runs.
   const cronJobs = (await listObjects(connection.client, CRON_JOBS, namespace).catch(ignoreForbidden)) ?? [];
   const templates = cronJobs.map((each) => toWorkloadObject(each, CRON_JOBS).template);
-  const scheduled = podProtections({ ...facts, pods: templates }).map((pod) => ({
-    ...pod,
-    workloadKind: CRON_JOBS.kind,
-    workloadName: pod.podName.slice(pod.podName.indexOf('/') + 1),
-  }));
+  const scheduled = podProtections({ ...facts, pods: templates });
   for (const row of [...podProtections(facts), ...scheduled].flatMap(rowsOf)) {
     // During a rollout a workload has pods of two policies, and two workloads of different kinds may share a name.
     const key = JSON.stringify([row.workload, row.kind, row.policy, row.mode]);

@@ -12,6 +12,7 @@ import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { isSameWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { resolveRules, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import { PluginError } from '../base/plugin-error.ts';
 import { policyStatusOf } from '../cluster/objects.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
@@ -49,8 +50,9 @@ export function requestRemedies({
           .target ?? path,
     );
     const active = policyStatusOf(object).violations.filter(
-      ({ id, containerName, executablePath, workloadKind: kind = '', workloadName: name = '' }) =>
-        (workload === undefined || isSameWorkload(workload, { kind, name })) &&
+      ({ id, containerName, executablePath, ...record }) =>
+        (workload === undefined ||
+          isSameWorkload(workload, workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName })) &&
         (ids.length === 0 || ids.includes(id)) &&
         [undefined, OTHER_CONTAINERS, containerName].includes(container) &&
         (paths.length === 0 || targets.includes(executablePath)),

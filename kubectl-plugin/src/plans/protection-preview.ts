@@ -17,7 +17,8 @@ import { shellWord } from '../output/shell-word.ts';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { kernelPaths, mountsFilledByInit, type VolumeMount, volumeMounts } from '../views/pod-volumes.ts';
 import { findSpecStarts, type VolumeStart } from '../views/spec-starts.ts';
-import { groupByWorkload, type NamespaceWorkloads } from '../views/workload-pods.ts';
+import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../views/workload-pods.ts';
+import { findWorkloadOf } from '../cluster/pod-owners.ts';
 
 const SHOWN_EXECS = 20;
 
@@ -62,11 +63,13 @@ export function* previewSpecs(
     }
     if (productNamespaces?.has(namespace) === true)
       yield `Runtime Enforcer's own pods in ${namespace} are exempt: the policy applies only to the other pods.`;
-    for (const { title, workload, pods, policies } of listPreviewed(target)) {
+    const owners = ownersIn(target);
+    for (const { title, pods, policies } of listPreviewed(target)) {
       const warnings = new Map<string, string>();
       for (const pod of pods) {
         const labels = labelsOf(pod);
         if (isProductPod({ namespace, labels }, productNamespaces)) continue;
+        const workload = findWorkloadOf(pod, owners);
         const images = new Map(imagesOf(pod));
         const trustsReadOnly = ({ container, isReadOnly }: VolumeMount): boolean => {
           const subject = { container, workload, image: images.get(container) };

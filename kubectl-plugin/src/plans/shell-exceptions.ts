@@ -12,7 +12,7 @@ import { ignoreForbidden, listObjects, proposalOf, PROPOSALS } from '../cluster/
 import { counted, shortList } from '../output/named.ts';
 import { narrowestScope } from '../rules/policy-exceptions.ts';
 import { findAgents, isParsed, orError } from '../views/protection-facts.ts';
-import { groupByWorkload } from '../views/workload-pods.ts';
+import { parseWorkloadKey, groupByWorkload } from '../views/workload-pods.ts';
 import { workloadKeyOf } from '../views/workload-rows.ts';
 import type { Plan } from './plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
@@ -55,7 +55,7 @@ export async function offerShellExceptions(
       if (!seen.has(key) && !isExempt) unseen.push(key.replace('/', ` ${namespace}/`));
     }
     return own.flatMap((proposal) => {
-      const workload = proposalWorkload(proposal);
+      const workload = proposalWorkload(proposal) && parseWorkloadKey(workloadKeyOf(proposal));
       const { template, pods = [] } = groups.get(workloadKeyOf(proposal)) ?? {};
       const rulesOf = (container: string, image: string | undefined) =>
         resolveRules(spec, { container, workload, image }, AFTER_ALL_ENDS);

@@ -2,13 +2,18 @@ import { isDeepStrictEqual } from 'node:util';
 import { findTemporaryProblem, readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { addException } from '@runtime-enforcer/api/policy/exception-edits';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
-import { EXCEPTION_KINDS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
-import { UsageError } from '@runtime-enforcer/api/base/errors';
+import {
+  fromExceptedWorkload,
+  KIND_NAME,
+  toExceptedWorkload,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
 import { exceptionKey } from '@runtime-enforcer/api/policy/exceptions';
 import {
   isTemporary,
@@ -19,37 +24,28 @@ import {
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, validValue } from '../base/plugin-error.ts';
 import { type Change, clusterPolicyOf, policyOf, withSpec } from '../cluster/objects.ts';
-import { parseWorkload } from '../cluster/workloads.ts';
 import type { NarrowScope, RuleChange } from './rule-edits.ts';
 
-/** The names of other workloads change with each run. */
-const LASTING_KINDS = EXCEPTION_KINDS.filter((kind) => kind !== 'Job' && kind !== 'Pod');
+/** The kinds whose names change with each run: those of Kubernetes, Argo Workflows, Tekton and GitHub's runners. */
+const PER_RUN_KINDS: ReadonlySet<string> = new Set(['Job', 'Pod', 'Workflow', 'TaskRun', 'EphemeralRunner']);
 
 export type PlacedContainer = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'image'>;
 
 /** The narrowest scope that also covers the next pod: its workload, or else its image. Undefined if neither is known. */
 export function narrowestScope({
-  workloadKind,
+  workloadKind: kind = '',
   workloadName: name,
   image = '',
 }: PlacedContainer): NarrowScope | undefined {
-  const kind = LASTING_KINDS.find((each) => each === workloadKind);
-  if (kind !== undefined && name) return { workload: { kind, name } };
+  if (name && KIND_NAME.test(kind) && !PER_RUN_KINDS.has(kind))
+    return { workload: toExceptedWorkload({ kind, name }) };
   // An image without a name is reported by its ID.
   return /^(?:(?:sha256:)?[0-9a-f]{64})?$/.test(image) ? undefined : { image: repositoryOf(image) };
 }
 
-/** @throws UsageError */
-export function parseExceptedWorkload(operand: string): NonNullable<PolicyException['workload']> {
-  const { resource, name } = parseWorkload(operand);
-  const kind = EXCEPTION_KINDS.find((each) => each === resource.kind);
-  if (kind === undefined)
-    throw new UsageError(`an exception cannot name a ${resource.kind}; name its image instead`);
-  return { kind, name };
-}
-
-/** The operand that {@link parseExceptedWorkload} reads. */
-export function workloadOperand({ kind, name }: NonNullable<PolicyException['workload']>): string {
+/** The value of `--workload` for the workload of an exception. */
+export function workloadOperand(written: WorkloadReference): string {
+  const { kind, name } = fromExceptedWorkload(written);
   return `${kind.toLowerCase()}/${name}`;
 }
 

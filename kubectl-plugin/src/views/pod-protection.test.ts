@@ -22,8 +22,8 @@ const pod = (more: { label?: string; node?: string; phase?: string } = {}): Kube
     namespace: 'shop',
     labels: {
       ...(more.label !== undefined && { [POLICY_LABEL]: more.label }),
-      'statefulset.kubernetes.io/pod-name': 'web-0',
     },
+    ownerReferences: [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'web', controller: true }],
   },
   spec: { nodeName: more.node ?? 'n1' },
   status: { phase: more.phase ?? 'Running' },

@@ -12,10 +12,10 @@ import {
 } from '@runtime-enforcer/api/status/pod-containers';
 import { mayHaveApplied } from '@runtime-enforcer/api/status/confirmation';
 import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload-state';
-import { workloadFromPod, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
+import { findWorkloadOf, type PodOwners } from '../cluster/pod-owners.ts';
 
 /** A pod and its enforcement state. */
 export interface JudgedPod extends PodVerdict {
@@ -53,8 +53,7 @@ export interface AgentFacts {
 
 export interface ProtectionFacts extends AgentFacts {
   readonly pods: readonly Pod[];
-  /** For a pod template, whose name and labels do not show its workload. */
-  readonly workloadOf?: (pod: Pod) => WorkloadReference | undefined;
+  readonly owners?: PodOwners | undefined;
   /** By `namespace/name`. */
   readonly policies: ReadonlyMap<string, WorkloadPolicy>;
   /** The latest Event for each container; undefined where Events could not be listed. */
@@ -86,11 +85,11 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
     const containers = toPodContainers(pod);
     const hasReadyAgent = agentNodes?.has(nodeName);
     const isAgentDown = hasReadyAgent === false && facts.installedNodes?.has(nodeName);
-    const { kind, name } = facts.workloadOf?.(pod) ?? workloadFromPod(podName, labels);
+    const workload = findWorkloadOf(pod, facts.owners);
     const judged = judgePod(
       {
         labels,
-        workload: { kind, name },
+        workload,
         images: imagesOf(pod),
         containers: containers.active,
         isProductPod: isProductPod({ namespace, labels }, productNamespaces),
@@ -111,8 +110,8 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
       namespace,
       podName,
       nodeName,
-      workloadKind: kind,
-      workloadName: name,
+      workloadKind: workload.kind,
+      workloadName: workload.name,
       policyName: labelled ?? policy?.metadata.name ?? '',
       policy,
       ...verdict,

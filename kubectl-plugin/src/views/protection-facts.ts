@@ -32,6 +32,7 @@ import {
 } from '../cluster/objects.ts';
 import { listWorkloads } from './workload-pods.ts';
 import type { WorkloadFacts } from './workload-rows.ts';
+import { readPodOwners } from '../cluster/pod-owners.ts';
 
 /** Fetches pods, policies, agents and Events. `note` receives an outage, and the `unreadable` policies and statuses. */
 export async function fetchProtectionFacts(
@@ -49,7 +50,8 @@ export async function fetchProtectionFacts(
   const unreadable = errorsOf([...errors.values(), ...policies.values()]);
   if (agents.outage !== undefined) note(`warning: ${agents.outage}`);
   for (const error of unreadable) note(reportError(error).text);
-  return { pods, policies, ...agents, containerEvents, unreadable: unreadable.length };
+  const owners = await readPodOwners(client, pods);
+  return { pods, owners, policies, ...agents, containerEvents, unreadable: unreadable.length };
 }
 
 /** How many pods use each policy. Undefined if listing pods or policies is forbidden. */

@@ -1,11 +1,12 @@
 import { EXEC_ORIGINS } from '@runtime-enforcer/api/resources/exec-origin';
 import { VIOLATION_ACTIONS, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
 import { parseDuration } from '../base/duration.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import type { CommandOptions } from '../cluster/command-context.ts';
-import { workloadOfViolation } from './workload-rows.ts';
-import { findBuiltInWorkload } from '../cluster/workloads.ts';
+import type { CommandContext, CommandOptions } from '../cluster/command-context.ts';
+import { resolveWorkloadOption } from './workload-names.ts';
 
 export type ViolationFilter = (record: ViolationRecord) => boolean;
 
@@ -15,9 +16,11 @@ export type ViolationFilter = (record: ViolationRecord) => boolean;
  *
  * @throws UsageError
  */
-export function readViolationFilter(options: CommandOptions, now: Date): ViolationFilter | undefined {
+export async function readViolationFilter(
+  context: Pick<CommandContext, 'connect' | 'now'>,
+  options: CommandOptions,
+): Promise<ViolationFilter | undefined> {
   const parsers: Readonly<Record<string, (text: string) => ViolationFilter>> = {
-    workload: parseWorkloadFilter,
     pod: (name) => (record) => record.podName === name,
     action(text) {
       const actions = parseWords('action', text, VIOLATION_ACTIONS);
@@ -28,7 +31,7 @@ export function readViolationFilter(options: CommandOptions, now: Date): Violati
       return ({ origin = 'unknown' }) => origins.includes(origin);
     },
     since(text) {
-      const sinceMs = now.getTime() - parseDuration(text, '--since');
+      const sinceMs = context.now().getTime() - parseDuration(text, '--since');
       return (record) => Date.parse(record.lastObservedTimestamp) >= sinceMs;
     },
   };
@@ -36,21 +39,25 @@ export function readViolationFilter(options: CommandOptions, now: Date): Violati
     const text = options.text(name);
     return text === undefined ? [] : [parse(text)];
   });
+  const workload = options.text('workload');
+  if (workload !== undefined) filters.push(await readWorkloadFilter(context, options, workload));
   return filters.length === 0 ? undefined : (record) => filters.every((filter) => filter(record));
 }
 
 /** Accepts `TYPE/NAME`, or a name for workloads of any kind. */
-function parseWorkloadFilter(text: string): ViolationFilter {
-  const [name = '', type, ...more] = text.split('/').reverse();
-  const kind =
-    type === undefined || /^(po|pods?)$/i.test(type) ? type && 'Pod' : findBuiltInWorkload(type)?.kind;
-  if (name === '' || more.length > 0 || (type !== undefined && !kind))
+async function readWorkloadFilter(
+  context: Pick<CommandContext, 'connect'>,
+  options: CommandOptions,
+  text: string,
+): Promise<ViolationFilter> {
+  if (!/^(?:[^/]+\/)?[^/]+$/.test(text))
     throw new UsageError(
       `invalid --workload ${quote(text)}, expected NAME or TYPE/NAME, such as deployment/web`,
     );
+  const named = text.includes('/') ? await resolveWorkloadOption(context, options, text) : undefined;
   return (record) => {
-    const key = workloadOfViolation(record);
-    return kind === undefined ? key.endsWith(`/${name}`) : key === `${kind}/${name}`;
+    const workload = workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName };
+    return isSameWorkload(named ?? { kind: workload.kind, name: text }, workload);
   };
 }
 

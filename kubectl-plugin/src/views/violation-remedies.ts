@@ -25,7 +25,7 @@ import {
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { narrowestScope, type PlacedContainer } from '../rules/policy-exceptions.ts';
+import { narrowestScope, type PlacedContainer, workloadOperand } from '../rules/policy-exceptions.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
 
 /** An entry that this many containers need goes into `defaultRules`. */
@@ -186,7 +186,7 @@ export function remedyCommand(
     container,
     ...operands,
     ...(options ?? []),
-    ...(workload ? ['--workload', `${workload.kind.toLowerCase()}/${workload.name}`] : []),
+    ...(workload ? ['--workload', workloadOperand(workload)] : []),
     ...(image === undefined ? [] : ['--image', image]),
     '-n',
     metadata.namespace,

@@ -1,4 +1,11 @@
 import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands';
+import {
+  findOwnerToRead,
+  readController,
+  TEMPLATE_HASH_LABEL,
+  toOwnedPod,
+  type ReadOwner,
+} from '@runtime-enforcer/api/resources/pod-workload';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import {
@@ -19,8 +26,7 @@ import {
   stopsAllPods,
 } from './rollout-progress.ts';
 import { templateOf, type WorkloadResource, WORKLOADS } from '../cluster/workloads.ts';
-
-const TEMPLATE_HASH_LABEL = 'pod-template-hash';
+import { findWorkloadOf, readPodOwners, toOwnerKey, type PodOwners } from '../cluster/pod-owners.ts';
 
 /** `Kind/name` */
 export type WorkloadKey = string;
@@ -47,6 +53,8 @@ export interface NamespaceWorkloads {
   readonly workloads: readonly WorkloadObject[];
   /** Undefined if the user may not see pods. */
   readonly pods: readonly Pod[] | undefined;
+  /** The owners of pods that are not among `workloads`. */
+  readonly owners?: PodOwners | undefined;
 }
 
 export interface WorkloadPods {
@@ -67,7 +75,7 @@ export function toWorkloadObject(object: Workload, resource: WorkloadResource): 
   } as Pod;
   return {
     key,
-    owner: toWorkloadKey(controllerOf(object)),
+    owner: toWorkloadKey(readController(object.metadata)),
     template,
     labels,
     progress: hasRollouts(resource) ? progressOf(object, resource) : undefined,
@@ -108,6 +116,7 @@ export async function listWorkloads(client: ApiClient, namespace: string | undef
     listObjects(client, PODS, namespace).catch(ignoreForbidden),
     listWorkloadObjects(client, namespace),
   ]);
+  const owners = await readPodOwners(client, (pods ?? []).filter(hasUnlistedOwner));
   const podsIn = Map.groupBy(pods ?? [], ({ metadata }) => metadata.namespace ?? '');
   const workloadsIn = Map.groupBy(
     lists.flatMap((list) => list ?? []),
@@ -121,19 +130,22 @@ export async function listWorkloads(client: ApiClient, namespace: string | undef
     of: (name: string): NamespaceWorkloads => ({
       pods: pods && (podsIn.get(name) ?? []),
       workloads: workloadsIn.get(name) ?? [],
+      owners,
     }),
   };
 }
 
 /** The workloads that have pods or can get some, such as a CronJob between its runs. */
-export function groupByWorkload({
-  pods = [],
-  workloads,
-}: NamespaceWorkloads): ReadonlyMap<WorkloadKey, WorkloadPods> {
+export function groupByWorkload(listed: NamespaceWorkloads): ReadonlyMap<WorkloadKey, WorkloadPods> {
+  const { pods = [], workloads } = listed;
   const objects = new Map(workloads.map((each) => [each.key, each]));
+  const owners = ownersIn(listed);
   const podsByWorkload = Map.groupBy(
     pods.filter((pod) => !isFinished(pod)),
-    (pod) => workloadOfPod(pod, objects),
+    (pod) => {
+      const { kind, name } = findWorkloadOf(pod, owners);
+      return `${kind}/${name}`;
+    },
   );
   const keys = [...podsByWorkload.keys(), ...workloads.filter(isListedWithoutPods).map(({ key }) => key)];
   return new Map(
@@ -148,14 +160,26 @@ export function toWorkloadKey(reference: WorkloadReference | undefined): Workloa
   return reference && `${reference.kind}/${reference.name}`;
 }
 
-function workloadOfPod(pod: Pod, objects: ReadonlyMap<WorkloadKey, WorkloadObject>): WorkloadKey {
-  const owner = toWorkloadKey(controllerOf(pod));
-  if (owner === undefined || owner.startsWith('Node/')) return `Pod/${pod.metadata.name}`;
-  const suffix = `-${pod.metadata.labels?.[TEMPLATE_HASH_LABEL] ?? ''}`;
-  if (owner.startsWith('ReplicaSet/') && owner.endsWith(suffix))
-    return owner.slice(0, -suffix.length).replace('ReplicaSet', 'Deployment');
-  const parent = objects.get(owner)?.owner;
-  return parent !== undefined && (objects.has(parent) || owner.startsWith('ReplicaSet/')) ? parent : owner;
+export function parseWorkloadKey(key: WorkloadKey): WorkloadReference {
+  const slash = key.indexOf('/');
+  return { kind: key.slice(0, slash), name: key.slice(slash + 1) };
+}
+
+/** The owners that decide the workloads of a namespace's pods. */
+export function ownersIn({ workloads, owners = new Map() }: NamespaceWorkloads): PodOwners {
+  const all = new Map<string, ReadOwner>(owners);
+  for (const { key, owner, template } of workloads) {
+    const { kind, name } = parseWorkloadKey(key);
+    const controller = owner === undefined ? undefined : parseWorkloadKey(owner);
+    all.set(toOwnerKey(template.metadata.namespace, kind, name), { controller });
+  }
+  return all;
+}
+
+/** Whether the pod's workload depends on a ReplicaSet that {@link workloadSelector} leaves out. */
+function hasUnlistedOwner({ metadata }: Pod): boolean {
+  const pod = toOwnedPod(metadata);
+  return pod.labels.has(TEMPLATE_HASH_LABEL) && findOwnerToRead(pod)?.resource.kind === 'ReplicaSet';
 }
 
 /** A Job without pods has finished. A ReplicaSet with an owner is only one of its revisions. */

@@ -14,6 +14,7 @@ import { type JudgedPod, judgePods, type ProtectionFacts } from './pod-protectio
 import {
   groupByWorkload,
   type NamespaceWorkloads,
+  ownersIn,
   toWorkloadKey,
   type WorkloadKey,
   type WorkloadPods,
@@ -50,12 +51,7 @@ export function workloadOfViolation({ workloadKind, workloadName, podName }: Vio
 /** Evaluates pods of the namespace. */
 export function judgeInNamespace(facts: WorkloadFacts, pods: readonly Pod[]): readonly JudgedPod[] {
   const policies = new Map(facts.policies.map((each) => [toPolicyKey(each.metadata), each]));
-  const owners = new Map(facts.workloads.map(({ key, template }) => [template, key.split('/')]));
-  const workloadOf = (pod: Pod) => {
-    const [kind, name] = owners.get(pod) ?? [];
-    return kind && name ? { kind, name } : undefined;
-  };
-  return judgePods({ ...facts, pods, policies, workloadOf });
+  return judgePods({ ...facts, pods, policies, owners: ownersIn(facts) });
 }
 
 /** A workload with the objects from which its next step follows. */

@@ -96,7 +96,7 @@ describe('the debugger with a real agent', () => {
       status: { phase: 'Running', podIP: AGENT_ADDRESS, podIPs },
     });
     bound = await runReportedPod('books-0', { [POLICY_LABEL]: POLICY });
-    free = await runReportedPod('ledger-5d59d67564-aaaaa', { 'pod-template-hash': '5d59d67564' });
+    free = await runReportedPod('ledger-0', {});
   });
   after(async () => {
     for (const pod of [bound, free]) {
@@ -226,14 +226,15 @@ describe('the debugger with a real agent', () => {
 
   it('reports labels, policies and workloads that differ from the API server', async () => {
     await patch(`${PODS}/${bound.spec.name}`, { metadata: { labels: { [POLICY_LABEL]: 'other' } } });
-    await patch(`${PODS}/${free.spec.name}`, { metadata: { labels: { 'pod-template-hash': null } } });
+    const owner = { apiVersion: 'example.org/v1', kind: 'Ledger', name: 'main', uid: 'u1', controller: true };
+    await patch(`${PODS}/${free.spec.name}`, { metadata: { ownerReferences: [owner] } });
     const { code, differences } = await runDebugger();
     await patch(`${PODS}/${bound.spec.name}`, { metadata: { labels: { [POLICY_LABEL]: POLICY } } });
-    await patch(`${PODS}/${free.spec.name}`, { metadata: { labels: { 'pod-template-hash': '5d59d67564' } } });
+    await patch(`${PODS}/${free.spec.name}`, { metadata: { ownerReferences: null } });
     assert.deepEqual(differences.toSorted(), [
       `- ${named(bound)}: "label ${POLICY_LABEL}" mismatch: cluster="other", agent="${POLICY}"`,
       `- ${contained(bound)}: "policy" mismatch: cluster="${NAMESPACE}/other", agent="${NAMESPACE}/${POLICY}"`,
-      `- ${named(free)}: "workload" mismatch: cluster="Pod/${free.spec.name}", agent="Deployment/ledger"`,
+      `- ${named(free)}: "workload" mismatch: cluster="Ledger/main", agent="Pod/${free.spec.name}"`,
     ]);
     assert.equal(code, 3);
   });

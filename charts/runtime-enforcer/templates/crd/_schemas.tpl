@@ -244,28 +244,23 @@ additionalProperties:
 {{- define "runtime-enforcer.schema.exceptionFields" -}}
 workload:
   type: object
-  description: Limits the exception to the pods of this workload, which a node derives from their names and labels.
+  description: Limits the exception to the pods of this workload, as the command workloads lists it.
   required:
     - kind
     - name
   properties:
     kind:
       type: string
-      description: The kind of the workload.
-      enum:
-        - Deployment
-        - StatefulSet
-        - DaemonSet
-        - CronJob
-        - Job
-        - Pod
+      description: The kind of the workload, without its group, such as Deployment, Rollout or Pod.
+      maxLength: 63
+      pattern: '^[A-Z][A-Za-z0-9]{0,62}$'
     name:
       type: string
-      description: The name of the workload.
+      description: The name of the workload. With the kind Pod, KIND/NAME stands for the pods of that workload.
       maxLength: 253
 image:
   type: string
-  description: Limits the exception to the containers with an image of this repository, written without tag or digest.
+  description: Limits the exception to the containers whose pod spec names an image of this repository, written without tag or digest.
   maxLength: 255
   pattern: '^([-A-Za-z0-9._:]+/)*[-a-z0-9._]+$'
 container:

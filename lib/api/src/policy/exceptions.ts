@@ -3,15 +3,16 @@ import { extendRules, withExecutables, type ContainerRules } from '../resources/
 import type { PolicyException } from '../resources/policy-exception.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { isSameWorkload, type WorkloadReference } from '../resources/workload.ts';
+import { workloadOfRecord } from '../resources/pod-workload.ts';
+import { describeWorkload, isSameWorkload, type PodWorkload } from '../resources/workload.ts';
 import { repositoryOf } from '../schema/image-reference.ts';
 import { isRestricted, rulesOf } from './binding.ts';
 
 /** A container as exceptions see it. What is not known fits no exception that names it. */
 export interface ExceptionSubject {
   readonly container: string;
-  /** As `workloadFromPod` derives it, since that is all that a node knows. */
-  readonly workload?: WorkloadReference | undefined;
+  readonly workload?: PodWorkload | undefined;
+  /** As the pod's spec names it. */
   readonly image?: string | undefined;
   /** Without it, no exception with an end counts. */
   readonly nowMs?: number | undefined;
@@ -62,12 +63,12 @@ export function withExceptions<Spec extends ExceptedSpec>(spec: Spec, subject: E
 export type RecordedContainer = Pick<
   ViolationRecord,
   'containerName' | 'workloadKind' | 'workloadName' | 'image'
->;
+> &
+  Partial<Pick<ViolationRecord, 'podName'>>;
 
 /** The container of a violation, as far as its record describes it. */
 export function subjectOf(record: RecordedContainer, nowMs: number): ExceptionSubject {
-  const { containerName: container, workloadKind: kind, workloadName: name, image } = record;
-  return { container, workload: kind && name ? { kind, name } : undefined, image, nowMs };
+  return { container: record.containerName, workload: workloadOfRecord(record), image: record.image, nowMs };
 }
 
 export function hasEnded({ until }: PolicyException, nowMs: number): boolean {
@@ -102,7 +103,7 @@ export function describeScope({ namespace, workload, image, container }: Excepti
     container === undefined ? 'every container' : `${workload ? '' : 'every '}container ${container}`;
   return [
     named,
-    ...(workload ? [`of ${workload.kind} ${workload.name}`] : []),
+    ...(workload ? [`of ${describeWorkload(workload)}`] : []),
     ...(image === undefined ? [] : [`with the image ${image}`]),
     namespace === undefined ? 'in all namespaces' : `in namespace ${namespace}`,
   ].join(' ');

@@ -3,14 +3,18 @@ import { timestamp } from '../schema/timestamp.ts';
 import { list, object, oneOf, report, text, type Check, type ValueOf } from '../schema/validators.ts';
 import { executables, POLICY_MODES } from './container-rules.ts';
 import { MAX_MESSAGE_CHARACTERS } from './limits.ts';
+import { KIND_NAME } from './workload.ts';
 
 export const MAX_EXCEPTIONS = 1000;
 
-/** The workloads that a node recognizes by the name and the labels of a pod. */
-export const EXCEPTION_KINDS = ['Deployment', 'StatefulSet', 'DaemonSet', 'CronJob', 'Job', 'Pod'] as const;
+const workloadKind = text({
+  max: 63,
+  pattern: KIND_NAME,
+  expected: 'a kind without its group, such as Deployment or Rollout',
+});
 
 const FIELDS = {
-  workload: object({ kind: oneOf(EXCEPTION_KINDS), name: text({ max: 253 }) }, {}),
+  workload: object({ kind: workloadKind, name: text({ max: 253 }) }, {}),
   image: text({
     max: 255,
     pattern: /^([-A-Za-z0-9._:]+\/)*[-a-z0-9._]+$/,

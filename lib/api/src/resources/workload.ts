@@ -1,7 +1,7 @@
 import { fieldError, quote, type Parsed } from '../schema/field-error.ts';
 import { objectNameError } from '../schema/kubernetes-name.ts';
 
-/** The owner of a pod. The kind is `Pod` for a bare pod and for inconsistent labels. */
+/** What the name and the labels of a pod show of its workload. The kind is `Pod` if they show none. */
 export interface Workload {
   readonly kind: WorkloadKind;
   readonly name: string;
@@ -33,13 +33,42 @@ export const OWNER_KINDS = [
 ] as const;
 
 export interface WorkloadReference {
-  /** Matches {@link REFERENCE_KIND}. */
   readonly kind: string;
   readonly name: string;
 }
 
+/** The workload of a pod, as `workloadOfPod` names it. */
+export interface PodWorkload extends WorkloadReference {
+  /** What {@link workloadFromPod} derives, if that differs. Agents up to 0.3.0 knew the pod only by this name. */
+  readonly alias?: WorkloadReference;
+}
+
+/** The name of any kind, without its group. */
+export const KIND_NAME = /^[A-Z][A-Za-z0-9]{0,62}$/;
+
 /** One of {@link OWNER_KINDS}, or a custom kind with its group, such as `Rollout.argoproj.io`. */
 export const REFERENCE_KIND = new RegExp(`^(${OWNER_KINDS.join('|')}|[A-Z][A-Za-z0-9]*([.][a-z0-9-]+){2,})$`);
+
+/** The labels that {@link workloadFromPod} reads. */
+export const WORKLOAD_LABELS: ReadonlySet<string> = new Set([
+  'pod-template-hash',
+  'statefulset.kubernetes.io/pod-name',
+  'controller-revision-hash',
+  'job-name',
+  'batch.kubernetes.io/job-name',
+]);
+
+/** The kinds that {@link workloadFromPod} returns. */
+const DERIVED_KINDS: ReadonlySet<string> = new Set([
+  'Deployment',
+  'StatefulSet',
+  'DaemonSet',
+  'CronJob',
+  'Job',
+  'Pod',
+]);
+
+export const MAX_NAME_CHARACTERS = 253;
 
 /** Marks a truncated workload name. */
 const TRUNCATED_SUFFIX = '-trnc';
@@ -55,7 +84,8 @@ const CRON_JOB_NAME = /^(.+)-(?:2[6-9]|[34]\d)\d{6}$/s;
 
 /**
  * The workload of a pod, by its name and labels alone, which is all that a container runtime knows. Both are
- * tenant input: nothing here proves that the workload exists, and no input makes this fail.
+ * tenant input: nothing here proves that the workload exists, and no input makes this fail. A component that can read
+ * the pod calls `workloadOfPod` instead.
  */
 export function workloadFromPod(podName: string, labels: ReadonlyMap<string, string>): Workload {
   return (
@@ -95,13 +125,54 @@ export function workloadOfProposal(name: string): WorkloadReference | undefined 
   return kind && { kind, name: name.slice(SHORT_KINDS[kind].length + 1) };
 }
 
-/** Whether a name fits what {@link workloadFromPod} derives. A truncated name fits each one that begins like it. */
-export function isSameWorkload(named: WorkloadReference, { kind, name }: WorkloadReference): boolean {
-  const isCut = name.endsWith(TRUNCATED_SUFFIX) && name.length > MIN_TRUNCATED_CHARACTERS;
-  return (
-    named.kind === kind &&
-    (named.name === name || (isCut && named.name.startsWith(name.slice(0, -TRUNCATED_SUFFIX.length))))
-  );
+/**
+ * Whether an exception or a filter names the workload of a pod, by its name or its alias. Where only a truncated name
+ * is known, as on a node without an API server, each name that begins like it fits.
+ */
+export function isSameWorkload(written: WorkloadReference, workload: PodWorkload): boolean {
+  const { kind, name } = fromExceptedWorkload(written);
+  if (kind === workload.alias?.kind && name === workload.alias.name) return true;
+  if (kind !== workload.kind) return false;
+  if (name === workload.name) return true;
+  return isTruncatedName(workload.name) && name.startsWith(workload.name.slice(0, -TRUNCATED_SUFFIX.length));
+}
+
+/**
+ * A workload as commands write it into an exception. Release 0.3.0 rejects a policy with any other kind than
+ * {@link DERIVED_KINDS}. It accepts `{kind: Pod, name: Rollout/checkout}`, and applies that to no pod.
+ */
+export function toExceptedWorkload({ kind, name }: WorkloadReference): WorkloadReference {
+  const qualified = `${kind}/${name}`;
+  if (DERIVED_KINDS.has(kind) || qualified.length > MAX_NAME_CHARACTERS) return { kind, name };
+  return { kind: 'Pod', name: qualified };
+}
+
+/** The inverse of {@link toExceptedWorkload}. */
+export function fromExceptedWorkload(written: WorkloadReference): WorkloadReference {
+  const slash = written.kind === 'Pod' ? written.name.indexOf('/') : -1;
+  if (slash < 0) return written;
+  return { kind: written.name.slice(0, slash), name: written.name.slice(slash + 1) };
+}
+
+/** Such as `Rollout checkout`, also for the form of {@link toExceptedWorkload}. Not escaped. */
+export function describeWorkload(written: WorkloadReference): string {
+  const { kind, name } = fromExceptedWorkload(written);
+  return `${kind} ${name}`;
+}
+
+export function isTruncatedName(name: string): boolean {
+  return name.endsWith(TRUNCATED_SUFFIX) && name.length > MIN_TRUNCATED_CHARACTERS;
+}
+
+export function toTruncatedName(start: string): string {
+  return `${start}${TRUNCATED_SUFFIX}`;
+}
+
+/** The workload that the name of a Job suggests. */
+export function workloadOfJob(name: string): Workload {
+  const cronJob = CRON_JOB_NAME.exec(name)?.[1];
+  if (cronJob === undefined) return { kind: 'Job', name, truncated: false };
+  return { kind: 'CronJob', name: cronJob, truncated: false };
 }
 
 function deployment(podName: string, hash: string | undefined): Workload | undefined {
@@ -130,14 +201,10 @@ function daemonSet(podName: string, label: string | undefined): Workload | undef
 }
 
 function job(label: string | undefined): Workload | undefined {
-  if (label === undefined || label === '') return undefined;
-  const cronJob = CRON_JOB_NAME.exec(label)?.[1];
-  return cronJob === undefined
-    ? { kind: 'Job', name: label, truncated: false }
-    : { kind: 'CronJob', name: cronJob, truncated: false };
+  return label === undefined || label === '' ? undefined : workloadOfJob(label);
 }
 
 function truncated(kind: WorkloadKind, base: string): Workload | undefined {
   const name = base.replace(/-$/, '');
-  return name === '' ? undefined : { kind, name: `${name}${TRUNCATED_SUFFIX}`, truncated: true };
+  return name === '' ? undefined : { kind, name: toTruncatedName(name), truncated: true };
 }

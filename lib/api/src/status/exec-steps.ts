@@ -30,6 +30,7 @@ export function* explainSteps(
   known: KnownFile,
 ): Generator<ExplainedStep> {
   yield* bindingSteps(exec, selection);
+  yield* imageSteps(exec, selection);
   const decided = selection.applied.map((applied) => {
     const taken: MatcherStep[] = [];
     const objects = decideRecorded(applied.rules, known.file, taken).outcome === 'violation';
@@ -49,6 +50,19 @@ export function* explainSteps(
     if (rules !== undefined) yield* [...callerSteps(rules, known), ...settingSteps(rules, taken, known)];
     yield* modeSteps(policy, exec);
   }
+}
+
+function* imageSteps(
+  { image, otherImage }: JudgedExec,
+  { applied }: PolicySelection,
+): Generator<ExplainedStep> {
+  if (image === undefined || otherImage === undefined) return;
+  const exceptions = applied.flatMap(({ policy }) => policy.spec.exceptions ?? []);
+  if (exceptions.every((each) => each.image === undefined)) return;
+  yield {
+    question: 'Which name of the image counts for exceptions?',
+    answer: `${image}, as in the pod's spec; the name in its status, ${otherImage}, differs`,
+  };
 }
 
 function describeSource(record: ViolationRecord | undefined): string {

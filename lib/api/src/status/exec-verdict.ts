@@ -10,7 +10,7 @@ import { explainSteps, type ExplainedStep } from './exec-steps.ts';
 import { findKnownFile, type JudgedExec, type KnownFile } from './known-file.ts';
 import { followLink, type Link, recordsOf } from '../policy/links.ts';
 import { toCallFacts, type RecordedExec, decideRecordedUnderAll } from '../policy/recorded-exec.ts';
-import { workloadFromPod } from '../resources/workload.ts';
+import { provisionalWorkload } from '../resources/pod-workload.ts';
 import { subjectOf, type ExceptionSubject } from '../policy/exceptions.ts';
 import type { JointDecision } from '../policy/matcher.ts';
 
@@ -62,7 +62,8 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
     .flatMap(recordsOf)
     .find(({ podName, containerName }) => podName === exec.podName && containerName === exec.container);
   const recorded = record && subjectOf(record, exec.nowMs);
-  const workload = exec.workload ?? recorded?.workload ?? workloadFromPod(exec.podName, exec.labels);
+  const workload =
+    exec.podWorkload ?? exec.workload ?? recorded?.workload ?? provisionalWorkload(exec.podName, exec.labels);
   const subject = { ...exec, workload, image: exec.image ?? recorded?.image };
   const selection = selectAmong(subject, exec.policies);
   const { applied } = selection;

@@ -6,6 +6,7 @@ import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { EnforcementFacts } from './confirmation.ts';
 import { recordsOf } from '../policy/links.ts';
 import { listablePath, toRecordedCall, type RecordedExec } from '../policy/recorded-exec.ts';
+import type { PodWorkload } from '../resources/workload.ts';
 
 /**
  * An exec in a container, and its context. Without `fileState`, the pod's violations of the path describe the file, and
@@ -15,10 +16,15 @@ export interface JudgedExec extends FileFacts, EnforcementFacts {
   readonly podName: string;
   /** With it, the violations of all pods of this workload count as the pod's own. */
   readonly workload?: { readonly kind: string; readonly name: string } | undefined;
+  /** Undefined for a pod that no longer exists. */
+  readonly podWorkload?: PodWorkload | undefined;
   readonly labels: ReadonlyMap<string, string>;
   readonly isProductPod?: boolean;
   readonly container: string;
+  /** As the pod's spec names it. */
   readonly image?: string | undefined;
+  /** Another name of that image, which the pod's status shows. */
+  readonly otherImage?: string | undefined;
   /** Of the running container, as the pod's status has it. */
   readonly containerId?: string | undefined;
   /** The agent's message, if it reports that it cannot check the container. */

@@ -1,5 +1,6 @@
 import { CONTAINER_EVENT, containerFieldPath, REFUSAL_MARK } from '../resources/container-event.ts';
 import { MAX_IMAGE_CHARACTERS } from '../resources/limits.ts';
+import { repositoryOf } from '../schema/image-reference.ts';
 
 /** The fields of a pod that describe its containers, as the API server returns them. */
 export interface PodWithContainers {
@@ -83,21 +84,28 @@ export function toPodContainers({ spec = {}, status = {} }: PodWithContainers): 
   };
 }
 
-/** The image of each container. A runtime can know it by another name than the spec, and the agent sees the runtime's. */
-export function imagesOf({
-  spec = {},
-  status = {},
-}: PodWithContainers): (readonly [container: string, image: string])[] {
+/** The image of each container as the spec names it. The status can show another name of the same image. */
+export function imagesOf({ spec = {} }: PodWithContainers): (readonly [container: string, image: string])[] {
   const { initContainers = [], containers = [], ephemeralContainers = [] } = spec;
-  const { initContainerStatuses = [], containerStatuses = [], ephemeralContainerStatuses = [] } = status;
+  const images: (readonly [container: string, image: string])[] = [];
+  for (const { name, image = '' } of [...initContainers, ...containers, ...ephemeralContainers]) {
+    if (image !== '' && image.length <= MAX_IMAGE_CHARACTERS) images.push([name, image]);
+  }
+  return images;
+}
+
+/** The name that the status shows for the image of a container, if it is of another repository than the spec's. */
+export function otherImageName(pod: PodWithContainers, container: string): string | undefined {
+  const {
+    initContainerStatuses = [],
+    containerStatuses = [],
+    ephemeralContainerStatuses = [],
+  } = pod.status ?? {};
   const statuses = [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
-  const reported = new Map(
-    statuses.map(({ name, image = '' }) => [name, image.startsWith('sha256:') ? '' : image]),
-  );
-  return [...initContainers, ...containers, ...ephemeralContainers].flatMap(({ name, image = '' }) => {
-    const known = [reported.get(name), image].find(Boolean) ?? '';
-    return known === '' || known.length > MAX_IMAGE_CHARACTERS ? [] : [[name, known] as const];
-  });
+  const shown = statuses.find(({ name }) => name === container)?.image ?? '';
+  const written = new Map(imagesOf(pod)).get(container);
+  if (written === undefined || shown === '' || shown.startsWith('sha256:')) return undefined;
+  return repositoryOf(shown) === repositoryOf(written) ? undefined : shown;
 }
 
 /** Keeps the latest of the agents' Events for each container, oldest first. */

@@ -5,7 +5,7 @@ import { hasConditions, isEnabled } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { type Doubt, type EnforcementFacts, findDoubt, findFormerDoubt } from './confirmation.ts';
 import { SHELL_ACCESS, shellAccessOf } from '../policy/shell-access.ts';
-import type { WorkloadReference } from '../resources/workload.ts';
+import type { PodWorkload } from '../resources/workload.ts';
 import { earlier } from '../schema/timestamp.ts';
 import type { EffectiveRules } from '../policy/effective-rules.ts';
 
@@ -32,7 +32,7 @@ export interface PodFacts extends EnforcementFacts {
   readonly labels: ReadonlyMap<string, string>;
   /** The containers that run or can still start. */
   readonly containers: readonly string[];
-  readonly workload?: WorkloadReference | undefined;
+  readonly workload?: PodWorkload | undefined;
   /** The image of each container. */
   readonly images?: readonly (readonly [container: string, image: string])[];
   readonly isProductPod: boolean;

@@ -84,6 +84,7 @@ export function createMemoryApi(): MemoryApi {
   }
 
   function answer(request: ApiRequest): unknown {
+    if (request.path === '/apis') return { groups: [] };
     const { method = 'GET', path, body, query = {} } = request;
     if (path === '/version') return { gitVersion: 'v1.36.3' };
     const parsed = parsePath(path);

@@ -1,4 +1,5 @@
 import { counted } from '../../../output/named.ts';
+import { describeWorkload } from '@runtime-enforcer/api/resources/workload';
 import { SCOPE_NAMES } from '../../../output/words.ts';
 import type { WorkloadRow } from '../../../output/workload-row.ts';
 import { ActionButton } from '../components/action-button.tsx';
@@ -222,7 +223,7 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
           Container: ({ container, workload, image }) => (
             <>
               {container ?? <span class="muted">All</span>}
-              {workload && <small>{`of ${workload.kind} ${workload.name}`}</small>}
+              {workload && <small>{`of ${describeWorkload(workload)}`}</small>}
               {image !== undefined && <small>{`with the image ${image}`}</small>}
             </>
           ),

@@ -1,0 +1,86 @@
+import {
+  findOwnerToRead,
+  readController,
+  toOwnedPod,
+  workloadOfPod,
+  type OwnerToRead,
+  type ReadOwner,
+} from '@runtime-enforcer/api/resources/pod-workload';
+import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { listAllPages } from '@runtime-enforcer/kube/paged-list';
+import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
+import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Pod } from '../base/kube-types.ts';
+
+/** With more owners of one kind than this, one list is cheaper than a request for each. */
+const MAX_SINGLE_READS = 8;
+
+/** The ReplicaSets and Jobs that decide the workloads of pods, by {@link toOwnerKey}. */
+export type PodOwners = ReadonlyMap<string, ReadOwner>;
+
+interface WantedOwner extends OwnerToRead {
+  readonly namespace: string;
+}
+
+export function toOwnerKey(namespace: string | undefined, kind: string, name: string): string {
+  return `${namespace ?? ''}/${kind}/${name}`;
+}
+
+/** The workload of a pod, or of a pod template that is named `Kind/name`. */
+export function findWorkloadOf({ metadata }: Pod, owners: PodOwners | undefined): PodWorkload {
+  const [kind = '', name] = metadata.name.split('/');
+  if (name !== undefined) return { kind, name };
+  const pod = toOwnedPod(metadata);
+  const wanted = findOwnerToRead(pod);
+  const owner = wanted && owners?.get(toOwnerKey(metadata.namespace, wanted.resource.kind, wanted.name));
+  return workloadOfPod(pod, owner);
+}
+
+/** Reads the owners that the workloads of these pods depend on. Omits those that are missing or forbidden. */
+export async function readPodOwners(client: ApiClient, pods: readonly Pod[]): Promise<PodOwners> {
+  const wanted = new Map<string, WantedOwner>();
+  for (const { metadata } of pods) {
+    const { namespace = '' } = metadata;
+    const owner = findOwnerToRead(toOwnedPod(metadata));
+    if (owner !== undefined)
+      wanted.set(toOwnerKey(namespace, owner.resource.kind, owner.name), { ...owner, namespace });
+  }
+  const owners = new Map<string, ReadOwner>();
+  for (const [kind, ofKind] of Map.groupBy(wanted.values(), ({ resource }) => resource.kind)) {
+    for (const { metadata } of await readOwners(client, ofKind))
+      owners.set(toOwnerKey(metadata.namespace, kind, metadata.name), {
+        controller: readController(metadata),
+      });
+  }
+  return owners;
+}
+
+/** @param wanted of one kind */
+async function readOwners(client: ApiClient, wanted: readonly WantedOwner[]): Promise<readonly KubeObject[]> {
+  const [first] = wanted;
+  if (first === undefined) return [];
+  if (wanted.length > MAX_SINGLE_READS) {
+    const isOneNamespace = wanted.every(({ namespace }) => namespace === first.namespace);
+    const path = collectionPath(first.resource, isOneNamespace ? first.namespace : undefined);
+    const list = await listAllPages(client, { path, query: {}, as: 'PartialObjectMetadataList' }).catch(
+      ignoreUnreadable,
+    );
+    return list?.objects ?? [];
+  }
+  const objects = await Promise.all(
+    wanted.map(
+      async (owner) =>
+        await client
+          .request({ path: objectPath(owner), as: 'PartialObjectMetadata' })
+          .catch(ignoreUnreadable),
+    ),
+  );
+  return objects.filter(isKubeObject);
+}
+
+function ignoreUnreadable(error: unknown): undefined {
+  if (error instanceof ApiError && (error.code === 403 || error.code === 404)) return undefined;
+  throw error;
+}
