@@ -66,6 +66,11 @@ enum policy_flag {
 	POLICY_DENIES_SHELLS = 8192,
 	/* The rules of one workload or image, with its exceptions. Only the next agent reads this. */
 	POLICY_HAS_EXCEPTIONS = 16384,
+	/*
+	 * Monitor mode until the time in opening_ends. The word holds the mode that follows, so a program or an
+	 * agent that does not know this flag protects.
+	 */
+	POLICY_HAS_OPENING = 32768,
 };
 
 enum container_flag {

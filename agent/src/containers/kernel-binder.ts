@@ -155,7 +155,9 @@ export function createKernelBinder(
       const differing: Entry[] = [];
       await forEachPaced([...entries.values()], (entry) => {
         const isDiffering = entry.slot === undefined ? mayBeOrphan(entry.facts) : !slots.holds(entry.slot);
-        if (entry.isPending || isDiffering) differing.push(entry);
+        // An exception applies again if the clock is set back to before its end.
+        const isStale = entry.policies.some(({ use }) => use?.stale === true);
+        if (entry.isPending || isDiffering || isStale) differing.push(entry);
       });
       return await convergeAll(differing, report);
     },

@@ -1,9 +1,9 @@
 import type { ReportedBinding } from '@runtime-enforcer/rpc/reported';
 import type { BoundContainer } from '../base/bound-container.ts';
-import { pairsOf, readU32, readU64, u32, u64 } from '../kernel/bytes.ts';
+import { pairsOf, readU32, readU64, u32 } from '../kernel/bytes.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { Native } from '../kernel/native.ts';
-import { decodePolicyWord } from '../policies/policy-words.ts';
+import { readModeInForce } from '../policies/policy-words.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
 import { readSlots, REFUSED_POLICY_ID } from './slot-entry.ts';
 
@@ -64,8 +64,7 @@ export async function readKernelBindings(
 }
 
 /** A zero word means no allow-list. */
-function modeOf({ policies }: KernelMaps, policyId: number): ReportedBinding['mode'] {
+function modeOf(maps: KernelMaps, policyId: number): ReportedBinding['mode'] {
   if (policyId === REFUSED_POLICY_ID) return 'protect';
-  const word = readU64(policies.lookup(u32(policyId)) ?? u64(0n));
-  return word === 0n ? 'unknown' : decodePolicyWord(word).mode;
+  return readModeInForce(maps, policyId) ?? 'unknown';
 }

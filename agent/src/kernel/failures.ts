@@ -11,6 +11,7 @@ export type KernelFailure =
   | 'process_probe'
   | 'file_checks'
   | 'carry_over'
+  | 'exception_end'
   | 'list_removal'
   | 'policy_word';
 

@@ -17,7 +17,7 @@ import type { AllowList, AllowLists } from './allow-list.ts';
 import type { AllowedTables } from './allowed-tables.ts';
 import { isShapeEntry, parsePatternEntry } from './pattern-entries.ts';
 import type { PatternHints } from './pattern-hints.ts';
-import type { PolicyRule } from './policy-entry.ts';
+import type { PolicyRule } from './policy-rule.ts';
 import type { PolicyWord, PolicyWords } from './policy-words.ts';
 
 /**

@@ -13,6 +13,8 @@ export interface ListLoader {
    * @param need `starting`: a container waits for the policy
    */
   load<T>(entry: PolicyEntry, enforce: () => T, need?: 'starting'): Promise<T | Error>;
+  /** Loads an allow-list that a running container needs, whatever its namespace takes. Rejects if it does not fit. */
+  loadNeeded(entry: PolicyEntry, list: AllowList): Promise<void>;
   /** Returns an error if containers may not use the policy with these allow-lists, because its namespace takes too much. */
   checkShare(entry: PolicyEntry, wanted: readonly AllowList[]): Error | undefined;
 }
@@ -112,6 +114,7 @@ export function createListLoader(
 
   return {
     checkShare,
+    loadNeeded: (entry, list) => loadOne(entry, list, true),
     async load(entry, enforce, need) {
       for (;;) {
         const wanted = wantedLists(entry);
@@ -135,5 +138,5 @@ export function createListLoader(
 }
 
 function wantedLists({ rules }: PolicyEntry): readonly AllowList[] {
-  return Array.from(rules.values()).flatMap(({ named, wanted }) => (named ? [wanted] : []));
+  return Array.from(rules.values()).flatMap(({ isWanted, wanted }) => (isWanted ? [wanted.list] : []));
 }

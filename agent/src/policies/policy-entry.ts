@@ -1,48 +1,19 @@
+// The state of all policies: for each rule the version that is wanted and the one in the kernel, and the policy IDs.
+// Every write of a policy word goes through here. Loading allow-lists is the job of list-loader.ts.
 import { isDeepStrictEqual } from 'node:util';
 import { toError } from '@runtime-enforcer/api/base/errors';
+import { rulesDigest, type RuleDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import {
-  rulesDigest,
-  UNLISTED,
-  type RuleDigest,
-  type RuleSettings,
-  DEFAULT_RULES,
-} from '@runtime-enforcer/api/policy/policy-digest';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { AllowList, AllowLists } from './allow-list.ts';
 import { TableFullError } from './allowed-tables.ts';
-import { type PolicyState, PolicyStateMap, type PolicyStates } from './policy-state.ts';
+import { RuleSet, toDigestName, type PolicyRule, type RuleScope, type RuleVersion } from './policy-rule.ts';
+import { type PolicyState, PolicyStateMap } from './policy-state.ts';
 import type { PolicyWord, PolicyWords } from './policy-words.ts';
-
-/** The desired and the loaded state of one container of a policy. */
-export interface PolicyRule {
-  /** Its name. That of a rule with exceptions is no valid container name. */
-  readonly container: string;
-  /** Set for the rule of the containers with this name, workload and image, to which exceptions apply or applied. */
-  subject?: ExceptionSubject | undefined;
-  wanted: AllowList;
-  wantedSettings: RuleSettings;
-  /** Undefined while the rule is not in the kernel. */
-  current: InForce | undefined;
-  /** Policy IDs, only while containers use the rule. Inherited containers can use another one than new containers. */
-  readonly ids: number[];
-  /** The number of bound containers. */
-  users: number;
-  /** False once the policy does not name the container any more. */
-  named: boolean;
-}
-
-interface InForce {
-  readonly list: AllowList;
-  /** The mode of the policy. */
-  readonly mode: PolicyMode;
-  readonly settings: RuleSettings;
-}
 
 /** What the policy source last reported. A `rejection` is why the latest version is not used. */
 type PolicyPhase =
@@ -59,67 +30,343 @@ export interface PolicyEntry {
   readonly namespace: string;
   /** It is the copy of a cluster policy. */
   isManaged: boolean;
-  readonly rules: Map<string, PolicyRule>;
+  readonly rules: RuleSet;
   mode: PolicyMode;
   /** The applied version, while it has exceptions or a rule with some. */
   spec?: WorkloadPolicySpec | undefined;
   phase: PolicyPhase;
   state: PolicyState | undefined;
-  turn: Promise<unknown>;
-  turns: number;
+  /** Resolves when the last queued action has ended. */
+  lastAction: Promise<unknown>;
+  queuedActions: number;
 }
 
 export interface WantedRule {
-  readonly container: string;
-  readonly subject?: ExceptionSubject;
-  readonly list: AllowList;
-  readonly settings: RuleSettings;
+  readonly scope: RuleScope;
+  readonly version: RuleVersion;
 }
 
-/** The state of all policies. Changes run inside `serialized`, except that containers release rules at any time. */
-export interface PolicyEntries {
-  get(key: string): PolicyEntry | undefined;
-  all(): Iterable<PolicyEntry>;
+interface PolicyEntriesParts {
+  readonly lists: AllowLists;
+  readonly words: PolicyWords;
+  readonly grace: GracePeriod;
+  readonly log: Logger;
+  readonly countFailure: CountFailure;
+}
+
+export class CapacityError extends Error {
+  override readonly name = 'CapacityError';
+
+  constructor(problem: string) {
+    super(`${problem}; start the agent with a higher --capacity`);
+  }
+}
+
+/** Changes run inside `serialized`, except that containers release rules at any time. */
+export class PolicyEntries {
+  readonly states = new PolicyStateMap();
   /** The policies that a container of this node uses. */
-  readonly inUse: Set<PolicyEntry>;
-  ensure(key: string, mode: PolicyMode): PolicyEntry;
-  /** Serializes the actions of one policy. */
-  serialized<T>(entry: PolicyEntry, action: () => Promise<T>): Promise<T>;
-  /** Sets the desired state. Takes over one reference to each allow-list. */
-  setDesired(entry: PolicyEntry, mode: PolicyMode, rules: readonly WantedRule[]): void;
-  /** The same for one rule. */
-  setRule(entry: PolicyEntry, rule: WantedRule): void;
-  /** Writes the policy words. All allow-lists must be loaded. Never throws. */
-  enforce(entry: PolicyEntry): PolicyState;
-  fail(entry: PolicyEntry, error: Error, mode?: PolicyMode): PolicyState;
-  /** Rejects the latest version and keeps the previous desired state. */
-  reject(entry: PolicyEntry, error: Error, mode?: PolicyMode): PolicyState;
-  remove(entry: PolicyEntry): void;
-  drop(entry: PolicyEntry, rule: PolicyRule): void;
-  /** Returns the ID of a rule in force, and assigns one if it has none. Throws if none is free or the write fails. */
-  idOf(rule: PolicyRule, current: InForce): number;
-  /** No container may refer to the IDs of the rule. */
-  freeIds(rule: PolicyRule): void;
-  /** Adopts a policy ID of the previous agent. Takes over the reference to the allow-list. */
-  adopt(
-    entry: PolicyEntry,
-    rule: PolicyRule | undefined,
-    container: string,
-    id: number,
-    word: PolicyWord,
-    list: AllowList,
-  ): PolicyRule;
-  isInForce(list: AllowList): boolean;
-  /** Deactivates an unused allow-list and marks its policies as failed. */
-  evict(list: AllowList): void;
+  readonly inUse = new Set<PolicyEntry>();
   /** The policies that failed to load, and may succeed at another attempt. */
-  readonly failed: ReadonlyMap<PolicyEntry, 'capacity' | 'kernel'>;
+  readonly failed = new Map<PolicyEntry, 'capacity' | 'kernel'>();
+  readonly #parts: PolicyEntriesParts;
+  readonly #entries = new Map<string, PolicyEntry>();
+  /** For each allow-list, the number of rules that have it in force. */
+  readonly #listUsers = new Map<AllowList, number>();
+  readonly #removals = new Set<Promise<unknown>>();
+  #hasRoomAgain = false;
+
+  constructor(parts: PolicyEntriesParts) {
+    this.#parts = parts;
+  }
+
+  get(key: string): PolicyEntry | undefined {
+    return this.#entries.get(key);
+  }
+
+  all(): Iterable<PolicyEntry> {
+    return this.#entries.values();
+  }
+
+  ensure(key: string, mode: PolicyMode): PolicyEntry {
+    const known = this.#entries.get(key);
+    if (known !== undefined) return known;
+    const entry: PolicyEntry = {
+      key,
+      namespace: parsePolicyKey(key).namespace,
+      isManaged: false,
+      rules: new RuleSet(),
+      mode,
+      phase: { kind: 'new' },
+      state: undefined,
+      lastAction: Promise.resolve(),
+      queuedActions: 0,
+    };
+    this.#entries.set(key, entry);
+    return entry;
+  }
+
+  /** Runs the actions of one policy one after the other. */
+  async serialized<T>(entry: PolicyEntry, action: () => T | Promise<T>): Promise<T> {
+    entry.queuedActions++;
+    const result = entry.lastAction.then(action);
+    entry.lastAction = result.catch(() => undefined);
+    try {
+      return await result;
+    } finally {
+      entry.queuedActions--;
+      this.#forgetIfUnused(entry);
+    }
+  }
+
+  /** Sets the wanted rules of a policy. Takes over the reference to each allow-list. */
+  setWanted(entry: PolicyEntry, mode: PolicyMode, wanted: readonly WantedRule[]): void {
+    entry.phase = { kind: 'applied' };
+    entry.mode = mode;
+    for (const rule of entry.rules.values()) rule.isWanted = false;
+    for (const rule of wanted) this.setWantedRule(entry, rule);
+    for (const rule of Array.from(entry.rules.values())) {
+      if (!rule.isWanted && rule.users === 0) this.drop(entry, rule);
+    }
+  }
+
+  /** The same for one rule. */
+  setWantedRule(entry: PolicyEntry, { scope, version }: WantedRule): PolicyRule {
+    const known = entry.rules.get(scope);
+    if (known === undefined) {
+      const rule = { scope, wanted: version, current: undefined, ids: [], users: 0, isWanted: true };
+      entry.rules.add(rule);
+      return rule;
+    }
+    this.releaseList(known.wanted.list);
+    known.wanted = version;
+    known.isWanted = true;
+    return known;
+  }
+
+  /** Puts all wanted rules in force, or none. Their allow-lists must be loaded. Never throws. */
+  enforce(entry: PolicyEntry): PolicyState {
+    const wanted = Array.from(entry.rules.values()).filter((rule) => rule.isWanted);
+    const changed = wanted.filter((rule) => !isSameInKernel(rule.current, rule.wanted));
+    try {
+      for (const rule of changed) this.#write(rule, rule.wanted);
+    } catch (error) {
+      for (const rule of changed) this.#restore(rule);
+      return this.fail(entry, toError(error));
+    }
+    for (const rule of changed) {
+      this.#parts.lists.share(rule.wanted.list);
+      this.#setCurrent(rule, rule.wanted);
+    }
+    // An unchanged rule can come from another version of the policy, with other ends.
+    for (const rule of wanted) rule.current = rule.wanted;
+    this.failed.delete(entry);
+    return this.#publish(entry, 'ready', entry.mode);
+  }
+
+  /** Puts a version of one rule in force, whichever is wanted. Its allow-list must be loaded. Throws a NativeError. */
+  enforceRule(rule: PolicyRule, version: RuleVersion): void {
+    this.#write(rule, version);
+    this.#parts.lists.share(version.list);
+    this.#setCurrent(rule, version);
+  }
+
+  /** @param wantedMode is reported if no version is in force */
+  fail(entry: PolicyEntry, error: Error, wantedMode = entry.mode): PolicyState {
+    if (error instanceof TableFullError || error instanceof CapacityError) this.failed.set(entry, 'capacity');
+    else if (error === entry.phase.rejection) this.failed.delete(entry);
+    else this.failed.set(entry, 'kernel');
+    const previous = entry.rules.values().find(({ current }) => current !== undefined)?.current;
+    if (previous === undefined) return this.#publish(entry, 'failed', wantedMode, error.message);
+    const message = `${error.message}; the previous version stays in force`;
+    return this.#publish(entry, 'failed', previous.mode, message);
+  }
+
+  /** Rejects the latest version, and keeps the wanted rules of the previous one. */
+  reject(entry: PolicyEntry, error: Error, mode?: PolicyMode): PolicyState {
+    const { kind } = entry.phase;
+    entry.phase = { kind: kind === 'inherited' ? 'removed' : kind, rejection: error };
+    return this.fail(entry, error, mode);
+  }
+
+  remove(entry: PolicyEntry): void {
+    entry.phase = { kind: 'removed' };
+    this.failed.delete(entry);
+    for (const rule of Array.from(entry.rules.values())) if (rule.users === 0) this.drop(entry, rule);
+    this.#publish(entry, 'retained', entry.state?.mode ?? entry.mode);
+  }
+
+  /** Removes a rule that no container uses. */
+  drop(entry: PolicyEntry, rule: PolicyRule): void {
+    entry.rules.delete(rule);
+    this.freeIds(rule);
+    this.#setCurrent(rule, undefined);
+    this.releaseList(rule.wanted.list);
+    if (isRetained(entry) && !entry.phase.rejection) this.#publish(entry, 'retained', entry.mode);
+    else if (entry.state) this.#publish(entry, entry.state.state, entry.state.mode, entry.state.message);
+    this.#forgetIfUnused(entry);
+  }
+
+  /** Returns the ID of a rule in force, and assigns one if it has none. Throws if none is free or the write fails. */
+  idOf(rule: PolicyRule, current: RuleVersion): number {
+    const { words } = this.#parts;
+    if (rule.ids[0] !== undefined) return rule.ids[0];
+    const id = words.allocate();
+    if (id === undefined) throw new CapacityError(`all ${words.capacity} policy IDs are in use`);
+    try {
+      words.write(id, toWord(current));
+    } catch (error) {
+      words.free(id);
+      throw error;
+    }
+    rule.ids.push(id);
+    return id;
+  }
+
+  /** No container may refer to the IDs of the rule. */
+  freeIds(rule: PolicyRule): void {
+    const { words, grace } = this.#parts;
+    const ids = rule.ids.splice(0);
+    if (ids.length === 0) return;
+    this.#clear(ids);
+    const freed = grace.passed().then(() => {
+      for (const id of ids) words.free(id);
+      return false;
+    });
+    this.#trackRemoval(freed);
+  }
+
+  /** Adopts a policy ID of the previous agent. Takes over the reference to the allow-list. */
+  adopt(entry: PolicyEntry, scope: RuleScope, id: number, word: PolicyWord, list: AllowList): PolicyRule {
+    const { list: _listId, hasPatterns: _hasPatterns, mode, ...settings } = word;
+    const version = { list, mode, settings };
+    let rule = entry.rules.get(scope);
+    if (rule === undefined) {
+      this.#parts.lists.share(list);
+      rule = this.setWantedRule(entry, { scope, version });
+    }
+    rule.ids.push(id);
+    if (rule.current === undefined) {
+      this.#setCurrent(rule, version);
+    } else {
+      this.#restore(rule);
+      this.releaseList(list);
+    }
+    if (entry.phase.kind === 'new' && !entry.phase.rejection) entry.phase = { kind: 'inherited' };
+    if (isRetained(entry)) this.#publish(entry, 'retained', mode);
+    return rule;
+  }
+
+  isInForce(list: AllowList): boolean {
+    return this.#listUsers.has(list);
+  }
+
+  /** Deactivates an unused allow-list and marks its policies as failed. */
+  evict(list: AllowList): void {
+    for (const entry of this.#entries.values()) {
+      const rules = Array.from(entry.rules.values()).filter(({ current }) => current?.list === list);
+      if (rules.length === 0) continue;
+      for (const rule of rules) {
+        this.#clear(rule.ids);
+        this.#setCurrent(rule, undefined);
+      }
+      const problem = 'its allow-list is evicted from a full table until a container needs it';
+      this.fail(entry, new CapacityError(problem));
+    }
+  }
+
+  /** The last reference unloads the allow-list in the background. */
+  releaseList(list: AllowList): void {
+    this.#trackRemoval(this.#parts.lists.release(list));
+  }
+
   /** Whether capacity was freed since the previous call. */
-  takeRoom(): boolean;
-  readonly states: PolicyStates;
+  takeRoom(): boolean {
+    const hasRoom = this.#hasRoomAgain;
+    this.#hasRoomAgain = false;
+    return hasRoom;
+  }
+
   /** Whether allow-lists are being unloaded. */
-  isUnloading(): boolean;
-  settled(): Promise<void>;
+  isUnloading(): boolean {
+    return this.#removals.size > 0;
+  }
+
+  async settled(): Promise<void> {
+    while (this.#removals.size > 0) await Promise.all(this.#removals);
+  }
+
+  /** @param removal resolves with whether it freed capacity */
+  #trackRemoval(removal: Promise<boolean>): void {
+    const done = removal
+      .then((madeRoom) => {
+        this.#hasRoomAgain ||= madeRoom;
+      })
+      .catch((err: unknown) => {
+        this.#parts.countFailure('list_removal');
+        this.#parts.log.error({ err }, 'failed to remove an unused allow-list from the BPF maps');
+      })
+      .finally(() => this.#removals.delete(done));
+    this.#removals.add(done);
+  }
+
+  /** Takes over a reference to the allow-list of `next`, and releases that of the previous version. */
+  #setCurrent(rule: PolicyRule, next: RuleVersion | undefined): void {
+    const previous = rule.current;
+    rule.current = next;
+    this.#parts.words.prepare(rule, next?.settings);
+    if (next !== undefined) this.#listUsers.set(next.list, (this.#listUsers.get(next.list) ?? 0) + 1);
+    if (previous === undefined) return;
+    const left = (this.#listUsers.get(previous.list) ?? 1) - 1;
+    if (left === 0) this.#listUsers.delete(previous.list);
+    else this.#listUsers.set(previous.list, left);
+    this.releaseList(previous.list);
+  }
+
+  #write(rule: PolicyRule, version: RuleVersion): void {
+    for (const id of rule.ids) this.#parts.words.write(id, toWord(version));
+  }
+
+  /** Writes the version in force again. */
+  #restore({ ids, current }: PolicyRule): void {
+    if (current === undefined) return;
+    for (const id of ids) this.#logFailure(() => this.#parts.words.write(id, toWord(current)));
+  }
+
+  #clear(ids: readonly number[]): void {
+    for (const id of ids) this.#logFailure(() => this.#parts.words.clear(id));
+  }
+
+  #logFailure(write: () => void): void {
+    try {
+      write();
+    } catch (err) {
+      this.#parts.countFailure('policy_word');
+      this.#parts.log.error({ err }, 'failed to update the policies map');
+    }
+  }
+
+  #forgetIfUnused(entry: PolicyEntry): void {
+    if (entry.queuedActions > 0 || entry.rules.size > 0) return;
+    if (!isRetained(entry) || entry.phase.rejection) return;
+    this.#entries.delete(entry.key);
+    this.states.delete(entry.key);
+  }
+
+  #publish(entry: PolicyEntry, state: PolicyState['state'], mode: PolicyMode, message?: string): PolicyState {
+    const digests: RuleDigest[] = [];
+    let paths = 0;
+    for (const { scope, current } of entry.rules.values()) {
+      const name = toDigestName(scope);
+      if (name === undefined || current === undefined) continue;
+      digests.push([name, current.settings, current.list.digest]);
+      paths += current.list.paths.length + current.list.patterns.length;
+    }
+    entry.state = { state, mode, paths, digest: rulesDigest(digests) };
+    if (message !== undefined) entry.state = { ...entry.state, message };
+    if (this.#entries.get(entry.key) === entry) this.states.set(entry.key, entry.state);
+    return entry.state;
+  }
 }
 
 /** Whether the entry only serves containers that are already bound. */
@@ -131,286 +378,16 @@ export function listsInForce({ rules }: PolicyEntry): readonly AllowList[] {
   return Array.from(rules.values()).flatMap(({ current }) => current?.list ?? []);
 }
 
-export function ruleOf(entry: PolicyEntry, container: string): PolicyRule | undefined {
-  return [container, DEFAULT_RULES, UNLISTED]
-    .map((name) => entry.rules.get(name))
-    .find((rule) => rule?.named === true);
+function isSameInKernel(current: RuleVersion | undefined, wanted: RuleVersion): boolean {
+  if (current?.list !== wanted.list) return false;
+  return current.mode === wanted.mode && isDeepStrictEqual(current.settings, wanted.settings);
 }
 
-export function createPolicyEntries(parts: {
-  readonly lists: AllowLists;
-  readonly words: PolicyWords;
-  readonly grace: GracePeriod;
-  readonly log: Logger;
-  readonly countFailure: CountFailure;
-}): PolicyEntries {
-  const { lists, words, grace, log, countFailure } = parts;
-  const entries = new Map<string, PolicyEntry>();
-  const inForce = new Map<AllowList, number>();
-  const removals = new Set<Promise<unknown>>();
-  const failed = new Map<PolicyEntry, 'capacity' | 'kernel'>();
-  let hasRoomAgain = false;
-  const states = new PolicyStateMap();
-
-  /** Tracks a background removal. */
-  const trackRemoval = (work: Promise<boolean>): void => {
-    const done = work
-      .then((madeRoom) => {
-        hasRoomAgain ||= madeRoom;
-      })
-      .catch((error: unknown) => {
-        countFailure('list_removal');
-        log.error({ err: error }, 'failed to remove an unused allow-list from the BPF maps');
-      })
-      .finally(() => removals.delete(done));
-    removals.add(done);
-  };
-  const setCurrent = (rule: PolicyRule, next: InForce | undefined): void => {
-    const before = rule.current;
-    rule.current = next;
-    words.prepare(rule, next?.settings);
-    if (next !== undefined) inForce.set(next.list, (inForce.get(next.list) ?? 0) + 1);
-    if (before === undefined) return;
-    const left = (inForce.get(before.list) ?? 1) - 1;
-    if (left === 0) inForce.delete(before.list);
-    else inForce.set(before.list, left);
-    trackRemoval(lists.release(before.list));
-  };
-  const freeIds = (rule: PolicyRule): void => {
-    const ids = rule.ids.splice(0);
-    for (const id of ids) guardWord(() => words.clear(id));
-    const free = (): boolean => {
-      for (const id of ids) words.free(id);
-      return false;
-    };
-    if (ids.length > 0) trackRemoval(grace.passed().then(free));
-  };
-  const guardWord = (write: () => void): void => {
-    try {
-      write();
-    } catch (error) {
-      countFailure('policy_word');
-      log.error({ err: error }, 'failed to update the policies map');
-    }
-  };
-  const forget = (entry: PolicyEntry): void => {
-    if (entry.turns > 0 || entry.rules.size > 0 || !isRetained(entry) || entry.phase.rejection) return;
-    entries.delete(entry.key);
-    states.delete(entry.key);
-  };
-  const describe = (entry: PolicyEntry, state: PolicyState['state'], mode: PolicyMode, message?: string) => {
-    const rules = Array.from(entry.rules.values()).filter(
-      ({ current }) => current !== undefined && !current.settings.hasExceptions,
-    );
-    const paths = rules.reduce(
-      (sum, { current }) => sum + (current ? current.list.paths.length + current.list.patterns.length : 0),
-      0,
-    );
-    entry.state = { state, mode, ...(message !== undefined && { message }), paths, digest: digestOf(rules) };
-    if (entries.get(entry.key) === entry) states.set(entry.key, entry.state);
-    return entry.state;
-  };
-  const fail = (entry: PolicyEntry, error: Error, asked = entry.mode): PolicyState => {
-    const before = Array.from(entry.rules.values()).find(({ current }) => current !== undefined)?.current;
-    if (error instanceof TableFullError || error instanceof CapacityError) failed.set(entry, 'capacity');
-    else if (error === entry.phase.rejection) failed.delete(entry);
-    else failed.set(entry, 'kernel');
-    const kept = before === undefined ? '' : '; the previous version stays in force';
-    return describe(entry, 'failed', before?.mode ?? asked, `${error.message}${kept}`);
-  };
-  const drop = (entry: PolicyEntry, rule: PolicyRule): void => {
-    entry.rules.delete(rule.container);
-    freeIds(rule);
-    setCurrent(rule, undefined);
-    trackRemoval(lists.release(rule.wanted));
-    if (isRetained(entry) && !entry.phase.rejection) describe(entry, 'retained', entry.mode);
-    else if (entry.state) describe(entry, entry.state.state, entry.state.mode, entry.state.message);
-    forget(entry);
-  };
-  const add = (entry: PolicyEntry, rule: Omit<PolicyRule, 'users' | 'named' | 'current'>): PolicyRule => {
-    const added = { current: undefined, users: 0, named: true, ...rule };
-    entry.rules.set(rule.container, added);
-    return added;
-  };
-
-  const setRule = (entry: PolicyEntry, { container, subject, list, settings }: WantedRule): void => {
-    const rule = entry.rules.get(container);
-    if (rule === undefined) {
-      add(entry, { container, subject, wanted: list, wantedSettings: settings, ids: [] });
-      return;
-    }
-    trackRemoval(lists.release(rule.wanted));
-    rule.wanted = list;
-    rule.wantedSettings = settings;
-    rule.named = true;
-  };
-
-  return {
-    setRule,
-    get: (key) => entries.get(key),
-    all: () => entries.values(),
-    inUse: new Set(),
-    ensure(key, mode) {
-      const known = entries.get(key);
-      if (known !== undefined) return known;
-      const entry: PolicyEntry = {
-        key,
-        namespace: parsePolicyKey(key).namespace,
-        isManaged: false,
-        rules: new Map(),
-        mode,
-        phase: { kind: 'new' },
-        state: undefined,
-        turn: Promise.resolve(),
-        turns: 0,
-      };
-      entries.set(key, entry);
-      return entry;
-    },
-    async serialized(entry, action) {
-      entry.turns++;
-      const turn = entry.turn.then(action);
-      entry.turn = turn.catch(() => undefined);
-      try {
-        return await turn;
-      } finally {
-        entry.turns--;
-        forget(entry);
-      }
-    },
-    setDesired(entry, mode, wanted) {
-      entry.phase = { kind: 'applied' };
-      entry.mode = mode;
-      for (const rule of entry.rules.values()) rule.named = false;
-      for (const rule of wanted) setRule(entry, rule);
-      for (const rule of Array.from(entry.rules.values())) {
-        if (!rule.named && rule.users === 0) drop(entry, rule);
-      }
-    },
-    enforce(entry) {
-      const changed = Array.from(entry.rules.values()).filter(
-        (rule) => rule.named && !isCurrent(rule, entry.mode),
-      );
-      try {
-        for (const rule of changed) {
-          for (const id of rule.ids) words.write(id, wordOf(desiredState(rule, entry.mode)));
-        }
-      } catch (error) {
-        for (const { current, ids } of changed)
-          if (current) for (const id of ids) guardWord(() => words.write(id, wordOf(current)));
-        return fail(entry, toError(error));
-      }
-      for (const rule of changed) {
-        lists.share(rule.wanted);
-        setCurrent(rule, desiredState(rule, entry.mode));
-      }
-      failed.delete(entry);
-      return describe(entry, 'ready', entry.mode);
-    },
-    fail,
-    reject(entry, error, mode) {
-      const { kind } = entry.phase;
-      entry.phase = { kind: kind === 'inherited' ? 'removed' : kind, rejection: error };
-      return fail(entry, error, mode);
-    },
-    remove(entry) {
-      entry.phase = { kind: 'removed' };
-      failed.delete(entry);
-      for (const rule of Array.from(entry.rules.values())) if (rule.users === 0) drop(entry, rule);
-      describe(entry, 'retained', entry.state?.mode ?? entry.mode);
-    },
-    drop,
-    idOf(rule, current) {
-      if (rule.ids[0] !== undefined) return rule.ids[0];
-      const id = words.allocate();
-      if (id === undefined) throw new CapacityError(`all ${words.capacity} policy IDs are in use`);
-      try {
-        words.write(id, wordOf(current));
-      } catch (error) {
-        words.free(id);
-        throw error;
-      }
-      rule.ids.push(id);
-      return id;
-    },
-    freeIds,
-    adopt(entry, known, container, id, word, list) {
-      const { list: _id, hasPatterns: _hasPatterns, mode, ...settings } = word;
-      const current = { list, mode, settings };
-      const rule =
-        known ?? add(entry, { container, wanted: lists.share(list), wantedSettings: settings, ids: [] });
-      rule.ids.push(id);
-      if (rule.current === undefined) {
-        setCurrent(rule, current);
-      } else {
-        const { current: already } = rule;
-        guardWord(() => words.write(id, wordOf(already)));
-        trackRemoval(lists.release(list));
-      }
-      if (entry.phase.kind === 'new' && !entry.phase.rejection) entry.phase = { kind: 'inherited' };
-      if (isRetained(entry)) describe(entry, 'retained', word.mode);
-      return rule;
-    },
-    isInForce: (list) => inForce.has(list),
-    evict(list) {
-      for (const entry of entries.values()) {
-        const rules = Array.from(entry.rules.values()).filter(({ current }) => current?.list === list);
-        if (rules.length === 0) continue;
-        for (const rule of rules) {
-          for (const id of rule.ids) guardWord(() => words.clear(id));
-          setCurrent(rule, undefined);
-        }
-        fail(
-          entry,
-          new CapacityError('its allow-list is evicted from a full table until a container needs it'),
-        );
-      }
-    },
-    failed,
-    takeRoom() {
-      const hasRoom = hasRoomAgain;
-      hasRoomAgain = false;
-      return hasRoom;
-    },
-    states,
-    isUnloading: () => removals.size > 0,
-    async settled() {
-      while (removals.size > 0) await Promise.all(removals);
-    },
-  };
-}
-
-export class CapacityError extends Error {
-  override readonly name = 'CapacityError';
-
-  constructor(problem: string) {
-    super(`${problem}; start the agent with a higher --capacity`);
-  }
-}
-
-function desiredState(rule: PolicyRule, mode: PolicyMode): InForce {
-  return { list: rule.wanted, mode, settings: rule.wantedSettings };
-}
-
-function isCurrent({ current, wanted, wantedSettings }: PolicyRule, mode: PolicyMode): boolean {
-  return (
-    current?.list === wanted && current.mode === mode && isDeepStrictEqual(current.settings, wantedSettings)
-  );
-}
-
-function wordOf({ list, mode, settings }: InForce): PolicyWord {
+function toWord({ list, mode, settings }: RuleVersion): PolicyWord {
   return {
     ...settings,
     list: list.id,
     mode: settings.ownMode ?? mode,
     hasPatterns: list.patterns.length > 0,
   };
-}
-
-function digestOf(rules: readonly PolicyRule[]): string {
-  return rulesDigest(
-    rules.flatMap(({ container, current }): RuleDigest[] =>
-      current ? [[container, current.settings, current.list.digest]] : [],
-    ),
-  );
 }

@@ -1,86 +1,39 @@
+// The policies in the kernel, by `namespace/name`. A policy source applies and removes policies; the binder acquires a
+// reference to a rule for each container. A rule stays in force for as long as a container refers to it.
+import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { exceptionsFor, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
+import { toNodeRules } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { toNodeRules, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
 import { comparesWithImage, CONDITIONS, toListEntries } from '@runtime-enforcer/api/resources/rule-settings';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { describeError } from '@runtime-enforcer/api/base/errors';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
+import { createPacer } from '../base/pacer.ts';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { FileChecks } from '../kernel/file-checks.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { Native } from '../kernel/native.ts';
-import { createAllowLists } from './allow-list.ts';
+import { createAllowLists, type AllowList, type AllowLists } from './allow-list.ts';
 import { createAllowedTables, type AllowedTables } from './allowed-tables.ts';
-import { createInheritance } from './inheritance.ts';
-import { createListLoader } from './list-loader.ts';
-import { createPacer } from '../base/pacer.ts';
-import { createPathInterner } from './path-interner.ts';
+import { ExceptionClock } from './exception-clock.ts';
+import { isOutdated, takeExceptionRule } from './exception-rules.ts';
+import { createInheritance, type Inheritance } from './inheritance.ts';
+import { createListLoader, type ListLoader } from './list-loader.ts';
+import { createPathInterner, type PathInterner } from './path-interner.ts';
 import { createPatternHints } from './pattern-hints.ts';
 import {
-  createPolicyEntries,
   isRetained,
   listsInForce,
-  ruleOf,
+  PolicyEntries,
   type PolicyEntry,
-  type PolicyRule,
+  type WantedRule,
 } from './policy-entry.ts';
+import { modeAt, parseDigestName, subjectKey, type PolicyRule, type RuleScope } from './policy-rule.ts';
 import type { PolicyState, PolicyStates } from './policy-state.ts';
-import { createPolicyWords } from './policy-words.ts';
-import {
-  createExceptionClock,
-  exceptionRuleName,
-  hasExceptions,
-  ruleFor,
-  subjectsOf,
-  takeExceptionRules,
-} from './exception-rules.ts';
+import { createPolicyWords, type PolicyWords } from './policy-words.ts';
 
 export type { PolicyState } from './policy-state.ts';
-
-/** The policies in the kernel, by `namespace/name`. */
-export interface PolicyTable {
-  /**
-   * Loads new allow-lists, switches each container's allow-list and mode atomically, then removes the old allow-lists.
-   * Calls are serialized per policy. Never rejects. Call {@link ContainerBinder.policyChanged} afterwards.
-   */
-  apply(policy: WorkloadPolicy): Promise<PolicyState>;
-  /** Marks a policy as `failed`. Its previous version stays in force. */
-  reject(namespacedName: string, message: string): Promise<PolicyState>;
-  /** A policy in use is `retained` until its containers end. Call {@link ContainerBinder.policyChanged} afterwards. */
-  remove(namespacedName: string): Promise<void>;
-  /** Declares that all policies are known. Until then, new containers can bind to inherited policies. */
-  complete(): void;
-  isComplete(): boolean;
-  state(namespacedName: string): PolicyState | undefined;
-  /** The map follows later changes. */
-  states(): PolicyStates;
-  /** Resolves the rule for a container, and gives it a policy ID until its last reference is released. Never rejects. */
-  acquire(namespacedName: string, containerName: string, pod?: PodFacts): Promise<PolicyAnswer>;
-  /**
-   * Adopts the policy ID that the previous agent gave a container. Returns undefined if the ID is unknown or belongs
-   * to another rule, or if the policy does not name the container.
-   */
-  inherit(
-    namespacedName: string,
-    containerName: string,
-    policyId: number,
-    pod?: PodFacts,
-  ): RuleReference | undefined;
-  /** Duplicates a reference. Each copy needs its own release. */
-  retain(use: RuleReference): RuleReference;
-  /** Removes the previous agent's policies that no container inherited, except the IDs that its slots still use. */
-  dropInherited(kept?: ReadonlySet<number>): Promise<void>;
-  /** Loads again the policies that the kernel failed to take, and those in use that lacked capacity. Never rejects. */
-  retry(): Promise<void>;
-  /** Adjusts the monitor windows if the wall clock was set, and returns whether there are any. Throws a NativeError. */
-  followClock(): boolean;
-  /** Resolves when background removals have finished. */
-  settled(): Promise<void>;
-  /** From now on, no exception ends. Call it before the maps are closed. */
-  stop(): void;
-}
 
 /** What exceptions can name, besides the container. */
 type PodFacts = Pick<ExceptionSubject, 'workload' | 'image'>;
@@ -101,8 +54,8 @@ export interface RuleReference {
   readonly hasConditions: boolean;
   /** Whether a different rule applies to the container now. */
   readonly stale: boolean;
-  /** Names the rule if it is one with exceptions. */
-  readonly exceptionRule?: string;
+  /** Identifies the rule if it is one with exceptions. */
+  readonly exceptionRule?: string | undefined;
   /** Call when the BPF program can no longer look up the container. */
   release(): void;
 }
@@ -116,7 +69,7 @@ export type PolicyAnswer =
   /** The policy is loaded, but the container cannot use it now. */
   | { readonly kind: 'unavailable'; readonly message: string };
 
-export interface PolicyTableParts {
+interface PolicyTableParts {
   readonly native: Pick<Native, 'waitForReaders'>;
   readonly maps: KernelMaps;
   /** Absent where the maps have no attached program. */
@@ -125,293 +78,464 @@ export interface PolicyTableParts {
   readonly countFailure: CountFailure;
 }
 
+/** What writes to the maps. */
+interface MapWriters {
+  readonly paths: PathInterner;
+  readonly tables: AllowedTables;
+  readonly lists: AllowLists;
+  readonly words: PolicyWords;
+  readonly entries: PolicyEntries;
+  readonly inheritance: Inheritance;
+}
+
+/** A container's use of a rule. */
+interface RuleUse {
+  readonly entry: PolicyEntry;
+  readonly rule: PolicyRule;
+  readonly subject: ExceptionSubject;
+  readonly policyId: number;
+}
+
 /** Adopts the previous agent's map entries. Rejects with a NativeError if the maps cannot be read. */
 export async function createPolicyTable(parts: PolicyTableParts): Promise<PolicyTable> {
-  const { maps, fileChecks } = parts;
+  const { maps, fileChecks, log, countFailure } = parts;
   const paths = createPathInterner();
   const tables = createAllowedTables(maps.allowed, paths);
   const grace = createGracePeriod(parts.native);
   const hints = createPatternHints(maps.patternHints);
   const lists = createAllowLists(tables, paths, grace, hints);
   const words = createPolicyWords(maps, fileChecks);
-  const entries = createPolicyEntries({ ...parts, lists, words, grace });
-  const inheritance = await createInheritance({
-    ...parts,
-    tables: maps.allowed,
-    writer: tables,
-    hints,
-    lists,
-    words,
-    grace,
-  });
+  const common = { lists, words, grace, log, countFailure };
+  const entries = new PolicyEntries(common);
+  const inheritance = await createInheritance({ ...common, tables: maps.allowed, writer: tables, hints });
   // Detaches what no inherited policy needs. Failures are logged and counted.
   void fileChecks?.reconcile();
-  const loader = createListLoader(entries, lists, tables);
-  const begin = createPacer();
-  let isComplete = false;
+  return new PolicyTable(parts, { paths, tables, lists, words, entries, inheritance });
+}
+
+export class PolicyTable {
+  readonly #paths: PathInterner;
+  readonly #pathBytesMax: number;
+  readonly #lists: AllowLists;
+  readonly #words: PolicyWords;
+  readonly #entries: PolicyEntries;
+  readonly #inheritance: Inheritance;
+  readonly #loader: ListLoader;
+  readonly #clock: ExceptionClock;
+  readonly #fileChecks: FileChecks | undefined;
+  readonly #pace = createPacer();
+  readonly #uses = new WeakMap<RuleReference, RuleUse>();
+  #isComplete = false;
+
+  constructor({ fileChecks, log, countFailure }: PolicyTableParts, writers: MapWriters) {
+    this.#paths = writers.paths;
+    this.#pathBytesMax = writers.tables.pathBytesMax;
+    this.#lists = writers.lists;
+    this.#words = writers.words;
+    this.#entries = writers.entries;
+    this.#inheritance = writers.inheritance;
+    this.#loader = createListLoader(writers.entries, writers.lists, writers.tables);
+    this.#fileChecks = fileChecks;
+    this.#clock = new ExceptionClock({
+      update: (entry) => this.#entries.serialized(entry, () => this.#endExceptions(entry)),
+      followClock: () => void this.followClock(),
+      log,
+      countFailure,
+    });
+  }
+
+  /**
+   * Loads new allow-lists, switches each container's allow-list and mode atomically, then removes the old allow-lists.
+   * Calls are serialized per policy. Never rejects. Call {@link ContainerBinder.policyChanged} afterwards.
+   */
+  apply(policy: WorkloadPolicy): Promise<PolicyState> {
+    const { metadata, spec } = policy;
+    const entry = this.#entries.ensure(`${metadata.namespace}/${metadata.name}`, spec.mode);
+    return this.#entries.serialized(entry, async () => {
+      await this.#pace();
+      const common = this.#takeCommonRules(spec);
+      if (common instanceof Error) return this.#entries.reject(entry, common, spec.mode);
+      const subjects = entry.rules.subjects();
+      entry.isManaged = managerOf(policy) !== undefined;
+      entry.spec = spec.exceptions?.length || subjects.length > 0 ? spec : undefined;
+      this.#entries.setWanted(entry, spec.mode, common.concat(this.#takeExceptionRules(entry, subjects)));
+      const state = await this.#reconcile(entry);
+      this.#retryWhenRoomIsFreed();
+      return state;
+    });
+  }
+
+  /** Marks a policy as `failed`. Its previous version stays in force. */
+  reject(namespacedName: string, message: string): Promise<PolicyState> {
+    const entry = this.#entries.ensure(namespacedName, 'monitor');
+    return this.#entries.serialized(entry, () => this.#entries.reject(entry, new Error(message)));
+  }
+
+  /** A policy in use is `retained` until its containers end. Call {@link ContainerBinder.policyChanged} afterwards. */
+  async remove(namespacedName: string): Promise<void> {
+    const entry = this.#entries.get(namespacedName);
+    if (entry === undefined) return;
+    await this.#entries.serialized(entry, () => this.#entries.remove(entry));
+    this.#retryWhenRoomIsFreed();
+  }
+
+  /** Declares that all policies are known. Until then, new containers can bind to inherited policies. */
+  complete(): void {
+    this.#isComplete = true;
+  }
+
+  isComplete(): boolean {
+    return this.#isComplete;
+  }
+
+  state(namespacedName: string): PolicyState | undefined {
+    return this.#entries.get(namespacedName)?.state;
+  }
+
+  /** The map follows later changes. */
+  states(): PolicyStates {
+    return this.#entries.states;
+  }
+
+  /** Resolves the rule for a container, and gives it a policy ID until its last reference is released. Never rejects. */
+  async acquire(namespacedName: string, container: string, pod: PodFacts = {}): Promise<PolicyAnswer> {
+    const entry = this.#entries.get(namespacedName);
+    if (entry === undefined) return { kind: 'unknown' };
+    const subject = { container, workload: pod.workload, image: pod.image };
+    // Waits only if no version of the rule is in force.
+    if (findRule(entry, subject)?.current !== undefined) return this.#answer(entry, subject);
+    return await this.#entries.serialized(entry, async () => {
+      if (entry.phase.kind !== 'applied') return this.#answer(entry, subject);
+      if (findRule(entry, subject) === undefined && hasExceptions(entry, subject))
+        this.#wantExceptionRules(entry, [subject]);
+      if (findRule(entry, subject)?.current === undefined) await this.#reconcile(entry, 'starting');
+      const answer = this.#answer(entry, subject);
+      // A rule that did not fit must not keep the others from being loaded.
+      this.#dropUnusedExceptionRule(entry, findRule(entry, subject));
+      return answer;
+    });
+  }
+
+  /**
+   * Adopts the policy ID that the previous agent gave a container. Returns undefined if the ID is unknown or belongs
+   * to another rule, or if the policy does not name the container.
+   */
+  inherit(
+    namespacedName: string,
+    container: string,
+    policyId: number,
+    pod: PodFacts = {},
+  ): RuleReference | undefined {
+    const claim = this.#inheritance.claim(policyId);
+    if (claim === undefined) return undefined;
+    const subject = { container, workload: pod.workload, image: pod.image };
+    const known = this.#entries.get(namespacedName);
+    if (claim.kind === 'claimed') {
+      if (known === undefined || !maySharePolicyId(known, claim.rule, subject)) return undefined;
+      return this.#reference({ entry: known, rule: claim.rule, subject, policyId });
+    }
+
+    const entry = known ?? this.#entries.ensure(namespacedName, claim.word.mode);
+    const isApplied = entry.phase.kind === 'applied';
+    const common = entry.rules.common(container);
+    if (isApplied && common === undefined) return undefined;
+    let scope: RuleScope = common?.scope ?? { kind: 'container', name: container };
+    // No other workload may get the rules of an exception. If it has ended, the common rule replaces them.
+    const isReplaced = isApplied && common?.current !== undefined && !hasExceptions(entry, subject);
+    if (claim.word.hasExceptions === true && !isReplaced) scope = { kind: 'excepted', subject };
+    const isNew = entry.rules.get(scope) === undefined;
+    const rule = this.#entries.adopt(entry, scope, policyId, claim.word, claim.list);
+    this.#inheritance.claimed(policyId, rule);
+    if (isNew && isApplied) void this.#entries.serialized(entry, () => this.#resolveAgain(entry));
+    return this.#reference({ entry, rule, subject, policyId });
+  }
+
+  /** Duplicates a reference. Each copy needs its own release. */
+  retain(reference: RuleReference): RuleReference {
+    const use = this.#uses.get(reference);
+    if (use === undefined) throw new TypeError('the RuleReference belongs to another table');
+    return this.#reference(use);
+  }
+
+  /** Removes the previous agent's policies that no container inherited, except the IDs that its slots still use. */
+  async dropInherited(kept: ReadonlySet<number> = new Set()): Promise<void> {
+    const madeRoom = await this.#inheritance.drop(kept);
+    for (const entry of this.#entries.all())
+      for (const rule of entry.rules.values()) this.#freeUnusedIds(entry, rule);
+    if (madeRoom) void this.#retry(this.#entries.failed.keys());
+  }
+
+  /** Loads again the policies that the kernel failed to take, and those in use that lacked capacity. Never rejects. */
+  retry(): Promise<void> {
+    const { failed, inUse } = this.#entries;
+    return this.#retry(failed.keys().filter((entry) => failed.get(entry) === 'kernel' || inUse.has(entry)));
+  }
+
+  /**
+   * Adjusts the ends that the kernel holds if the wall clock was set. Returns whether there are monitor windows, for
+   * which the caller must repeat this. Throws a NativeError.
+   */
+  followClock(): boolean {
+    return this.#words.followClock();
+  }
+
+  /** Resolves when background removals have finished. */
+  settled(): Promise<void> {
+    return this.#entries.settled();
+  }
+
+  /** From now on, only the kernel ends anything. Call it before the maps are closed. */
+  stop(): void {
+    this.#clock.stop();
+  }
+
+  /** The rules of the containers without exceptions, or an error if a path of the policy is too long for this kernel. */
+  #takeCommonRules(spec: WorkloadPolicySpec): WantedRule[] | Error {
+    const rules: WantedRule[] = [];
+    let error: Error | undefined;
+    for (const { container, paths, patterns, settings } of toNodeRules(spec)) {
+      const scope = parseDigestName(container);
+      const list = this.#lists.take(paths, patterns);
+      const field = scope.kind === 'container' ? `rulesByContainer.${scope.name}` : 'defaultRules';
+      error ??= this.#checkPathLengths(list, field);
+      rules.push({ scope, version: { list, mode: spec.mode, settings } });
+    }
+    // The paths of an exception must fit too, before any container needs them.
+    for (const [index, { executables = {} }] of (spec.exceptions ?? []).entries()) {
+      const list = this.#lists.take(toListEntries(executables).paths);
+      error ??= this.#checkPathLengths(list, `exceptions[${index}]`);
+      this.#entries.releaseList(list);
+    }
+    if (error === undefined) return rules;
+    for (const { version } of rules) this.#entries.releaseList(version.list);
+    return error;
+  }
+
+  #checkPathLengths(list: AllowList, field: string): Error | undefined {
+    const tooLong = list.paths.find((path) => this.#paths.byteLength(path) > this.#pathBytesMax);
+    if (tooLong === undefined) return undefined;
+    const text = this.#paths.text(tooLong);
+    const shown = JSON.stringify(text.length > 100 ? `${text.slice(0, 100)}…` : text);
+    return new Error(
+      `spec.${field}.executables.allowed: ${shown} has ${this.#paths.byteLength(tooLong)} bytes, and this kernel can ` +
+        `hold paths of up to ${this.#pathBytesMax}; remove it from the allow-list, or update the kernel to 5.11 or later`,
+    );
+  }
+
+  /** The rules of these containers under the applied version. */
+  #takeExceptionRules(entry: PolicyEntry, subjects: readonly ExceptionSubject[]): WantedRule[] {
+    const rules: WantedRule[] = [];
+    for (const subject of subjects) {
+      const version = entry.spec && takeExceptionRule(this.#lists, entry.spec, subject);
+      if (version !== undefined) rules.push({ scope: { kind: 'excepted', subject }, version });
+    }
+    if (rules.length > 0) this.#clock.watch(entry);
+    return rules;
+  }
+
+  #wantExceptionRules(entry: PolicyEntry, subjects: readonly ExceptionSubject[]): void {
+    for (const rule of this.#takeExceptionRules(entry, subjects)) this.#entries.setWantedRule(entry, rule);
+  }
+
+  /** Resolves the rules with exceptions again, under the applied version. */
+  async #resolveAgain(entry: PolicyEntry): Promise<void> {
+    if (entry.phase.kind !== 'applied' || entry.spec === undefined) return;
+    this.#wantExceptionRules(entry, entry.rules.subjects());
+    await this.#reconcile(entry);
+  }
+
+  /** Rejects if a rule keeps an exception that has ended. */
+  async #endExceptions(entry: PolicyEntry): Promise<void> {
+    await this.#resolveAgain(entry);
+    // The exceptions of a previous version end too, if the next one does not fit or the policy is deleted.
+    let failure: Error | undefined;
+    for (const rule of Array.from(entry.rules.values())) {
+      try {
+        await this.#updateRuleInForce(entry, rule);
+      } catch (error) {
+        failure ??= toError(error);
+      }
+    }
+    if (failure !== undefined) throw failure;
+  }
+
+  /** Resolves an outdated rule again, under the version of the policy that it came from. */
+  async #updateRuleInForce(entry: PolicyEntry, rule: PolicyRule): Promise<void> {
+    const { scope, current } = rule;
+    if (scope.kind !== 'excepted' || current?.resolution === undefined) return;
+    if (!isOutdated(current, Date.now())) return;
+    const version = takeExceptionRule(this.#lists, current.resolution.spec, scope.subject);
+    if (version === undefined) return;
+    try {
+      this.#fileChecks?.require(entry, version.settings.enabled);
+      await this.#fileChecks?.reconcile();
+      // Another policy's failure or eviction can unload a shared allow-list in the meantime.
+      while (version.list.id === 0) await this.#loader.loadNeeded(entry, version.list);
+      // The last container may have ended meanwhile.
+      if (rule.current === current) this.#entries.enforceRule(rule, version);
+    } finally {
+      this.#fileChecks?.require(entry, undefined);
+      this.#entries.releaseList(version.list);
+    }
+  }
+
+  /** Loads the wanted rules. A failure leaves the kernel unchanged. */
+  async #reconcile(entry: PolicyEntry, need?: 'starting'): Promise<PolicyState> {
+    try {
+      const failure = await this.#attachFileChecks(entry);
+      const state = failure ?? (await this.#loader.load(entry, () => this.#entries.enforce(entry), need));
+      if (state instanceof Error) return this.#entries.fail(entry, state);
+      return entry.phase.rejection ? this.#entries.fail(entry, entry.phase.rejection) : state;
+    } finally {
+      this.#fileChecks?.require(entry, undefined);
+    }
+  }
 
   /** The programs must be attached before a policy that needs them is reported as ready. */
-  const attachChecks = async (entry: PolicyEntry): Promise<Error | undefined> => {
-    const checks = Array.from(entry.rules.values()).flatMap(({ wantedSettings }) => wantedSettings.enabled);
+  async #attachFileChecks(entry: PolicyEntry): Promise<Error | undefined> {
+    const checks = Array.from(entry.rules.values()).flatMap(({ wanted }) => wanted.settings.enabled);
     if (checks.length === 0) return undefined;
     try {
-      fileChecks?.require(entry, checks);
-      await fileChecks?.reconcile();
+      this.#fileChecks?.require(entry, checks);
+      await this.#fileChecks?.reconcile();
       return undefined;
     } catch (cause) {
-      return new Error(
-        `the checks of interpreters and libraries could not be attached: ${describeError(cause)}`,
-        { cause },
-      );
+      const problem = 'the checks of interpreters and libraries could not be attached';
+      return new Error(`${problem}: ${describeError(cause)}`, { cause });
     }
-  };
+  }
 
-  /** Loads the desired state. A failure leaves the kernel unchanged. */
-  const reconcile = async (entry: PolicyEntry, need?: 'starting'): Promise<PolicyState> => {
-    try {
-      const state =
-        (await attachChecks(entry)) ?? (await loader.load(entry, () => entries.enforce(entry), need));
-      if (state instanceof Error) return entries.fail(entry, state);
-      return entry.phase.rejection ? entries.fail(entry, entry.phase.rejection) : state;
-    } finally {
-      fileChecks?.require(entry, undefined);
-    }
-  };
+  async #retry(failed: Iterable<PolicyEntry>): Promise<void> {
+    const attempts = Array.from(failed, (entry) =>
+      this.#entries.serialized(entry, async () => {
+        if (!this.#entries.failed.has(entry)) return;
+        // A version that had to wait must not bring back an exception that has ended.
+        const nowMs = Date.now();
+        if (entry.rules.values().some(({ wanted }) => isOutdated(wanted, nowMs)))
+          this.#wantExceptionRules(entry, entry.rules.subjects());
+        await this.#reconcile(entry);
+      }),
+    );
+    await Promise.all(attempts);
+  }
 
-  const retry = async (failed: Iterable<PolicyEntry>): Promise<void> => {
-    const again = (entry: PolicyEntry) =>
-      entries.serialized(entry, async () => entries.failed.has(entry) && (await reconcile(entry)));
-    await Promise.all(Array.from(failed, again));
-  };
-  const retryWaiting = (): void => {
-    if (entries.takeRoom()) void retry(entries.failed.keys());
-  };
-  /** Computes the rules with exceptions again. */
-  const refresh = (entry: PolicyEntry): void =>
-    void entries.serialized(entry, async () => {
-      const { spec } = entry;
-      if (entry.phase.kind !== 'applied' || spec === undefined) return;
-      clock.follow(entry, spec);
-      for (const rule of takeExceptionRules(lists, spec, subjectsOf(entry))) entries.setRule(entry, rule);
-      await reconcile(entry);
+  #retryWhenRoomIsFreed(): void {
+    void this.#entries.settled().then(async () => {
+      if (this.#entries.takeRoom()) await this.#retry(this.#entries.failed.keys());
     });
-  const clock = createExceptionClock(refresh);
+  }
 
-  /** Must run inside `serialized`. */
-  const dropIfUnused = (entry: PolicyEntry, rule: PolicyRule | undefined): void => {
-    if (rule?.subject === undefined || rule.users > 0 || entry.rules.get(rule.container) !== rule) return;
-    if (entry.phase.kind === 'applied' && rule.ids.length === 0) entries.drop(entry, rule);
-  };
-
-  /** A slot of the previous agent may use an inherited ID before its container is known. */
-  const freeUnusedIds = (entry: PolicyEntry, rule: PolicyRule): void => {
-    if (rule.users > 0 || isRetained(entry)) return;
-    if (rule.ids.every((id) => inheritance.claim(id) === undefined)) entries.freeIds(rule);
-  };
-
-  const repeats = new WeakMap<RuleReference, () => RuleReference>();
-  const useOf = (
-    entry: PolicyEntry,
-    rule: PolicyRule,
-    subject: ExceptionSubject,
-    policyId: number,
-  ): RuleReference => {
-    let held = true;
-    rule.users++;
-    entries.inUse.add(entry);
-    const use: RuleReference = {
-      policyId,
-      ...(rule.subject && { exceptionRule: rule.container }),
-      listed: (rule.subject ? ruleOf(entry, subject.container) : rule)?.container !== UNLISTED,
-      get checksImage() {
-        return rule.current?.settings.enabled.some(comparesWithImage) === true;
-      },
-      get hasConditions() {
-        return CONDITIONS.some((name) => rule.current?.settings.enabled.includes(name) === true);
-      },
-      get stale() {
-        return !isRetained(entry) && ruleFor(entry, subject) !== rule;
-      },
-      release() {
-        if (!held) return;
-        held = false;
-        rule.users--;
-        if (rule.users > 0) return;
-        if (entry.rules.values().every(({ users }) => users === 0)) entries.inUse.delete(entry);
-        freeUnusedIds(entry, rule);
-        // A crashed container may restart before the policies are known.
-        const isKept = entry.phase.kind === 'inherited' && !isComplete;
-        if (!isKept && (isRetained(entry) || !rule.named)) {
-          entries.drop(entry, rule);
-          void entries.settled().then(retryWaiting);
-        } else if (rule.subject)
-          void entries.serialized(entry, () => Promise.resolve().then(() => dropIfUnused(entry, rule)));
-      },
-    };
-    repeats.set(use, () => useOf(entry, rule, subject, policyId));
-    return use;
-  };
-
-  const answer = (entry: PolicyEntry, subject: ExceptionSubject): PolicyAnswer => {
-    const rule = ruleFor(entry, subject);
+  #answer(entry: PolicyEntry, subject: ExceptionSubject): PolicyAnswer {
+    const rule = findRule(entry, subject);
     const { kind, rejection } = entry.phase;
-    if (kind === 'inherited' && (isComplete || rule === undefined)) return { kind: 'unknown' };
+    if (kind === 'inherited' && (this.#isComplete || rule === undefined)) return { kind: 'unknown' };
     if (kind === 'removed' && rejection === undefined) return { kind: 'unknown' };
-    if (kind === 'applied' && ruleOf(entry, subject.container) === undefined) return { kind: 'unrestricted' };
-    if (kind === 'removed' || rule?.current === undefined) {
+    if (kind === 'applied' && entry.rules.common(subject.container) === undefined)
+      return { kind: 'unrestricted' };
+    if (kind === 'removed' || rule?.current === undefined)
       return { kind: 'failed', message: entry.state?.message ?? 'it is not in the kernel' };
+    if (!this.#entries.inUse.has(entry)) {
+      const excess = this.#loader.checkShare(entry, listsInForce(entry));
+      if (excess !== undefined) return { kind: 'unavailable', message: excess.message };
     }
-    const mode = rule.current.settings.ownMode ?? rule.current.mode;
-    const excess = entries.inUse.has(entry) ? undefined : loader.checkShare(entry, listsInForce(entry));
-    if (excess !== undefined) return { kind: 'unavailable', message: excess.message };
     try {
-      const id = entries.idOf(rule, rule.current);
-      return { kind: 'enforced', use: useOf(entry, rule, subject, id), mode };
+      const policyId = this.#entries.idOf(rule, rule.current);
+      const use = this.#reference({ entry, rule, subject, policyId });
+      return { kind: 'enforced', use, mode: modeAt(rule.current, Date.now()) };
     } catch (error) {
       return { kind: 'unavailable', message: describeError(error) };
     }
-  };
+  }
 
-  return {
-    apply(policy) {
-      const { namespace, name } = policy.metadata;
-      const entry = entries.ensure(`${namespace}/${name}`, policy.spec.mode);
-      return entries.serialized(entry, async () => {
-        await begin();
-        const taken = toNodeRules(policy.spec).map((rule) => ({
-          container: rule.container,
-          list: lists.take(rule.paths, rule.patterns),
-          settings: rule.settings,
-        }));
-        // The paths of an exception must fit too, before any container needs them.
-        const excepted = (policy.spec.exceptions ?? []).map(({ executables = {} }, index) => ({
-          container: `exceptions[${index}]`,
-          list: lists.take(toListEntries(executables).paths, []),
-        }));
-        const tooLong = [...taken, ...excepted].find(({ list }) => longPath(list.paths) !== undefined);
-        if (tooLong !== undefined) {
-          const path = longPath(tooLong.list.paths) ?? 0;
-          const message = tooLongMessage(tooLong.container, paths.text(path), paths.byteLength(path), tables);
-          for (const { list } of [...taken, ...excepted]) void lists.release(list);
-          return entries.reject(entry, new Error(message), policy.spec.mode);
-        }
-        entry.isManaged = managerOf(policy) !== undefined;
-        for (const { list } of excepted) void lists.release(list);
-        const subjects = subjectsOf(entry);
-        entry.spec = excepted.length + subjects.length > 0 ? policy.spec : undefined;
-        clock.follow(entry, entry.spec);
-        entries.setDesired(entry, policy.spec.mode, [
-          ...taken,
-          ...takeExceptionRules(lists, policy.spec, subjects),
-        ]);
-        const state = await reconcile(entry);
-        void entries.settled().then(retryWaiting);
-        return state;
-      });
-    },
-    reject(namespacedName, message) {
-      const entry = entries.ensure(namespacedName, 'monitor');
-      return entries.serialized(entry, () => Promise.resolve(entries.reject(entry, new Error(message))));
-    },
-    async remove(namespacedName) {
-      const entry = entries.get(namespacedName);
-      if (entry === undefined) return;
-      await entries.serialized(entry, () => {
-        clock.follow(entry, undefined);
-        entries.remove(entry);
-        return Promise.resolve();
-      });
-      void entries.settled().then(retryWaiting);
-    },
-    complete() {
-      isComplete = true;
-    },
-    isComplete: () => isComplete,
-    state: (namespacedName) => entries.get(namespacedName)?.state,
-    states: () => entries.states,
-    async acquire(namespacedName, container, { workload, image } = {}) {
-      const entry = entries.get(namespacedName);
-      if (entry === undefined) return { kind: 'unknown' };
-      const subject = { container, workload, image };
-      // Waits only if no version of the rule is in force.
-      if (ruleFor(entry, subject)?.current !== undefined) return answer(entry, subject);
-      return await entries.serialized(entry, async () => {
-        if (entry.phase.kind !== 'applied') return answer(entry, subject);
-        if (
-          entry.spec !== undefined &&
-          ruleFor(entry, subject) === undefined &&
-          hasExceptions(entry, subject)
-        )
-          for (const rule of takeExceptionRules(lists, entry.spec, [subject])) entries.setRule(entry, rule);
-        if (ruleFor(entry, subject)?.current === undefined) await reconcile(entry, 'starting');
-        const result = answer(entry, subject);
-        // A rule that did not fit must not keep the others from being loaded.
-        dropIfUnused(entry, ruleFor(entry, subject));
-        return result;
-      });
-    },
-    inherit(namespacedName, container, policyId, { workload, image } = {}) {
-      const claim = inheritance.claim(policyId);
-      if (claim === undefined) return undefined;
-      const subject = { container, workload, image };
-      const known = entries.get(namespacedName);
-      const isApplied = known?.phase.kind === 'applied';
-      const base = known && ruleOf(known, container);
-      const name = exceptionRuleName(subject);
-      if (claim.kind === 'claimed') {
-        // Containers of different names share the ID of `defaultRules`, which an inherited policy does not show.
-        const shared = known?.phase.kind === 'inherited' ? known.rules.get(claim.rule.container) : base;
-        const expected = claim.rule.subject ? known?.rules.get(name) : shared;
-        return known !== undefined && claim.rule === expected
-          ? useOf(known, expected, subject, policyId)
-          : undefined;
-      }
-      if (isApplied && base === undefined) return undefined;
-      const entry = known ?? entries.ensure(namespacedName, claim.word.mode);
-      // No other workload may get the rules of an exception. If it has ended, the policy's own replace them.
-      const isOwn = claim.word.hasExceptions === true && (!isApplied || hasExceptions(entry, subject));
-      const rule = isOwn ? entry.rules.get(name) : base;
-      const adopted = entries.adopt(entry, rule, isOwn ? name : container, policyId, claim.word, claim.list);
-      inheritance.claimed(policyId, adopted);
-      if (isOwn) adopted.subject = subject;
-      if (isOwn && isApplied && rule === undefined) refresh(entry);
-      return useOf(entry, adopted, subject, policyId);
-    },
-    retain(use) {
-      const repeat = repeats.get(use);
-      if (repeat === undefined) throw new TypeError('the RuleReference belongs to another table');
-      return repeat();
-    },
-    async dropInherited(kept = new Set()) {
-      const madeRoom = await inheritance.drop(kept);
-      for (const entry of entries.all()) for (const rule of entry.rules.values()) freeUnusedIds(entry, rule);
-      if (madeRoom) void retry(entries.failed.keys());
-    },
-    retry: () =>
-      retry(
-        entries.failed
-          .keys()
-          .filter((each) => entries.failed.get(each) === 'kernel' || entries.inUse.has(each)),
-      ),
-    followClock: () => words.followClock(),
-    settled: () => entries.settled(),
-    stop: () => clock.stop(),
-  };
+  #reference(use: RuleUse): RuleReference {
+    use.rule.users++;
+    this.#entries.inUse.add(use.entry);
+    const reference = new HeldRule(use, () => this.#release(use));
+    this.#uses.set(reference, use);
+    return reference;
+  }
 
-  function longPath(list: Uint32Array): number | undefined {
-    return list.find((path) => paths.byteLength(path) > tables.pathBytesMax);
+  #release({ entry, rule }: RuleUse): void {
+    rule.users--;
+    if (rule.users > 0) return;
+    if (entry.rules.values().every(({ users }) => users === 0)) this.#entries.inUse.delete(entry);
+    this.#freeUnusedIds(entry, rule);
+    // A crashed container may restart before the policies are known.
+    const isKept = entry.phase.kind === 'inherited' && !this.#isComplete;
+    if (!isKept && (isRetained(entry) || !rule.isWanted)) {
+      this.#entries.drop(entry, rule);
+      this.#retryWhenRoomIsFreed();
+    } else if (rule.scope.kind === 'excepted') {
+      void this.#entries.serialized(entry, () => this.#dropUnusedExceptionRule(entry, rule));
+    }
+  }
+
+  /** Must run inside `serialized`. */
+  #dropUnusedExceptionRule(entry: PolicyEntry, rule: PolicyRule | undefined): void {
+    if (rule?.scope.kind !== 'excepted' || rule.users > 0 || !entry.rules.has(rule)) return;
+    if (entry.phase.kind === 'applied' && rule.ids.length === 0) this.#entries.drop(entry, rule);
+  }
+
+  /** A slot of the previous agent may use an inherited ID before its container is known. */
+  #freeUnusedIds(entry: PolicyEntry, rule: PolicyRule): void {
+    if (rule.users > 0 || isRetained(entry)) return;
+    if (rule.ids.every((id) => this.#inheritance.claim(id) === undefined)) this.#entries.freeIds(rule);
   }
 }
 
-function tooLongMessage(
-  container: string,
-  path: string,
-  bytes: number,
-  { pathBytesMax }: AllowedTables,
-): string {
-  const shown = path.length > 100 ? `${path.slice(0, 100)}…` : path;
-  return (
-    `spec.${container.includes('[') ? '' : 'rulesByContainer.'}${container}.executables.allowed: ${JSON.stringify(shown)} has ${bytes} bytes, and this ` +
-    `kernel can hold paths of up to ${pathBytesMax}; remove it from the allow-list, or update the kernel to 5.11 or later`
-  );
+class HeldRule implements RuleReference {
+  readonly policyId: number;
+  readonly listed: boolean;
+  readonly exceptionRule: string | undefined;
+  readonly #use: RuleUse;
+  #onRelease: (() => void) | undefined;
+
+  constructor(use: RuleUse, onRelease: () => void) {
+    const { entry, rule, subject } = use;
+    const isExcepted = rule.scope.kind === 'excepted';
+    const common = isExcepted ? entry.rules.common(subject.container) : rule;
+    this.policyId = use.policyId;
+    this.listed = common?.scope.kind !== 'unlisted';
+    this.exceptionRule = isExcepted ? subjectKey(subject) : undefined;
+    this.#use = use;
+    this.#onRelease = onRelease;
+  }
+
+  get checksImage(): boolean {
+    return this.#use.rule.current?.settings.enabled.some(comparesWithImage) === true;
+  }
+
+  get hasConditions(): boolean {
+    return CONDITIONS.some((name) => this.#use.rule.current?.settings.enabled.includes(name) === true);
+  }
+
+  get stale(): boolean {
+    const { entry, rule, subject } = this.#use;
+    return !isRetained(entry) && findRule(entry, subject) !== rule;
+  }
+
+  release(): void {
+    const onRelease = this.#onRelease;
+    this.#onRelease = undefined;
+    onRelease?.();
+  }
+}
+
+function hasExceptions({ spec }: PolicyEntry, subject: ExceptionSubject): boolean {
+  return spec !== undefined && exceptionsFor(spec, { ...subject, nowMs: Date.now() }).length > 0;
+}
+
+/** The rule of a container. Undefined also if it needs one with exceptions, and that does not exist yet. */
+function findRule(entry: PolicyEntry, subject: ExceptionSubject): PolicyRule | undefined {
+  const own = entry.rules.get({ kind: 'excepted', subject });
+  if (own?.isWanted === true) return own;
+  return hasExceptions(entry, subject) ? undefined : entry.rules.common(subject.container);
+}
+
+/** Whether a container may use the inherited policy ID that another container has claimed for this rule. */
+function maySharePolicyId(entry: PolicyEntry, rule: PolicyRule, subject: ExceptionSubject): boolean {
+  if (rule.scope.kind === 'excepted') return entry.rules.get({ kind: 'excepted', subject }) === rule;
+  // Containers of different names share the ID of `defaultRules`, which an inherited policy does not show.
+  if (entry.phase.kind === 'inherited') return entry.rules.has(rule);
+  return entry.rules.common(subject.container) === rule;
 }

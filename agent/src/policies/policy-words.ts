@@ -1,3 +1,5 @@
+// The `policies` map, and the two maps of times at which the kernel changes a word's mode by itself. The kernel counts
+// from its boot, so these times are written again when the wall clock is set.
 import { uptime } from 'node:os';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { RuleSettings } from '@runtime-enforcer/api/policy/policy-digest';
@@ -6,13 +8,24 @@ import { viewOf, readU64, u32, u64, usedIndexes } from '../kernel/bytes.ts';
 import type { FileChecks } from '../kernel/file-checks.ts';
 import { Mode, POLICY_FLAGS_SHIFT, POLICY_MODE_SHIFT, PolicyFlag } from '../kernel/gen/abi.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
+import type { NativeMap } from '../kernel/native.ts';
 
 const NS_PER_MS = 1_000_000n;
 /** 500 years, which fit into 64 bits as nanoseconds. */
 const BOOT_MS_MAX = 500 * 365 * 86_400_000;
+/** A smaller change of the wall clock is not followed. */
+const CLOCK_STEP_MS = 1_000;
 
-/** A decoded 64-bit value of the `policies` map, with its entry of `monitor_windows`. */
-export interface PolicyWord extends Omit<RuleSettings, 'ownMode'> {
+/** The settings of a rule, with those that no digest covers. */
+export interface KernelSettings extends RuleSettings {
+  /** It is the rule of one workload or image, with its exceptions. */
+  readonly hasExceptions?: true;
+  /** Until then the rule only monitors, whatever its mode is. In milliseconds since 1970. */
+  readonly openUntilMs?: number;
+}
+
+/** A decoded 64-bit value of the `policies` map, with its entries of `monitor_windows` and `opening_ends`. */
+export interface PolicyWord extends Omit<KernelSettings, 'ownMode'> {
   readonly list: number;
   readonly mode: PolicyMode;
   readonly hasPatterns?: boolean;
@@ -33,22 +46,65 @@ export interface PolicyWords {
   /** Returns the previous agent's words and marks their IDs as allocated. */
   adopt(): Promise<Map<number, PolicyWord>>;
   /**
-   * Writes the monitor windows again if the wall clock was set: the kernel counts from its boot. Returns whether there
-   * are any. Throws a NativeError.
+   * Writes the ends of monitor windows and openings again if the wall clock was set. Returns whether there are monitor
+   * windows. Throws a NativeError.
    */
   followClock(): boolean;
   readonly capacity: number;
 }
 
+/** One time for each policy ID, in a map that holds nanoseconds since the boot. */
+class Deadlines {
+  readonly #map: NativeMap;
+  /** What this agent has written, in milliseconds since 1970. */
+  readonly #written = new Map<number, number>();
+  #bootedAtMs = readBootTime();
+
+  constructor(map: NativeMap) {
+    this.#map = map;
+  }
+
+  get size(): number {
+    return this.#written.size;
+  }
+
+  /** Without a time, the map keeps its value, which counts only with a flag in the word. */
+  set(id: number, untilMs: number | undefined): void {
+    if (untilMs === undefined) {
+      this.#written.delete(id);
+      return;
+    }
+    this.followClock();
+    this.#store(id, untilMs, this.#bootedAtMs);
+    this.#written.set(id, untilMs);
+  }
+
+  read(id: number): number {
+    return this.#bootedAtMs + readBootMs(this.#map, id);
+  }
+
+  followClock(): void {
+    const bootedAtMs = readBootTime();
+    if (Math.abs(bootedAtMs - this.#bootedAtMs) < CLOCK_STEP_MS) return;
+    for (const [id, untilMs] of this.#written) this.#store(id, untilMs, bootedAtMs);
+    this.#bootedAtMs = bootedAtMs;
+  }
+
+  #store(id: number, untilMs: number, bootedAtMs: number): void {
+    const bootMs = Math.min(Math.max(untilMs - bootedAtMs, 0), BOOT_MS_MAX);
+    this.#map.update(u32(id), u64(BigInt(bootMs) * NS_PER_MS));
+  }
+}
+
 /** Each word keeps the file checks attached that its flags need. */
 export function createPolicyWords(
-  { policies: map, monitorWindows }: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
+  maps: Pick<KernelMaps, 'policies' | 'monitorWindows' | 'openingEnds'>,
   fileChecks?: FileChecks,
 ): PolicyWords {
-  /** The end of each monitor window, and the time of the boot, in milliseconds since 1970. */
-  const windows = new Map<number, number>();
+  const map = maps.policies;
+  const windows = new Deadlines(maps.monitorWindows);
+  const openings = new Deadlines(maps.openingEnds);
   const preparedWindows = new Set<object>();
-  let bootedAtMs = readBootTime();
   const taken = new Set<number>();
   const key = new Uint8Array(4);
   const value = new Uint8Array(8);
@@ -64,22 +120,11 @@ export function createPolicyWords(
     map.update(key, value);
   };
 
-  const storeWindow = (id: number, untilMs: number): void => {
-    const bootMs = Math.min(Math.max(untilMs - bootedAtMs, 0), BOOT_MS_MAX);
-    monitorWindows.update(u32(id), u64(BigInt(bootMs) * NS_PER_MS));
-    windows.set(id, untilMs);
-  };
-  const readWindow = (id: number): number =>
-    bootedAtMs + Number(readU64(monitorWindows.lookup(u32(id)) ?? u64(0n)) / NS_PER_MS);
-
   return {
     capacity,
     followClock() {
-      const current = readBootTime();
-      if (Math.abs(current - bootedAtMs) >= 1_000) {
-        bootedAtMs = current;
-        for (const [id, untilMs] of windows) storeWindow(id, untilMs);
-      }
+      windows.followClock();
+      openings.followClock();
       return windows.size > 0 || preparedWindows.size > 0;
     },
     prepare(rule, settings) {
@@ -96,8 +141,8 @@ export function createPolicyWords(
       return last;
     },
     write(id, word) {
-      if (word.monitorUntilMs === undefined) windows.delete(id);
-      else storeWindow(id, word.monitorUntilMs);
+      windows.set(id, word.monitorUntilMs);
+      openings.set(id, word.openUntilMs);
       store(id, encodePolicyWord(word));
       fileChecks?.require(id, word.enabled);
     },
@@ -107,7 +152,8 @@ export function createPolicyWords(
     },
     free(id) {
       taken.delete(id);
-      windows.delete(id);
+      windows.set(id, undefined);
+      openings.set(id, undefined);
     },
     async adopt() {
       const { keys, values } = await map.entries();
@@ -118,14 +164,34 @@ export function createPolicyWords(
         const id = allKeys.getUint32(i * 4, true);
         const word = allValues.getBigUint64(i * 8, true);
         if (id === 0) continue;
-        const hasWindow = hasFlag(word, PolicyFlag.POLICY_HAS_MONITOR_WINDOW);
-        found.set(id, { ...decodePolicyWord(word), ...(hasWindow && { monitorUntilMs: readWindow(id) }) });
+        let decoded = decodePolicyWord(word);
+        if (hasFlag(word, PolicyFlag.POLICY_HAS_MONITOR_WINDOW))
+          decoded = { ...decoded, monitorUntilMs: windows.read(id) };
+        if (hasFlag(word, PolicyFlag.POLICY_HAS_OPENING))
+          decoded = { ...decoded, openUntilMs: openings.read(id) };
+        found.set(id, decoded);
         taken.add(id);
-        fileChecks?.require(id, found.get(id)?.enabled);
+        fileChecks?.require(id, decoded.enabled);
       }
       return found;
     },
   };
+}
+
+/** The mode that the kernel applies now to a pod that is no canary. Undefined if the ID has no word. */
+export function readModeInForce(
+  { policies, openingEnds }: Pick<KernelMaps, 'policies' | 'openingEnds'>,
+  id: number,
+): PolicyMode | undefined {
+  const word = readU64(policies.lookup(u32(id)) ?? u64(0n));
+  if (word === 0n) return undefined;
+  const isOpen =
+    hasFlag(word, PolicyFlag.POLICY_HAS_OPENING) && uptime() * 1_000 < readBootMs(openingEnds, id);
+  return isOpen ? 'monitor' : decodePolicyWord(word).mode;
+}
+
+function readBootMs(map: NativeMap, id: number): number {
+  return Number(readU64(map.lookup(u32(id)) ?? u64(0n)) / NS_PER_MS);
 }
 
 function readBootTime(): number {
@@ -138,11 +204,12 @@ function hasFlag(word: bigint, flag: number): boolean {
 
 function encodePolicyWord({ list, mode, ...word }: PolicyWord): bigint {
   const code = mode === 'monitor' ? Mode.MODE_MONITOR : Mode.MODE_PROTECT;
-  const flags =
-    word.enabled.reduce((all, name) => all | PolicyFlag[SETTINGS[name].flag], 0) |
-    (word.hasPatterns === true ? PolicyFlag.POLICY_HAS_PATTERNS : 0) |
-    (word.hasExceptions === true ? PolicyFlag.POLICY_HAS_EXCEPTIONS : 0) |
-    (word.monitorUntilMs === undefined ? 0 : PolicyFlag.POLICY_HAS_MONITOR_WINDOW);
+  let flags = 0;
+  for (const name of word.enabled) flags |= PolicyFlag[SETTINGS[name].flag];
+  if (word.hasPatterns === true) flags |= PolicyFlag.POLICY_HAS_PATTERNS;
+  if (word.hasExceptions === true) flags |= PolicyFlag.POLICY_HAS_EXCEPTIONS;
+  if (word.monitorUntilMs !== undefined) flags |= PolicyFlag.POLICY_HAS_MONITOR_WINDOW;
+  if (word.openUntilMs !== undefined) flags |= PolicyFlag.POLICY_HAS_OPENING;
   return (
     BigInt(list) | (BigInt(code) << BigInt(POLICY_MODE_SHIFT)) | (BigInt(flags) << BigInt(POLICY_FLAGS_SHIFT))
   );

@@ -1,21 +1,22 @@
+import { mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { expect, onTestFinished } from 'vitest';
-import { openCgroupTree } from '../containers/cgroup-tree.ts';
 import { createContainerSlots } from '../containers/container-slots.ts';
 import { createKernelBinder } from '../containers/kernel-binder.ts';
 import { readSlot, slotsOf } from '../containers/slot-entry.ts';
-import { loadNative } from '../kernel/addon.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
 import { createNodeSettings } from '../kernel/node-settings.ts';
 import { createPolicyApplier } from '../node/policy-applier.ts';
 import { createRuntimeHandlers } from '../node/runtime-handlers.ts';
 import { createPolicyTable } from '../policies/policy-table.ts';
-import type { ExampleContainer } from './container-example.ts';
+import { startUnprivilegedContainer, type ExampleContainer } from './container-example.ts';
 import { fakeReporting } from './fake-kernel.ts';
 import { containerOf } from './kernel-answer-example.ts';
-import { EXAMPLE_FACTS, openExampleMaps } from './kernel-maps-example.ts';
+import { createMemoryMaps, NO_READERS } from './memory-maps.ts';
 import { isListed, wordOf } from './policy-example.ts';
 
 const PATHS = ['/web', '/base', '/all', '/cluster'];
@@ -47,30 +48,51 @@ export function examplePolicies() {
   };
 }
 
-function openMaps() {
-  const opened = openExampleMaps(loadNative());
-  onTestFinished(() => opened.close());
-  return opened.maps;
+let cgroupRoot: string | undefined;
+
+/** A directory that stands for the cgroup tree until the test has finished. */
+function exampleCgroupRoot(): string {
+  if (cgroupRoot !== undefined) return cgroupRoot;
+  const root = mkdtempSync(join(tmpdir(), 'enforcer-cgroups-'));
+  onTestFinished(() => {
+    cgroupRoot = undefined;
+    rmSync(root, { recursive: true });
+  });
+  cgroupRoot = root;
+  return root;
 }
 
-/** For tests: binder and policies on real maps. Its slots have no probe, so no root file system counts as an overlay. */
+/** As for a real cgroup, the id is the inode number of the directory. */
+export function exampleCgroupId(directory: string): bigint {
+  return statSync(directory, { bigint: true }).ino;
+}
+
+/** Starts a container that example agents can bind. It ends with the test. */
+export function startContainer(name: string, labels: Record<string, string> = {}): ExampleContainer {
+  const example = startUnprivilegedContainer(exampleCgroupRoot(), name, labels);
+  onTestFinished(() => example.remove());
+  return example;
+}
+
+/** For tests: binder and policies on maps in memory. Its slots have no probe, so no root file system counts as an overlay. */
 export async function createExampleAgent({
   learning = true,
-  maps = openMaps(),
+  maps = createMemoryMaps(),
   countFailure = (place: string): void => expect.fail(place),
-  cgroupId = (path: string): bigint => loadNative().cgroupId(path),
+  cgroupId = exampleCgroupId,
 } = {}) {
-  const native = loadNative();
-  // No program reads these maps.
-  const kernel = { cgroupId, waitForReaders: () => Promise.resolve() };
+  const kernel = { ...NO_READERS, cgroupId };
+  const tree = { root: exampleCgroupRoot(), version: 2, hiddenLevelsMax: 0 } as const;
+  // All example containers share this namespace, so it must not identify one of them.
+  const hostMountNamespace = statSync('/proc/self/ns/mnt').ino;
   const { log, counters } = fakeReporting();
   const common = { native: kernel, maps, log, countFailure };
   const table = await createPolicyTable(common);
-  const slots = createContainerSlots({ ...common, ...EXAMPLE_FACTS, grace: createGracePeriod(kernel) });
+  const slots = createContainerSlots({ ...common, hostMountNamespace, grace: createGracePeriod(kernel) });
   const own = { podUid: 'own', namespace: undefined };
   const binder = createKernelBinder({
     ...common,
-    tree: openCgroupTree(native),
+    tree,
     slots,
     table,
     learning,
@@ -113,6 +135,7 @@ export async function createExampleAgent({
   onTestFinished(async () => {
     for (const { containerId } of binder.containers()) await binder.unbind(containerId);
     await settled();
+    table.stop();
   });
   return {
     maps,
@@ -128,10 +151,10 @@ export async function createExampleAgent({
     apply: (policy: WorkloadPolicy) => applier.apply(policy, {}),
     bind: ({ pod, container }: ExampleContainer) => binder.bind(pod, container),
     bound: ({ container }: ExampleContainer) => binder.container(container.id),
-    inKernel: ({ directory }: ExampleContainer) => containerOf(maps, native.cgroupId(directory)),
+    inKernel: ({ directory }: ExampleContainer) => containerOf(maps, exampleCgroupId(directory)),
     /** The path that each policy of the container allows, in the order in which the kernel follows the slots. */
     enforced(example: ExampleContainer): string[] {
-      const first = readSlot(maps, containerOf(maps, native.cgroupId(example.directory))?.slot ?? 0);
+      const first = readSlot(maps, containerOf(maps, exampleCgroupId(example.directory))?.slot ?? 0);
       return (first ? slotsOf(first) : []).flatMap(({ policyId, canary }) => {
         const list = wordOf(maps, policyId)?.list ?? 0;
         const listed = PATHS.filter((path) => isListed(maps, list, Buffer.from(path)));

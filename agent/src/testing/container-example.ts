@@ -1,5 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
-import { mkdirSync, readFileSync, readlinkSync, rmdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, readlinkSync, rmdirSync, statSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { CgroupTree } from '../containers/cgroup-tree.ts';
@@ -41,12 +41,50 @@ export async function startExampleContainer(
   if (pid === undefined) throw new Error('unshare could not be started; install util-linux');
   writeFileSync(`${directories.at(-1) ?? directory}/cgroup.procs`, String(pid));
   const mountNamespace = await otherMountNamespace(pid);
+  return {
+    ...describeExample({ pid, cgroupPath, directory, mountNamespace }, name, labels),
+    async remove() {
+      await end(child);
+      for (const each of directories.reverse()) await removeCgroup(each);
+    },
+  };
+}
+
+/**
+ * For tests without root: a process whose cgroup is an ordinary directory below `root`. It stays in the mount namespace
+ * of the test.
+ */
+export function startUnprivilegedContainer(
+  root: string,
+  name: string,
+  labels: Readonly<Record<string, string>>,
+): ExampleContainer {
+  const cgroupPath = `/container-${count++}`;
+  const directory = `${root}${cgroupPath}`;
+  const child = spawn('sleep', ['1000'], { stdio: 'ignore' });
+  const { pid } = child;
+  if (pid === undefined) throw new Error('sleep could not be started');
+  mkdirSync(directory);
+  writeFileSync(`${directory}/cgroup.procs`, `${pid}\n`);
+  const mountNamespace = statSync('/proc/self/ns/mnt').ino;
+  return {
+    ...describeExample({ pid, cgroupPath, directory, mountNamespace }, name, labels),
+    async remove() {
+      await end(child);
+      writeFileSync(`${directory}/cgroup.procs`, '');
+    },
+  };
+}
+
+function describeExample(
+  place: Pick<ExampleContainer, 'pid' | 'cgroupPath' | 'directory' | 'mountNamespace'>,
+  name: string,
+  labels: Readonly<Record<string, string>>,
+): Omit<ExampleContainer, 'remove'> {
+  const { pid, cgroupPath } = place;
   const id = `container-${pid}-${count}`;
   return {
-    pid,
-    cgroupPath,
-    directory,
-    mountNamespace,
+    ...place,
     pod: {
       id: `sandbox-${id}`,
       name: `web-${count}`,
@@ -69,10 +107,6 @@ export async function startExampleContainer(
       cgroupsPath: cgroupPath,
       pid,
       image: 'example:1',
-    },
-    async remove() {
-      await end(child);
-      for (const each of directories.reverse()) await removeCgroup(each);
     },
   };
 }

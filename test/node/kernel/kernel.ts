@@ -192,6 +192,7 @@ export async function openKernel(
       return slots.bind(content);
     },
     async stop({ release: everything } = { release: true }) {
+      table.stop();
       await table.settled();
       await enforcer.stop({ release: everything });
     },

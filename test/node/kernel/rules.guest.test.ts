@@ -162,6 +162,32 @@ describe('patterns, host files and modes', () => {
     await kernel.slots.release(canary);
   });
 
+  it('ends an opening without an agent, and not before its time', async () => {
+    const opening = (endMs: number) => ({
+      exceptions: [{ mode: 'monitor', until: new Date(endMs).toISOString() }],
+    });
+    const { slot } = await enforce(kernel, place, policyWith({}, opening(Date.now() + 3_600_000)));
+    strictEqual(await denials(FORBIDDEN), 0);
+    await kernel.table.apply(policyWith({}));
+    strictEqual(await denials(FORBIDDEN), 1);
+    const endMs = Date.now() + 4_000;
+    await kernel.table.apply(policyWith({}, opening(endMs)));
+    await kernel.stop({ release: false });
+    try {
+      await eventually(
+        'the opening ends',
+        async () => (await running([FORBIDDEN])).length === 0 || undefined,
+      );
+      ok(Date.now() > endMs - 1_000);
+      deepStrictEqual(await running([SOURCE]), [SOURCE]);
+    } finally {
+      kernel = await openKernel();
+      await kernel.slots.adopt();
+      await kernel.slots.release(slot);
+      await kernel.table.dropInherited();
+    }
+  });
+
   it('keeps patterns and windows through a restart with new maps, and leaves nothing behind', async () => {
     const paths = ['/kept/a.sh', '/kept/run-1', '/git/a/main/b/c'];
     await create(paths);

@@ -71,6 +71,7 @@ export const PolicyFlag = Object.freeze({
   POLICY_RECORDS_ARGUMENTS: 4096,
   POLICY_DENIES_SHELLS: 8192,
   POLICY_HAS_EXCEPTIONS: 16384,
+  POLICY_HAS_OPENING: 32768,
 } as const);
 export type PolicyFlag = (typeof PolicyFlag)[keyof typeof PolicyFlag];
 

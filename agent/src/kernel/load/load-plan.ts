@@ -63,6 +63,7 @@ export function planLoad(facts: LoadFacts, programs: readonly string[], capacity
     mount_namespaces: CONTAINERS_MAX,
     policies,
     monitor_windows: policies,
+    opening_ends: policies,
   };
   const keySizes: Record<string, number> = {};
   const usableKeyBytes = ALLOWED_KEY_BYTES.filter(

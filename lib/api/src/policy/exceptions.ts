@@ -6,7 +6,7 @@ import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { workloadOfRecord } from '../resources/pod-workload.ts';
 import { describeWorkload, isSameWorkload, type PodWorkload } from '../resources/workload.ts';
 import { repositoryOf } from '../schema/image-reference.ts';
-import { isRestricted, rulesOf } from './binding.ts';
+import { isRestricted } from './binding.ts';
 
 /** A container as exceptions see it. What is not known fits no exception that names it. */
 export interface ExceptionSubject {
@@ -49,14 +49,6 @@ export function applyExceptions(
   for (const { executables = {}, ...exception } of exceptions)
     rules = extendRules(rules, { ...exception, executables });
   return rules;
-}
-
-/** The policy as it is for one container. Whatever decides about a pod or a violation calls this first. */
-export function withExceptions<Spec extends ExceptedSpec>(spec: Spec, subject: ExceptionSubject): Spec {
-  const applying = exceptionsFor(spec, subject);
-  if (applying.length === 0) return spec;
-  const rules = applyExceptions(rulesOf(spec, subject.container), applying);
-  return { ...spec, rulesByContainer: new Map(spec.rulesByContainer).set(subject.container, rules) };
 }
 
 /** What a violation records of its container. */

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { withExecutables, type PolicyMode } from '../resources/container-rules.ts';
+import type { PolicyMode } from '../resources/container-rules.ts';
 import {
   FLAG_SETTINGS,
   isEnabled,
@@ -10,7 +10,8 @@ import {
 } from '../resources/rule-settings.ts';
 import { toPolicyKey } from '../resources/policy-key.ts';
 import type { NamespacePolicies } from './applied-policies.ts';
-import { mergedRules, monitorWindowOf } from './binding.ts';
+import { monitorWindowOf } from './binding.ts';
+import { AFTER_ALL_ENDS, resolveRules, type EffectiveRules, type WrittenRules } from './effective-rules.ts';
 import { SHELL_NAMES } from './known-programs.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
@@ -34,8 +35,6 @@ export interface RuleSettings {
   readonly monitorUntilMs?: number;
   /** The fingerprint of the policy's exceptions, so that the digest covers them. */
   readonly exceptions?: string;
-  /** It is the rule of one workload or image, with its exceptions. No digest has such a rule. */
-  readonly hasExceptions?: true;
 }
 
 export interface NodeRule {
@@ -53,22 +52,25 @@ type EnforcedSpec = Pick<
 
 /** The rules that a node loads. `unlistedContainers: deny` adds an empty allow-list. */
 export function toNodeRules(spec: EnforcedSpec): NodeRule[] {
-  const { defaultRules, unlistedContainers } = spec;
-  const allowPodMonitorUntil = monitorWindowOf(spec);
+  const containers = [...spec.rulesByContainer.keys()];
+  if (spec.defaultRules !== undefined) containers.push(DEFAULT_RULES);
+  else if (spec.unlistedContainers === 'deny') containers.push(UNLISTED);
   const exceptions = spec.exceptions?.length ? fingerprint(spec.exceptions.map(exceptionKey)) : undefined;
-  const rules = [...mergedRules(spec)];
-  if (defaultRules !== undefined) rules.push([DEFAULT_RULES, defaultRules]);
-  else if (unlistedContainers === 'deny') rules.push([UNLISTED, withExecutables(undefined, {})]);
-  return rules.map(([container, { mode, executables }]) => ({
-    container,
-    ...toNodeEntries(executables),
-    settings: {
-      enabled: FLAG_SETTINGS.filter((name) => isEnabled(executables, name)),
-      ...(mode !== undefined && { ownMode: mode }),
-      ...(allowPodMonitorUntil !== undefined && { monitorUntilMs: Date.parse(allowPodMonitorUntil) }),
-      ...(exceptions !== undefined && { exceptions }),
-    },
-  }));
+  // The mode of the policy is no part of a rule, and a container with exceptions gets a rule of its own.
+  const common: WrittenRules = { ...spec, mode: 'protect', exceptions: [] };
+  return containers.map((container) => {
+    const rule = toNodeRule(resolveRules(common, { container }, AFTER_ALL_ENDS), monitorWindowOf(spec));
+    return exceptions === undefined ? rule : { ...rule, settings: { ...rule.settings, exceptions } };
+  });
+}
+
+/** @param monitorUntil the end of the policy's monitor window, which the kernel applies to canary pods */
+export function toNodeRule(rules: EffectiveRules, monitorUntil: string | undefined): NodeRule {
+  const { container, ownMode, executables = {} } = rules;
+  let settings: RuleSettings = { enabled: FLAG_SETTINGS.filter((name) => isEnabled(executables, name)) };
+  if (ownMode !== undefined) settings = { ...settings, ownMode };
+  if (monitorUntil !== undefined) settings = { ...settings, monitorUntilMs: Date.parse(monitorUntil) };
+  return { container, ...toNodeEntries(executables), settings };
 }
 
 const NAME_ENTRIES = Object.values(SHELL_NAMES).flatMap(({ mark, names }) =>

@@ -1,12 +1,12 @@
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { loadNative } from '../kernel/addon.ts';
-import { exampleLog, openExampleMaps } from '../testing/kernel-maps-example.ts';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { KernelMaps } from '../kernel/maps.ts';
+import { exampleLog } from '../testing/kernel-maps-example.ts';
+import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
 import { entryCount, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
 import { createPolicyTable, type PolicyAnswer, type PolicyTable } from './policy-table.ts';
 import { decodePolicyWord, type PolicyWord } from './policy-words.ts';
 
-const native = loadNative();
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
 function used(answer: PolicyAnswer) {
@@ -15,30 +15,29 @@ function used(answer: PolicyAnswer) {
 }
 
 describe('policy table', () => {
-  let opened: ReturnType<typeof openExampleMaps>;
+  let maps: KernelMaps;
   let table: PolicyTable;
   let failures: string[];
 
   const makeTable = () =>
     createPolicyTable({
-      native,
-      maps: opened.maps,
+      native: NO_READERS,
+      maps,
       log: exampleLog().log,
       countFailure: (place) => failures.push(place),
     });
   const allows = (policyId: number, path: string): boolean => {
-    const word = wordOf(opened.maps, policyId);
-    return word !== undefined && isListed(opened.maps, word.list, bytes(path));
+    const word = wordOf(maps, policyId);
+    return word !== undefined && isListed(maps, word.list, bytes(path));
   };
 
   beforeEach(async () => {
     failures = [];
-    opened = openExampleMaps(native);
+    maps = createMemoryMaps();
     table = await makeTable();
   });
   afterEach(async () => {
     await table.settled();
-    opened.close();
     expect(failures).toEqual([]);
   });
 
@@ -48,7 +47,7 @@ describe('policy table', () => {
     expect(table.state('shop/web')).toEqual(state);
     const app = used(await table.acquire('shop/web', 'app'));
     const side = used(await table.acquire('shop/web', 'side'));
-    expect(wordOf(opened.maps, app.policyId)).toMatchObject({
+    expect(wordOf(maps, app.policyId)).toMatchObject({
       mode: 'protect',
       enabled: [],
     });
@@ -64,7 +63,7 @@ describe('policy table', () => {
     expect(await table.acquire('shop/open', 'debugger')).toEqual({ kind: 'unrestricted' });
     const use = used(await table.acquire('shop/closed', 'debugger'));
     expect(use.listed).toBe(false);
-    expect(wordOf(opened.maps, use.policyId)?.mode).toBe('protect');
+    expect(wordOf(maps, use.policyId)?.mode).toBe('protect');
     expect(allows(use.policyId, '/bin/a')).toBe(false);
     expect(await table.acquire('shop/none', 'app')).toEqual({ kind: 'unknown' });
   });
@@ -93,7 +92,7 @@ describe('policy table', () => {
       expect(uses[0]?.policyId).toBe(uses[1]?.policyId);
       expect(table.state('shop/web')).toMatchObject({ state: 'ready', digest: policyDigest(policy.spec) });
       for (const use of uses) use.release();
-      await expect.poll(() => entryCount(opened.maps)).toBe(1);
+      await expect.poll(() => entryCount(maps)).toBe(1);
     });
 
     it('makes only the covered container stale, and takes a removed exception away in place', async () => {
@@ -113,19 +112,6 @@ describe('policy table', () => {
       ]);
     });
 
-    it('ends an exception by the clock alone, and keeps the others', async () => {
-      vi.useFakeTimers({ toFake: ['Date'], now: Date.parse('2026-01-31T11:00:00Z') });
-      onTestFinished(() => void vi.useRealTimers());
-      await table.apply(
-        policyWith(extra, { image: 'shop/app', mode: 'monitor', until: '2026-01-31T12:00:00Z' }),
-      );
-      const id = await idOf('web');
-      expect(wordOf(opened.maps, id)?.mode).toBe('monitor');
-      vi.setSystemTime('2026-01-31T12:00:00Z');
-      await expect.poll(() => wordOf(opened.maps, id)?.mode, { timeout: 10_000 }).toBe('protect');
-      expect(allows(id, '/bin/b')).toBe(true);
-    });
-
     it('does not hand an inherited exception to another workload, and ends it once the policy is known', async () => {
       await table.apply(policyWith(extra));
       const id = await idOf('web');
@@ -142,24 +128,24 @@ describe('policy table', () => {
   it('switches allow-list and mode atomically and unloads the previous allow-list', async () => {
     await table.apply(examplePolicy('web', { app: ['/bin/a', '/bin/b'] }));
     const { policyId } = used(await table.acquire('shop/web', 'app'));
-    const before = wordOf(opened.maps, policyId);
+    const before = wordOf(maps, policyId);
     await table.apply(examplePolicy('web', { app: ['/bin/b', '/bin/c'] }, { mode: 'monitor' }));
-    const after = wordOf(opened.maps, policyId);
+    const after = wordOf(maps, policyId);
     expect(after?.mode).toBe('monitor');
     expect(after?.list).not.toBe(before?.list);
     expect([allows(policyId, '/bin/a'), allows(policyId, '/bin/c')]).toEqual([false, true]);
     await table.settled();
-    expect(isListed(opened.maps, before?.list ?? 0, bytes('/bin/a'))).toBe(false);
-    expect(await entryCount(opened.maps)).toBe(2);
+    expect(isListed(maps, before?.list ?? 0, bytes('/bin/a'))).toBe(false);
+    expect(await entryCount(maps)).toBe(2);
   });
 
   it('writes no intermediate policy word during a change', async () => {
-    const { policies } = opened.maps;
+    const { policies } = maps;
     const stored: PolicyWord[] = [];
     const watched = await createPolicyTable({
-      native,
+      native: NO_READERS,
       maps: {
-        ...opened.maps,
+        ...maps,
         policies: {
           ...policies,
           maxEntries: policies.maxEntries,
@@ -180,7 +166,7 @@ describe('policy table', () => {
     for (const version of versions) {
       await watched.apply(version);
       const use = used(await watched.acquire('shop/web', 'app'));
-      expect(stored.at(-1)).toEqual(wordOf(opened.maps, use.policyId));
+      expect(stored.at(-1)).toEqual(wordOf(maps, use.policyId));
     }
     expect(stored.map(({ mode }) => mode)).toEqual(['protect', 'monitor', 'protect']);
     expect(new Set(stored.map(({ list }) => list)).size).toBe(versions.length);
@@ -190,12 +176,12 @@ describe('policy table', () => {
   it('changes only the word where only the mode or a flag changes', async () => {
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const { policyId } = used(await table.acquire('shop/web', 'app'));
-    const list = wordOf(opened.maps, policyId)?.list;
+    const list = wordOf(maps, policyId)?.list;
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }, { mode: 'monitor' }));
-    expect(wordOf(opened.maps, policyId)).toEqual({ list, mode: 'monitor', enabled: [] });
+    expect(wordOf(maps, policyId)).toEqual({ list, mode: 'monitor', enabled: [] });
     const rules = { app: { executables: { allowed: ['/bin/a'], otherMountNamespaces: 'unchecked' } } };
     await table.apply(examplePolicy('web', {}, { mode: 'monitor', rulesByContainer: rules }));
-    expect(wordOf(opened.maps, policyId)).toEqual({
+    expect(wordOf(maps, policyId)).toEqual({
       list,
       mode: 'monitor',
       enabled: ['otherMountNamespaces'],
@@ -205,7 +191,7 @@ describe('policy table', () => {
   it('shares equal lists, whatever their order, and keeps them while one is used', async () => {
     await table.apply(examplePolicy('one', { app: ['/bin/a', '/bin/b'] }));
     await table.apply(examplePolicy('two', { app: ['/bin/b', '/bin/a'] }));
-    expect(await entryCount(opened.maps)).toBe(2);
+    expect(await entryCount(maps)).toBe(2);
     const { policyId } = used(await table.acquire('shop/two', 'app'));
     await table.remove('shop/one');
     await table.settled();
@@ -219,25 +205,25 @@ describe('policy table', () => {
     }
     for (let i = 0; i < 20; i++) await table.remove(`shop/p${i}`);
     await table.settled();
-    expect(await entryCount(opened.maps)).toBe(0);
-    const words = await opened.maps.policies.entries();
+    expect(await entryCount(maps)).toBe(0);
+    const words = await maps.policies.entries();
     expect(words.values.every((byte) => byte === 0)).toBe(true);
     expect(table.states().size).toBe(0);
   });
 
   it('reuses the ID of a removed policy only after a grace period', async () => {
-    const { policies } = opened.maps;
+    const { policies } = maps;
     let readers = Promise.resolve();
     const small = await createPolicyTable({
       native: { waitForReaders: async () => await readers },
       // Capacity for two policies, because IDs are allocated round robin.
-      maps: { ...opened.maps, policies: { ...policies, maxEntries: 3 } },
+      maps: { ...maps, policies: { ...policies, maxEntries: 3 } },
       log: exampleLog().log,
       countFailure: (place) => failures.push(place),
     });
     await small.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const web = used(await small.acquire('shop/web', 'app'));
-    const list = wordOf(opened.maps, web.policyId)?.list ?? 0;
+    const list = wordOf(maps, web.policyId)?.list ?? 0;
     const gate = Promise.withResolvers<undefined>();
     readers = gate.promise.then(() => undefined);
     web.release();
@@ -246,10 +232,10 @@ describe('policy table', () => {
     await small.apply(examplePolicy('later', { app: ['/bin/c'] }));
     used(await small.acquire('shop/other', 'app'));
     expect(await small.acquire('shop/later', 'app')).toMatchObject({ kind: 'unavailable' });
-    expect(isListed(opened.maps, list, bytes('/bin/a'))).toBe(true);
+    expect(isListed(maps, list, bytes('/bin/a'))).toBe(true);
     gate.resolve(undefined);
     await small.settled();
-    expect(isListed(opened.maps, list, bytes('/bin/a'))).toBe(false);
+    expect(isListed(maps, list, bytes('/bin/a'))).toBe(false);
     expect(used(await small.acquire('shop/later', 'app')).policyId).toBe(web.policyId);
   });
 
@@ -265,7 +251,7 @@ describe('policy table', () => {
     use.release();
     await table.settled();
     expect(table.state('shop/web')).toBeUndefined();
-    expect(await entryCount(opened.maps)).toBe(0);
+    expect(await entryCount(maps)).toBe(0);
   });
 
   it('resumes a removed policy that is created again', async () => {
@@ -284,13 +270,12 @@ describe('policy table', () => {
     expect(allows(use.policyId, '/bin/b')).toBe(true);
     use.release();
     await table.settled();
-    expect(wordOf(opened.maps, use.policyId)).toBeUndefined();
-    expect(await entryCount(opened.maps)).toBe(1);
+    expect(wordOf(maps, use.policyId)).toBeUndefined();
+    expect(await entryCount(maps)).toBe(1);
   });
 
   it('fails for a path that this kernel cannot hold, and changes nothing', async () => {
-    opened.close();
-    opened = openExampleMaps(native, { facts: { largeKeys: false } });
+    maps = createMemoryMaps({ facts: { largeKeys: false } });
     table = await makeTable();
     const longest = `/${'d'.repeat(250)}/${'f'.repeat(256)}`;
     expect(longest.length).toBe(508);
@@ -306,7 +291,7 @@ describe('policy table', () => {
     const other = await table.apply(examplePolicy('new', { app: [`${longest}x`] }));
     expect(other).toMatchObject({ state: 'failed', paths: 0 });
     expect(await table.acquire('shop/new', 'app')).toMatchObject({ kind: 'failed' });
-    expect(await entryCount(opened.maps)).toBe(2);
+    expect(await entryCount(maps)).toBe(2);
   });
 
   it('reports a rejected policy as failed, with the reason', async () => {
@@ -348,8 +333,8 @@ describe('policy table', () => {
   it('keeps bytes that are not UTF-8 as they are', async () => {
     await table.apply(examplePolicy('web', { app: [String.raw`/bin/\xff\xfe`, '/bin/ü'] }));
     const use = used(await table.acquire('shop/web', 'app'));
-    const word = wordOf(opened.maps, use.policyId);
-    expect(isListed(opened.maps, word?.list ?? 0, Buffer.from([...bytes('/bin/'), 0xff, 0xfe]))).toBe(true);
+    const word = wordOf(maps, use.policyId);
+    expect(isListed(maps, word?.list ?? 0, Buffer.from([...bytes('/bin/'), 0xff, 0xfe]))).toBe(true);
     expect(allows(use.policyId, '/bin/ü')).toBe(true);
   });
 
@@ -358,8 +343,7 @@ describe('policy table', () => {
       Array.from({ length: count }, (_, i) => `/${prefix}/${i}`);
 
     beforeEach(async () => {
-      opened.close();
-      opened = openExampleMaps(native, { capacity: 64 });
+      maps = createMemoryMaps({ capacity: 64 });
       table = await makeTable();
     });
 
@@ -368,7 +352,7 @@ describe('policy table', () => {
       const state = await table.apply(examplePolicy('two', { app: many('b', 40) }));
       expect(state).toMatchObject({ state: 'failed', paths: 0 });
       expect(state.message).toContain('--capacity');
-      expect(await entryCount(opened.maps)).toBe(40);
+      expect(await entryCount(maps)).toBe(40);
       expect(table.state('shop/one')?.state).toBe('ready');
       expect(await table.apply(examplePolicy('small', { app: many('c', 20) }))).toMatchObject({
         state: 'ready',
@@ -376,7 +360,7 @@ describe('policy table', () => {
       await table.remove('shop/one');
       await table.settled();
       await expect.poll(() => table.state('shop/two')?.state).toBe('ready');
-      expect(await entryCount(opened.maps)).toBe(60);
+      expect(await entryCount(maps)).toBe(60);
     });
 
     it('evicts unused allow-lists for one that a container needs', async () => {
@@ -404,7 +388,7 @@ describe('policy table', () => {
       await table.apply(examplePolicy('huge', { app: many('c', 40) }));
       expect(await table.acquire('shop/huge', 'app')).toMatchObject({ kind: 'failed' });
       expect(table.state('shop/unused')?.state).toBe('ready');
-      expect(await entryCount(opened.maps)).toBe(50);
+      expect(await entryCount(maps)).toBe(50);
     });
 
     it('keeps the previous version if an update does not fit', async () => {
@@ -413,7 +397,7 @@ describe('policy table', () => {
       const state = await table.apply(examplePolicy('web', { app: many('b', 64) }));
       expect(state).toMatchObject({ state: 'failed', paths: 40 });
       expect([allows(use.policyId, '/a/3'), allows(use.policyId, '/b/3')]).toEqual([true, false]);
-      expect(await entryCount(opened.maps)).toBe(40);
+      expect(await entryCount(maps)).toBe(40);
     });
   });
 
@@ -427,7 +411,7 @@ describe('policy table', () => {
       ),
     );
     await table.settled();
-    expect(await entryCount(opened.maps)).toBe(100);
+    expect(await entryCount(maps)).toBe(100);
     for (const name of names) {
       const { policyId } = used(await table.acquire(`shop/${name}`, 'app'));
       expect([allows(policyId, '/v3'), allows(policyId, `/${name}`), allows(policyId, '/v2')]).toEqual([
@@ -444,7 +428,7 @@ describe('policy table', () => {
       const { policyId } = used(await table.acquire('shop/web', 'app'));
       const next = await makeTable();
       await next.apply(examplePolicy('web', { app: ['/bin/b', '/bin/a'] }));
-      expect(await entryCount(opened.maps)).toBe(2);
+      expect(await entryCount(maps)).toBe(2);
       const heir = next.inherit('shop/web', 'app', policyId);
       expect(heir?.policyId).toBe(policyId);
       await next.dropInherited();
@@ -479,7 +463,7 @@ describe('policy table', () => {
       expect(allows(policyId, '/bin/a')).toBe(true);
       heir?.release();
       await next.settled();
-      expect(await entryCount(opened.maps)).toBe(0);
+      expect(await entryCount(maps)).toBe(0);
       expect(next.states().size).toBe(0);
     });
 
@@ -523,17 +507,17 @@ describe('policy table', () => {
       const policy = examplePolicy('web', { app: ['/bin/a', '/health/..2026_03_01_08_00_00.1/ping.sh'] });
       const { digest } = await table.apply(policy);
       const { policyId } = used(await table.acquire('shop/web', 'app'));
-      const { list } = wordOf(opened.maps, policyId) ?? { list: 0 };
+      const { list } = wordOf(maps, policyId) ?? { list: 0 };
       const next = await makeTable();
       const heir = next.inherit('shop/web', 'app', policyId);
       expect(await next.apply(policy)).toMatchObject({ state: 'ready', paths: 2, digest });
-      expect(wordOf(opened.maps, policyId)?.list).toBe(list);
-      expect(isListed(opened.maps, list, Buffer.from('/health/ping.sh'), 'shortened')).toBe(true);
-      expect(await entryCount(opened.maps)).toBe(3);
+      expect(wordOf(maps, policyId)?.list).toBe(list);
+      expect(isListed(maps, list, Buffer.from('/health/ping.sh'), 'shortened')).toBe(true);
+      expect(await entryCount(maps)).toBe(3);
       heir?.release();
       await next.remove('shop/web');
       await next.settled();
-      expect(await entryCount(opened.maps)).toBe(0);
+      expect(await entryCount(maps)).toBe(0);
     });
 
     it('removes unclaimed policies and unreferenced entries', async () => {
@@ -542,13 +526,13 @@ describe('policy table', () => {
       const key = Buffer.alloc(32);
       key.writeUInt32LE(77_777);
       key.write('/bin/stray', 4);
-      opened.maps.allowed[0]?.map.update(key, new Uint8Array(4));
+      maps.allowed[0]?.map.update(key, new Uint8Array(4));
       const next = await makeTable();
-      expect(await entryCount(opened.maps)).toBe(1);
+      expect(await entryCount(maps)).toBe(1);
       await next.dropInherited();
       await next.settled();
-      expect(await entryCount(opened.maps)).toBe(0);
-      expect((await opened.maps.policies.entries()).values.every((byte) => byte === 0)).toBe(true);
+      expect(await entryCount(maps)).toBe(0);
+      expect((await maps.policies.entries()).values.every((byte) => byte === 0)).toBe(true);
     });
   });
 });

@@ -2,16 +2,15 @@ import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { expect, it } from 'vitest';
-import { loadNative } from '../kernel/addon.ts';
-import { exampleLog, openExampleMaps } from '../testing/kernel-maps-example.ts';
+import { exampleLog } from '../testing/kernel-maps-example.ts';
+import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
 import { examplePolicy } from '../testing/policy-example.ts';
 import { createPolicyTable } from './policy-table.ts';
 
 it('a loaded policy has the digest that the controller computes', async () => {
-  const native = loadNative();
-  const { maps, close } = openExampleMaps(native);
+  const maps = createMemoryMaps();
   const table = await createPolicyTable({
-    native,
+    native: NO_READERS,
     maps,
     log: exampleLog().log,
     countFailure: () => undefined,
@@ -26,14 +25,12 @@ it('a loaded policy has the digest that the controller computes', async () => {
     expect({ state, digest }).toEqual({ state: 'ready', digest: policyDigest(policy.spec) });
   }
   await table.settled();
-  close();
 });
 
 it('the digest matches again once no container uses a dropped rule', async () => {
-  const native = loadNative();
-  const { maps, close } = openExampleMaps(native);
+  const maps = createMemoryMaps();
   const { log } = exampleLog();
-  const table = await createPolicyTable({ native, maps, log, countFailure: () => undefined });
+  const table = await createPolicyTable({ native: NO_READERS, maps, log, countFailure: () => undefined });
   await table.apply(examplePolicy('web', { app: ['/bin/a'], side: ['/bin/b'] }));
   const answer = await table.acquire('shop/web', 'side');
   const fewer = examplePolicy('web', { app: ['/bin/a'] });
@@ -47,13 +44,16 @@ it('the digest matches again once no container uses a dropped rule', async () =>
     digest: policyDigest(fewer.spec),
   });
   await table.settled();
-  close();
 });
 
 it('the next agent reads conditions back from the maps', async () => {
-  const native = loadNative();
-  const { maps, close } = openExampleMaps(native);
-  const parts = { native, maps, log: exampleLog().log, countFailure: (place: string) => expect.fail(place) };
+  const maps = createMemoryMaps();
+  const parts = {
+    native: NO_READERS,
+    maps,
+    log: exampleLog().log,
+    countFailure: (place: string) => expect.fail(place),
+  };
   const policy = policyWith({
     executables: {
       allowed: ['/bin/sh', '/app'],
@@ -73,5 +73,4 @@ it('the next agent reads conditions back from the maps', async () => {
   next.inherit(key, 'app', answer.kind === 'enforced' ? answer.use.policyId : 0);
   expect(next.state(key)?.digest).toBe(policyDigest(policy.spec));
   await Promise.all([table.settled(), next.settled()]);
-  close();
 });

@@ -1,7 +1,8 @@
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { loadNative } from '../kernel/addon.ts';
-import { exampleLog, openExampleMaps } from '../testing/kernel-maps-example.ts';
+import type { KernelMaps } from '../kernel/maps.ts';
+import { exampleLog } from '../testing/kernel-maps-example.ts';
+import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
 import { entryCount, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
 import {
   createPolicyTable,
@@ -10,26 +11,24 @@ import {
   type RuleReference,
 } from './policy-table.ts';
 
-const native = loadNative();
 const CAPACITY = 64;
 const many = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `/${prefix}/${i}`);
 
-let opened: ReturnType<typeof openExampleMaps>;
+let maps: KernelMaps;
 let table: PolicyTable;
 let failures: string[];
 beforeEach(async () => {
   failures = [];
-  opened = openExampleMaps(native, { capacity: CAPACITY });
+  maps = createMemoryMaps({ capacity: CAPACITY });
   table = await createPolicyTable({
-    native,
-    maps: opened.maps,
+    native: NO_READERS,
+    maps,
     log: exampleLog().log,
     countFailure: (place) => failures.push(place),
   });
 });
 afterEach(async () => {
   await table.settled();
-  opened.close();
   expect(failures).toEqual([]);
 });
 
@@ -57,13 +56,13 @@ function used(answer: PolicyAnswer): RuleReference {
   return answer.use;
 }
 function allows({ policyId }: RuleReference, path: string): boolean {
-  const word = wordOf(opened.maps, policyId);
-  return word !== undefined && isListed(opened.maps, word.list, Buffer.from(path));
+  const word = wordOf(maps, policyId);
+  return word !== undefined && isListed(maps, word.list, Buffer.from(path));
 }
 /** Creates more policies in one namespace than the tables hold. */
 async function flood(namespace: string): Promise<void> {
   for (let i = 0; i < 20; i++) await table.apply(policyOf(namespace, `p${i}`, many(`${namespace}-${i}`, 10)));
-  expect(await entryCount(opened.maps)).toBeGreaterThan(CAPACITY - 15);
+  expect(await entryCount(maps)).toBeGreaterThan(CAPACITY - 15);
   expect(table.state(`${namespace}/p19`)).toMatchObject({ state: 'failed', paths: 0 });
   expect(table.state(`${namespace}/p19`)?.message).toContain('--capacity');
 }
@@ -138,12 +137,12 @@ describe('a namespace that fills the tables with policies', () => {
 
   it('holds no policy ID for a policy that no container uses', async () => {
     const containers = Array.from({ length: 64 }, (_, i) => `c${i}`);
-    for (let i = 0; i < opened.maps.policies.maxEntries / 64; i++)
+    for (let i = 0; i < maps.policies.maxEntries / 64; i++)
       expect((await table.apply(policyOf('greedy', `p${i}`, ['/a'], containers))).state).toBe('ready');
     await table.apply(clusterPolicyIn('shop', ['/base']));
     const use = used(await table.acquire('shop/cluster', 'app'));
     expect(allows(use, '/base')).toBe(true);
     use.release();
-    expect((await opened.maps.policies.entries()).values.every((byte) => byte === 0)).toBe(true);
+    expect((await maps.policies.entries()).values.every((byte) => byte === 0)).toBe(true);
   });
 });

@@ -1,31 +1,27 @@
 import { MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { policyAt } from '../base/bound-container.ts';
-import { loadNative } from '../kernel/addon.ts';
-import { createExampleAgent, defaultPolicy, examplePolicies } from '../testing/agent-example.ts';
-import { startExampleContainer, type ExampleContainer } from '../testing/container-example.ts';
-import { openCgroupTree } from './cgroup-tree.ts';
+import {
+  createExampleAgent,
+  defaultPolicy,
+  examplePolicies,
+  startContainer,
+} from '../testing/agent-example.ts';
+import type { ExampleContainer } from '../testing/container-example.ts';
 import { PolicyNotReadyError } from './container-binder.ts';
 import { REFUSED_POLICY_ID } from './slot-entry.ts';
 
-const tree = openCgroupTree(loadNative());
 const WEB = { [POLICY_LABEL]: 'web' };
 const { OWN, ALL, CLUSTER } = examplePolicies();
-
-async function start(name: string, labels: Record<string, string> = {}): Promise<ExampleContainer> {
-  const example = await startExampleContainer(tree, { name, labels });
-  onTestFinished(() => example.remove());
-  return example;
-}
 
 describe("a namespace's default", () => {
   it.each([true, false])('binds and releases running containers (learning: %s)', async (learning) => {
     const agent = await createExampleAgent({ learning });
     const [plain, empty, own] = [
-      await start('plain'),
-      await start('empty', { [POLICY_LABEL]: '' }),
-      await start('own'),
+      startContainer('plain'),
+      startContainer('empty', { [POLICY_LABEL]: '' }),
+      startContainer('own'),
     ];
     own.pod.uid = 'own';
     for (const each of [plain, empty, own]) await agent.bind(each);
@@ -41,7 +37,7 @@ describe("a namespace's default", () => {
 
   it('is the oldest candidate', async () => {
     const agent = await createExampleAgent();
-    const example = await start('app');
+    const example = startContainer('app');
     await agent.bind(example);
     for (const [name, year] of [
       ['a', 2025],
@@ -57,7 +53,7 @@ describe("a namespace's default", () => {
 
   it("takes only the containers that the pod's own policy leaves unrestricted", async () => {
     const agent = await createExampleAgent();
-    const [app, debug] = [await start('app', WEB), await start('debug', WEB)];
+    const [app, debug] = [startContainer('app', WEB), startContainer('debug', WEB)];
     await agent.apply(defaultPolicy('base', 2026));
     await expect(agent.bind(debug)).rejects.toThrow('the policy does not exist');
     await agent.apply(policyWith({}));
@@ -72,7 +68,7 @@ describe("a namespace's default", () => {
 
   it('keeps its slots under the next agent, as do default rules whose policy is not known yet', async () => {
     const first = await createExampleAgent();
-    const examples = [await start('plain'), await start('one', WEB), await start('two', WEB)];
+    const examples = [startContainer('plain'), startContainer('one', WEB), startContainer('two', WEB)];
     await first.apply(defaultPolicy('base', 2026));
     await first.apply(policyWith({}, { defaultRules: {} }));
     for (const each of examples) await first.bind(each);
@@ -91,7 +87,10 @@ describe("a namespace's default", () => {
 describe('policies for all pods', () => {
   it('are added to running containers and taken away again, each in its own slot', async () => {
     const agent = await createExampleAgent();
-    const [plain, own] = [await start('plain'), await start('own', { ...WEB, [MODE_LABEL]: 'monitor' })];
+    const [plain, own] = [
+      startContainer('plain'),
+      startContainer('own', { ...WEB, [MODE_LABEL]: 'monitor' }),
+    ];
     await agent.apply(OWN);
     for (const each of [plain, own]) await agent.bind(each);
     const replaced: string[] = [];
@@ -121,7 +120,7 @@ describe('policies for all pods', () => {
 
   it.each(['missing', 'Not A Name'])('hold for a pod whose label is %j', async (label) => {
     const agent = await createExampleAgent();
-    const example = await start('app', { [POLICY_LABEL]: label });
+    const example = startContainer('app', { [POLICY_LABEL]: label });
     await agent.apply(ALL);
     await expect(agent.bind(example)).rejects.toThrow(PolicyNotReadyError);
     expect(agent.bound(example)?.state).toBe('waiting');
@@ -137,12 +136,12 @@ describe('policies for all pods', () => {
     const agent = await createExampleAgent();
     await agent.apply(ALL);
     const one = [{}];
-    expect(await agent.reconcile(await start('app', WEB))).toMatchObject({ boundLate: one, waiting: one });
+    expect(await agent.reconcile(startContainer('app', WEB))).toMatchObject({ boundLate: one, waiting: one });
   });
 
   it('apply once, beside the default and without the mode label, to a pod that names one', async () => {
     const agent = await createExampleAgent();
-    const example = await start('app', { [POLICY_LABEL]: 'all', [MODE_LABEL]: 'monitor' });
+    const example = startContainer('app', { [POLICY_LABEL]: 'all', [MODE_LABEL]: 'monitor' });
     for (const policy of [defaultPolicy('base', 2026), ALL]) await agent.apply(policy);
     await agent.bind(example);
     expect(agent.enforced(example)).toEqual(['/base canary', '/all']);
@@ -150,7 +149,7 @@ describe('policies for all pods', () => {
 
   it('keep their slots under the next agent, which adds and removes what has changed meanwhile', async () => {
     const first = await createExampleAgent();
-    const examples = [await start('plain'), await start('own', WEB)];
+    const examples = [startContainer('plain'), startContainer('own', WEB)];
     for (const policy of [OWN, ALL]) await first.apply(policy);
     for (const each of examples) await first.bind(each);
     const before = examples.map(first.inKernel);
@@ -166,11 +165,28 @@ describe('policies for all pods', () => {
     expect(examples.map((each) => third.enforced(each))).toEqual([['/cluster'], ['/web', '/cluster']]);
   });
 
+  it('reach a container that is being bound when they arrive', async () => {
+    const agent = await createExampleAgent();
+    const example = startContainer('app');
+    await agent.apply(ALL);
+    const acquire = agent.table.acquire.bind(agent.table);
+    vi.spyOn(agent.table, 'acquire').mockImplementationOnce(async (...args) => {
+      await agent.apply(CLUSTER);
+      return await acquire(...args);
+    });
+    await agent.bind(example);
+    expect(agent.enforced(example)).toEqual(['/all', '/cluster']);
+    await agent.binder.unbind(example.container.id);
+    for (const key of ['shop/all', 'shop/cluster']) await agent.applier.remove(key);
+    await agent.settled();
+    expect([...agent.table.states().keys()]).toEqual([]);
+  });
+
   it('name each policy that cannot be enforced at the start', async () => {
     const agent = await createExampleAgent();
     const defaultRules = { executables: { drift: 'Deny' } };
     await agent.apply(defaultPolicy('all', 2026, { binding: { allPods: true }, defaultRules }));
-    await expect(agent.bind(await start('app', WEB))).rejects.toMatchObject({
+    await expect(agent.bind(startContainer('app', WEB))).rejects.toMatchObject({
       errors: [{ policy: 'shop/web' }, { policy: 'shop/all', name: 'NotEnforceableError' }],
     });
   });
@@ -179,7 +195,7 @@ describe('policies for all pods', () => {
 it('calls a container not enforceable under conditions if its first process is unknown', async () => {
   const failures: string[] = [];
   const agent = await createExampleAgent({ countFailure: (place) => void failures.push(place) });
-  const [known, example] = [await start('app', WEB), await start('app', WEB)];
+  const [known, example] = [startContainer('app', WEB), startContainer('app', WEB)];
   await agent.apply(policyWith({ executables: { allowedInScripts: ['/bin/sh'] } }));
   await agent.reconcile(known, { ...example, container: { ...example.container, pid: 0 } });
   expect(failures).toEqual(['container_process_unknown']);
@@ -200,7 +216,7 @@ describe('an exception for an image', () => {
 
   it.each([true, false])('outlasts a scan that does not know the image (learning: %s)', async (learning) => {
     const agent = await createExampleAgent({ learning });
-    const example = await start('app');
+    const example = startContainer('app');
     const scan = () => agent.binder.bindRunning([example.pod], [withImage(example, '').container]);
     await agent.reconcile(example);
     await scan();
@@ -210,9 +226,23 @@ describe('an exception for an image', () => {
     expect(agent.enforced(example)).toEqual(['/web', '/base']);
   });
 
+  it('applies to a running container once a clock that was ahead is corrected', async () => {
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.parse('2026-01-31T13:00:00Z') });
+    onTestFinished(() => void vi.useRealTimers());
+    const agent = await createExampleAgent();
+    const example = startContainer('app');
+    const exception = { image: 'example', executables: { allowed: ['/web'] }, until: '2026-01-31T12:00:00Z' };
+    await agent.apply(defaultPolicy('base', 2026, { exceptions: [exception] }));
+    await agent.bind(example);
+    expect(agent.enforced(example)).toEqual(['/base']);
+    vi.setSystemTime('2026-01-31T11:00:00Z');
+    await agent.binder.verify();
+    expect(agent.enforced(example)).toEqual(['/web', '/base']);
+  });
+
   it('follows the image that is reported later', async () => {
     const agent = await createExampleAgent();
-    const example = await start('app');
+    const example = startContainer('app');
     await agent.apply(EXCEPTED);
     await agent.reconcile(withImage(example, ''));
     expect(agent.enforced(example)).toEqual(['/base']);
@@ -228,7 +258,7 @@ describe('a container whose root is no overlay', () => {
 
   it('is not enforceable while its rules compare files with the image, and keeps its allow-list', async () => {
     const agent = await createExampleAgent();
-    const example = await start('app', WEB);
+    const example = startContainer('app', WEB);
     await agent.apply(policyWith(DRIFT, { mode: 'monitor' }));
     expect((await agent.bind(example)).container.problem).toContain('not an overlay');
     await agent.apply(policyWith({}));
@@ -240,7 +270,7 @@ describe('a container whose root is no overlay', () => {
 
   it('is refused in protect mode, also if the runtime starts it anyway', async () => {
     const agent = await createExampleAgent();
-    const example = await start('app', WEB);
+    const example = startContainer('app', WEB);
     await agent.apply(policyWith(DRIFT));
     await expect(agent.bind(example)).rejects.toThrow('not an overlay');
     await agent.binder.refuse(example.pod, example.container);

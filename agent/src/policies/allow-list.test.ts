@@ -1,33 +1,31 @@
 import fc from 'fast-check';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { loadNative } from '../kernel/addon.ts';
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { KernelMaps } from '../kernel/maps.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
-import { openExampleMaps } from '../testing/kernel-maps-example.ts';
+import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
 import { createAllowLists, type AllowLists } from './allow-list.ts';
 import { createAllowedTables, TableFullError } from './allowed-tables.ts';
 import { createPathInterner, type PathInterner } from './path-interner.ts';
 import { entryCount, examplePath, isListed } from '../testing/policy-example.ts';
 import { createPatternHints } from './pattern-hints.ts';
 
-const native = loadNative();
 const paths = (...texts: string[]) => texts.map(examplePath);
 
 describe('allow-lists', () => {
-  let opened: ReturnType<typeof openExampleMaps>;
+  let maps: KernelMaps;
   let interner: PathInterner;
   let lists: AllowLists;
 
   beforeEach(() => {
-    opened = openExampleMaps(native, { capacity: 64 });
+    maps = createMemoryMaps({ capacity: 64 });
     interner = createPathInterner();
     lists = createAllowLists(
-      createAllowedTables(opened.maps.allowed, interner),
+      createAllowedTables(maps.allowed, interner),
       interner,
-      createGracePeriod(native),
-      createPatternHints(opened.maps.patternHints),
+      createGracePeriod(NO_READERS),
+      createPatternHints(maps.patternHints),
     );
   });
-  afterEach(() => opened.close());
 
   it('are shared for equal paths, regardless of order and duplicates', async () => {
     const one = lists.take(paths('/b', '/a'));
@@ -36,7 +34,7 @@ describe('allow-lists', () => {
     expect(lists.take(paths('/a')).digest).not.toBe(one.digest);
     await lists.load(one);
     await Promise.all([lists.load(two), lists.load(one)]);
-    expect(await entryCount(opened.maps)).toBe(2);
+    expect(await entryCount(maps)).toBe(2);
   });
 
   it('are unloaded and freed at their last release', async () => {
@@ -45,9 +43,9 @@ describe('allow-lists', () => {
     await lists.load(list);
     const { id } = list;
     await lists.release(list);
-    expect(isListed(opened.maps, id, Buffer.from('/a'))).toBe(true);
+    expect(isListed(maps, id, Buffer.from('/a'))).toBe(true);
     await lists.release(list);
-    expect(await entryCount(opened.maps)).toBe(0);
+    expect(await entryCount(maps)).toBe(0);
     expect(interner.size).toBe(0);
   });
 
@@ -56,7 +54,7 @@ describe('allow-lists', () => {
     const loading = lists.load(list);
     const releasing = lists.release(list);
     await Promise.all([loading, releasing]);
-    expect(await entryCount(opened.maps)).toBe(0);
+    expect(await entryCount(maps)).toBe(0);
   });
 
   it('never get an ID that is in use or was just freed', async () => {
@@ -81,8 +79,8 @@ describe('allow-lists', () => {
     expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
     await expect(lists.load(large)).rejects.toThrow(TableFullError);
     await expect(lists.load(large)).rejects.toThrow('paths of up to 28 bytes is full (it holds 64)');
-    expect(await entryCount(opened.maps)).toBe(1);
-    expect(isListed(opened.maps, fits.id, Buffer.from('/fits'))).toBe(true);
+    expect(await entryCount(maps)).toBe(1);
+    expect(isListed(maps, fits.id, Buffer.from('/fits'))).toBe(true);
   });
 
   it('that fit are loaded even if a concurrent one does not fit', async () => {
@@ -94,7 +92,7 @@ describe('allow-lists', () => {
       await Promise.all(small.map((list) => lists.load(list)));
       expect(await tooLarge).toBeInstanceOf(TableFullError);
       await Promise.all([...small, large].map((list) => lists.release(list)));
-      expect(await entryCount(opened.maps)).toBe(0);
+      expect(await entryCount(maps)).toBe(0);
     }
   });
 
@@ -103,17 +101,16 @@ describe('allow-lists', () => {
     const plain = lists.take(paths('/health/ping.sh'));
     const list = lists.take(paths(dated, '/hooks/stop.sh', '/hooks/..2026_03_01_08_00_00.1/stop.sh'));
     await lists.load(list);
-    const allows = (path: string, looked?: 'shortened') =>
-      isListed(opened.maps, list.id, Buffer.from(path), looked);
+    const allows = (path: string, looked?: 'shortened') => isListed(maps, list.id, Buffer.from(path), looked);
     expect([allows(dated), allows('/health/ping.sh'), allows('/health/ping.sh', 'shortened')]).toEqual([
       true,
       false,
       true,
     ]);
     expect([allows('/hooks/stop.sh'), allows('/hooks/stop.sh', 'shortened')]).toEqual([true, true]);
-    expect(await entryCount(opened.maps)).toBe(4);
+    expect(await entryCount(maps)).toBe(4);
     await lists.release(list);
-    expect(await entryCount(opened.maps)).toBe(0);
+    expect(await entryCount(maps)).toBe(0);
     await lists.release(plain);
     expect(interner.size).toBe(0);
   });
@@ -130,10 +127,10 @@ describe('allow-lists', () => {
           const list = lists.take(listed);
           await lists.load(list);
           for (const path of [...listed, ...others]) {
-            expect(isListed(opened.maps, list.id, Buffer.from(path))).toBe(listed.includes(path));
+            expect(isListed(maps, list.id, Buffer.from(path))).toBe(listed.includes(path));
           }
           await lists.release(list);
-          expect(await entryCount(opened.maps)).toBe(0);
+          expect(await entryCount(maps)).toBe(0);
         },
       ),
       { numRuns: 60 },

@@ -1,26 +1,23 @@
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { expect, it, onTestFinished } from 'vitest';
-import { loadNative } from '../kernel/addon.ts';
+import { expect, it } from 'vitest';
 import type { KernelMaps } from '../kernel/maps.ts';
 import type { NativeMap } from '../kernel/native.ts';
 import {
   createExampleAgent,
   defaultPolicy,
+  exampleCgroupId,
   examplePolicies,
+  startContainer,
   type ExampleAgent,
 } from '../testing/agent-example.ts';
-import { startExampleContainer, type ExampleContainer } from '../testing/container-example.ts';
-import { openExampleMaps } from '../testing/kernel-maps-example.ts';
+import type { ExampleContainer } from '../testing/container-example.ts';
+import { createMemoryMaps } from '../testing/memory-maps.ts';
 import { entryCount } from '../testing/policy-example.ts';
-import { openCgroupTree } from './cgroup-tree.ts';
 
-const native = loadNative();
 const { OWN, ALL, CLUSTER } = examplePolicies();
 
-/** Real maps whose writes fail from number `from` up to, but not including, `to`. */
-function openFailingMaps() {
-  const opened = openExampleMaps(native);
-  onTestFinished(() => opened.close());
+/** Maps whose writes fail from number `from` up to, but not including, `to`. */
+function createFailingMaps() {
   const faults = { from: 0, to: 0, writes: 0 };
   const writable = (map: NativeMap): NativeMap => {
     const number = faults.writes++;
@@ -33,7 +30,7 @@ function openFailingMaps() {
     delete: (key) => writable(map).delete(key),
     updateMany: async (...args) => await writable(map).updateMany(...args),
   });
-  const { allowed, ...others } = opened.maps;
+  const { allowed, ...others } = createMemoryMaps();
   const maps = {
     ...Object.fromEntries(Object.entries(others).map(([name, map]) => [name, failing(map)])),
     allowed: allowed.map(({ keyBytes, map }) => ({ keyBytes, map: failing(map) })),
@@ -41,10 +38,8 @@ function openFailingMaps() {
   return { maps, faults };
 }
 
-async function start(): Promise<ExampleContainer> {
-  const example = await startExampleContainer(openCgroupTree(native), { labels: { [POLICY_LABEL]: 'web' } });
-  onTestFinished(() => example.remove());
-  return example;
+function start(): ExampleContainer {
+  return startContainer('app', { [POLICY_LABEL]: 'web' });
 }
 
 interface Scenario {
@@ -96,8 +91,8 @@ for (const [title, { before, isBound, isReplaced, change, expected }] of Object.
     ['one write fails', 1],
     ['all writes fail for a while', Number.POSITIVE_INFINITY],
   ])(`${title}, and %s: it is reported, and the kernel agrees in the end`, async (_, failures) => {
-    const { maps, faults } = openFailingMaps();
-    const example = await start();
+    const { maps, faults } = createFailingMaps();
+    const example = start();
     const createAgent = () => createExampleAgent({ maps, countFailure: () => undefined });
     let reported = 0;
     for (let from = 0, isReached = true; isReached; from++) {
@@ -151,9 +146,9 @@ for (const [title, { before, isBound, isReplaced, change, expected }] of Object.
 
 it('binds a running container to a new policy once its cgroup can be found', async () => {
   let isMissing = true;
-  const cgroupId = (path: string): bigint => native.cgroupId(isMissing ? '/none/such' : path);
+  const cgroupId = (path: string): bigint => exampleCgroupId(isMissing ? '/none/such' : path);
   const agent = await createExampleAgent({ learning: false, cgroupId });
-  const example = await start();
+  const example = start();
   await agent.bind({ ...example, pod: { ...example.pod, labels: new Map() } });
   await agent.apply(CLUSTER);
   expect(agent.events).toEqual([expect.stringMatching(/^it could not be bound: /)]);
@@ -164,7 +159,7 @@ it('binds a running container to a new policy once its cgroup can be found', asy
 
 it('releases a container whose cluster policy was deleted while no agent ran, once the policies are known', async () => {
   const first = await createExampleAgent({ learning: false });
-  const started = await start();
+  const started = start();
   const example = { ...started, pod: { ...started.pod, labels: new Map<string, string>() } };
   await first.apply(CLUSTER);
   await first.bind(example);
@@ -178,9 +173,9 @@ it('releases a container whose cluster policy was deleted while no agent ran, on
 });
 
 it('gives the slot of a policy to its successor only when that is written', async () => {
-  const { maps, faults } = openFailingMaps();
+  const { maps, faults } = createFailingMaps();
   const agent = await createExampleAgent({ maps, countFailure: () => undefined });
-  const example = await start();
+  const example = start();
   for (const policy of [OWN, ALL]) await agent.apply(policy);
   await agent.bind(example);
   const older = defaultPolicy('base', 2020, { binding: { allPods: true } });
@@ -200,13 +195,13 @@ it('gives the slot of a policy to its successor only when that is written', asyn
 });
 
 it('refuses slots to the namespace that takes most, and keeps some for a cluster policy', async () => {
-  const { maps } = openFailingMaps();
+  const { maps } = createFailingMaps();
   let cgroups = 5_000n;
   const agent = await createExampleAgent({
     maps: { ...maps, containers: { ...maps.containers, maxEntries: 128 } },
     cgroupId: () => ++cgroups,
   });
-  const { pod, container } = await start();
+  const { pod, container } = start();
   /** Starts containers until one fails, and returns their number. */
   const fill = async (namespace: string): Promise<number> => {
     for (let count = 0; ; count++) {

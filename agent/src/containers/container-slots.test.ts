@@ -1,15 +1,15 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { loadNative } from '../kernel/addon.ts';
+import type { KernelMaps } from '../kernel/maps.ts';
 import { carryOverBindings } from '../kernel/load/carry-over.ts';
 import { u32 } from '../kernel/bytes.ts';
 import { CONTAINER_EXTENSION_LAYOUT, CONTAINER_LAYOUT, ContainerFlag } from '../kernel/gen/abi.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
-import { EXAMPLE_FACTS, openExampleMaps } from '../testing/kernel-maps-example.ts';
+import { EXAMPLE_FACTS } from '../testing/kernel-maps-example.ts';
+import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
 import { createContainerSlots, SlotsExhaustedError, type ContainerSlots } from './container-slots.ts';
 import { REFUSED_POLICY_ID } from './slot-entry.ts';
 import { containerOf, slotOfNamespace } from '../testing/kernel-answer-example.ts';
 
-const native = loadNative();
 const content = { cgroupId: 70_001n, mountNamespace: 9_001, policyId: 5, learn: false, initPid: 321 };
 const THREE_POLICIES = {
   ...content,
@@ -20,23 +20,22 @@ const THREE_POLICIES = {
 } as const;
 
 describe('container slots', () => {
-  let opened: ReturnType<typeof openExampleMaps>;
+  let maps: KernelMaps;
   let slots: ContainerSlots;
   const failures: string[] = [];
   const make = () =>
     createContainerSlots({
-      maps: opened.maps,
-      grace: createGracePeriod(native),
+      maps,
+      grace: createGracePeriod(NO_READERS),
       hostMountNamespace: EXAMPLE_FACTS.hostMountNamespace,
       countFailure: (place) => failures.push(place),
     });
 
   beforeEach(() => {
-    opened = openExampleMaps(native);
+    maps = createMemoryMaps();
     slots = make();
   });
   afterEach(() => {
-    opened.close();
     expect(failures.splice(0)).toEqual([]);
   });
 
@@ -45,14 +44,13 @@ describe('container slots', () => {
     const released = slots.release(slots.bind(content));
     await slots.settled();
     expect(slots.free).toBe(free);
-    opened.close();
     await expect(released).resolves.toBeUndefined();
   });
 
   it('uses the slot that the program tries first, and indexes the mount namespace', () => {
     const slot = slots.bind(content);
     expect(slot.slot).toBe(70_001 & 4_095);
-    expect(containerOf(opened.maps, 70_001n)).toEqual({
+    expect(containerOf(maps, 70_001n)).toEqual({
       cgroup: 70_001n,
       mountNamespace: 9_001,
       policy: 5,
@@ -61,8 +59,8 @@ describe('container slots', () => {
       initPid: 321,
       slot: slot.slot,
     });
-    expect(slotOfNamespace(opened.maps, 9_001)).toBe(slot.slot);
-    expect(containerOf(opened.maps, 70_002n)).toBeUndefined();
+    expect(slotOfNamespace(maps, 9_001)).toBe(slot.slot);
+    expect(containerOf(maps, 70_002n)).toBeUndefined();
   });
 
   it('uses another slot if the preferred one is taken or is 0', () => {
@@ -70,9 +68,9 @@ describe('container slots', () => {
     const second = slots.bind({ ...content, cgroupId: 70_001n + 4_096n, mountNamespace: 9_002, policyId: 6 });
     const third = slots.bind({ ...content, cgroupId: 4_096n, mountNamespace: 9_003, policyId: 7 });
     expect(new Set([first.slot, second.slot, third.slot, 0]).size).toBe(4);
-    expect(containerOf(opened.maps, 70_001n)?.policy).toBe(5);
-    expect(containerOf(opened.maps, 70_001n + 4_096n)?.policy).toBe(6);
-    expect(containerOf(opened.maps, 4_096n)?.policy).toBe(7);
+    expect(containerOf(maps, 70_001n)?.policy).toBe(5);
+    expect(containerOf(maps, 70_001n + 4_096n)?.policy).toBe(6);
+    expect(containerOf(maps, 4_096n)?.policy).toBe(7);
   });
 
   it('detects changed map entries and removes stale ones', async () => {
@@ -82,53 +80,53 @@ describe('container slots', () => {
     expect(await slots.removeStrays()).toBe(0);
     const cgroup = Buffer.alloc(8);
     cgroup.writeBigUInt64LE(70_001n);
-    opened.maps.cgroups.delete(cgroup);
+    maps.cgroups.delete(cgroup);
     expect([slots.holds(slot), slots.holds(other)]).toEqual([false, true]);
     const number = Buffer.alloc(4);
     number.writeUInt32LE(other.slot);
-    const changed = Buffer.from(opened.maps.containers.lookup(number) ?? []);
+    const changed = Buffer.from(maps.containers.lookup(number) ?? []);
     changed.writeUInt32LE(9, CONTAINER_LAYOUT.offsets.policy);
-    opened.maps.containers.update(number, changed);
+    maps.containers.update(number, changed);
     expect(slots.holds(other)).toBe(false);
     cgroup.writeBigUInt64LE(70_003n);
     number.writeUInt32LE(777);
-    opened.maps.cgroups.update(cgroup, number);
+    maps.cgroups.update(cgroup, number);
     expect(await slots.removeStrays()).toBe(1);
-    expect(opened.maps.cgroups.lookup(cgroup)).toBeUndefined();
+    expect(maps.cgroups.lookup(cgroup)).toBeUndefined();
   });
 
   it('rebinds a container without a gap', async () => {
     const first = slots.bind(content);
     const second = slots.bind({ ...content, policyId: 6 });
-    expect(containerOf(opened.maps, 70_001n)).toBeDefined();
+    expect(containerOf(maps, 70_001n)).toBeDefined();
     await slots.release(first);
-    expect(containerOf(opened.maps, 70_001n)).toMatchObject({ policy: 6, slot: second.slot });
-    expect(slotOfNamespace(opened.maps, 9_001)).toBe(second.slot);
+    expect(containerOf(maps, 70_001n)).toMatchObject({ policy: 6, slot: second.slot });
+    expect(slotOfNamespace(maps, 9_001)).toBe(second.slot);
     const third = slots.bind({ ...content, policyId: 7 });
     await slots.release(second);
     expect(third.slot).toBe(first.slot);
     expect(third.generation).not.toBe(first.generation);
-    expect(containerOf(opened.maps, 70_001n)?.policy).toBe(7);
+    expect(containerOf(maps, 70_001n)?.policy).toBe(7);
   });
 
   it('removes a container from all maps, and reuses its slot with zeroed totals', async () => {
     const slot = slots.bind(content);
     const key = Buffer.alloc(4);
     key.writeUInt32LE(slot.slot);
-    opened.maps.containerCounters.update(key, new Uint8Array(16).fill(1));
+    maps.containerCounters.update(key, new Uint8Array(16).fill(1));
     await slots.release(slot);
-    expect(containerOf(opened.maps, 70_001n)).toBeUndefined();
-    expect(slotOfNamespace(opened.maps, 9_001)).toBeUndefined();
-    expect((await opened.maps.cgroups.entries()).count).toBe(0);
+    expect(containerOf(maps, 70_001n)).toBeUndefined();
+    expect(slotOfNamespace(maps, 9_001)).toBeUndefined();
+    expect((await maps.cgroups.entries()).count).toBe(0);
     expect(slots.bind(content).slot).toBe(slot.slot);
-    expect(opened.maps.containerCounters.lookup(key)).toEqual(new Uint8Array(16));
+    expect(maps.containerCounters.lookup(key)).toEqual(new Uint8Array(16));
   });
 
   it('indexes neither the host mount namespace nor an unknown one', () => {
     slots.bind({ ...content, mountNamespace: EXAMPLE_FACTS.hostMountNamespace });
     slots.bind({ ...content, cgroupId: 2n, mountNamespace: 0 });
-    expect(slotOfNamespace(opened.maps, EXAMPLE_FACTS.hostMountNamespace)).toBeUndefined();
-    expect(slotOfNamespace(opened.maps, 0)).toBeUndefined();
+    expect(slotOfNamespace(maps, EXAMPLE_FACTS.hostMountNamespace)).toBeUndefined();
+    expect(slotOfNamespace(maps, 0)).toBeUndefined();
   });
 
   it('throws when all slots are taken', () => {
@@ -137,7 +135,7 @@ describe('container slots', () => {
       slots.bind({ ...content, cgroupId: BigInt(i), mountNamespace: 10_000 + i });
     expect(slots.free).toBe(0);
     expect(() => slots.bind(content)).toThrow(SlotsExhaustedError);
-    expect(containerOf(opened.maps, 17n)?.mountNamespace).toBe(10_017);
+    expect(containerOf(maps, 17n)?.mountNamespace).toBe(10_017);
   });
 
   it('reserves slots for refused containers', () => {
@@ -146,7 +144,7 @@ describe('container slots', () => {
     expect(() => slots.bind(content)).toThrow(SlotsExhaustedError);
     const refused = { ...content, policyId: REFUSED_POLICY_ID };
     for (let i = 1; i <= 32; i++) slots.bind({ ...refused, cgroupId: BigInt(all + i), mountNamespace: 0 });
-    expect(containerOf(opened.maps, BigInt(all + 32))?.flags).toBe(ContainerFlag.CONTAINER_REFUSED);
+    expect(containerOf(maps, BigInt(all + 32))?.flags).toBe(ContainerFlag.CONTAINER_REFUSED);
     expect(slots.free).toBe(0);
   });
 
@@ -160,11 +158,11 @@ describe('container slots', () => {
 
   it('keeps the previous binding if rebinding fails', async () => {
     const bound = slots.bind(content);
-    const { cgroups } = opened.maps;
+    const { cgroups } = maps;
     let updates = 0;
     const failing = createContainerSlots({
       maps: {
-        ...opened.maps,
+        ...maps,
         cgroups: {
           ...cgroups,
           update(key, value) {
@@ -174,15 +172,15 @@ describe('container slots', () => {
           },
         },
       },
-      grace: createGracePeriod(native),
+      grace: createGracePeriod(NO_READERS),
       hostMountNamespace: EXAMPLE_FACTS.hostMountNamespace,
       countFailure: (place) => failures.push(place),
     });
     await failing.adopt();
     expect(() => failing.bind({ ...content, policyId: 6 })).toThrow('no room');
     await failing.settled();
-    expect(containerOf(opened.maps, 70_001n)).toMatchObject({ slot: bound.slot, policy: 5 });
-    expect(slotOfNamespace(opened.maps, 9_001)).toBe(bound.slot);
+    expect(containerOf(maps, 70_001n)).toMatchObject({ slot: bound.slot, policy: 5 });
+    expect(slotOfNamespace(maps, 9_001)).toBe(bound.slot);
   });
 
   it('gives each policy of a container a slot, and frees them together', async () => {
@@ -190,7 +188,7 @@ describe('container slots', () => {
     const slot = slots.bind(THREE_POLICIES);
     expect(new Set([slot, ...(slot.further ?? [])].map((each) => each.slot)).size).toBe(3);
     expect([slots.free, slots.holds(slot)]).toEqual([free - 3, true]);
-    opened.maps.containerExtensions.update(u32(slot.slot), new Uint8Array(CONTAINER_EXTENSION_LAYOUT.size));
+    maps.containerExtensions.update(u32(slot.slot), new Uint8Array(CONTAINER_EXTENSION_LAYOUT.size));
     expect(slots.holds(slot)).toBe(false);
     await slots.release(slot);
     expect(slots.free).toBe(free);
@@ -234,35 +232,31 @@ describe('container slots', () => {
       slots.bind({ ...content, cgroupId: 70_002n, mountNamespace: 9_002, policyId: REFUSED_POLICY_ID });
       slots.bind({ ...content, cgroupId: 0n, mountNamespace: 9_003, policyId: REFUSED_POLICY_ID });
       const before = await make().adopt();
-      const old = opened;
-      opened = openExampleMaps(native, { capacity: 32_768 });
-      try {
-        expect(await carryOverBindings(old.maps, opened.maps)).toEqual({ carried: 3, left: 0 });
-        const after = await make().adopt();
-        expect(after).toHaveLength(3);
-        expect(after).toEqual(expect.arrayContaining([...before]));
-      } finally {
-        old.close();
-      }
+      const old = maps;
+      maps = createMemoryMaps({ capacity: 32_768 });
+      expect(await carryOverBindings(old, maps)).toEqual({ carried: 3, left: 0 });
+      const after = await make().adopt();
+      expect(after).toHaveLength(3);
+      expect(after).toEqual(expect.arrayContaining([...before]));
     });
 
     it('are repaired if it was killed between two writes', async () => {
       const first = slots.bind(content);
       const second = slots.bind({ ...content, policyId: 6 });
       // Killed before the old slot was released: the program would still find it first.
-      expect(containerOf(opened.maps, 70_001n)?.slot).toBe(first.slot);
+      expect(containerOf(maps, 70_001n)?.slot).toBe(first.slot);
       const leftover = Buffer.alloc(4);
       leftover.writeUInt32LE(8_888);
-      opened.maps.mountNamespaces.update(leftover, leftover);
+      maps.mountNamespaces.update(leftover, leftover);
       const adopted = await make().adopt();
       expect(adopted.map(({ slot }) => slot)).toEqual([second.slot]);
-      expect(containerOf(opened.maps, 70_001n)).toMatchObject({ slot: second.slot, policy: 6 });
-      expect(slotOfNamespace(opened.maps, 8_888)).toBeUndefined();
-      expect(slotOfNamespace(opened.maps, 9_001)).toBe(second.slot);
+      expect(containerOf(maps, 70_001n)).toMatchObject({ slot: second.slot, policy: 6 });
+      expect(slotOfNamespace(maps, 8_888)).toBeUndefined();
+      expect(slotOfNamespace(maps, 9_001)).toBe(second.slot);
     });
   });
 
   it('knows the layout of a slot', () => {
-    expect(opened.maps.containers.valueSize).toBe(CONTAINER_LAYOUT.size);
+    expect(maps.containers.valueSize).toBe(CONTAINER_LAYOUT.size);
   });
 });

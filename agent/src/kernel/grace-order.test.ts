@@ -8,11 +8,11 @@ import { createAllowedTables } from '../policies/allowed-tables.ts';
 import { createPathInterner } from '../policies/path-interner.ts';
 import { entryCount, examplePath, examplePolicy, isListed, wordOf } from '../testing/policy-example.ts';
 import { createPolicyTable, type RuleReference } from '../policies/policy-table.ts';
-import { loadNative } from './addon.ts';
+import type { KernelMaps } from './maps.ts';
 import { createGracePeriod } from './grace-period.ts';
-import { EXAMPLE_FACTS, exampleLog, openExampleMaps } from '../testing/kernel-maps-example.ts';
+import { EXAMPLE_FACTS, exampleLog } from '../testing/kernel-maps-example.ts';
+import { createMemoryMaps } from '../testing/memory-maps.ts';
 
-const native = loadNative();
 /** Longer than what does not wait would take to happen. */
 const TURNS = 50;
 
@@ -22,7 +22,7 @@ async function manyTurns(): Promise<void> {
 
 // The program reads slot, policy word and allow-list in order. Each must outlive references to it.
 describe('removal from the BPF maps waits for a grace period', () => {
-  let opened: ReturnType<typeof openExampleMaps>;
+  let maps: KernelMaps;
   let waits: (() => void)[];
   let grace: ReturnType<typeof createGracePeriod>;
   let failures: string[];
@@ -40,7 +40,7 @@ describe('removal from the BPF maps waits for a grace period', () => {
   };
   const countFailure = (place: string): void => void failures.push(place);
   const makeTable = () =>
-    createPolicyTable({ native: { waitForReaders }, maps: opened.maps, log: exampleLog().log, countFailure });
+    createPolicyTable({ native: { waitForReaders }, maps, log: exampleLog().log, countFailure });
   const acquire = async (
     table: Awaited<ReturnType<typeof makeTable>>,
     name: string,
@@ -49,26 +49,25 @@ describe('removal from the BPF maps waits for a grace period', () => {
     if (answer.kind !== 'enforced') throw new Error(`expected 'enforced', got ${answer.kind}`);
     return answer.use;
   };
-  const lists = (list: number, path: string): boolean => isListed(opened.maps, list, Buffer.from(path));
+  const lists = (list: number, path: string): boolean => isListed(maps, list, Buffer.from(path));
 
   beforeEach(() => {
-    opened = openExampleMaps(native);
+    maps = createMemoryMaps();
     waits = [];
     failures = [];
     grace = createGracePeriod({ waitForReaders });
   });
   afterEach(() => {
-    opened.close();
     expect(failures).toEqual([]);
   });
 
   it('a released allow-list', async () => {
     const interner = createPathInterner();
     const allowLists = createAllowLists(
-      createAllowedTables(opened.maps.allowed, interner),
+      createAllowedTables(maps.allowed, interner),
       interner,
       grace,
-      createPatternHints(opened.maps.patternHints),
+      createPatternHints(maps.patternHints),
     );
     const list = allowLists.take([examplePath('/bin/a')]);
     await allowLists.load(list);
@@ -85,11 +84,11 @@ describe('removal from the BPF maps waits for a grace period', () => {
     const table = await makeTable();
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const { policyId } = await acquire(table, 'shop/web');
-    const before = wordOf(opened.maps, policyId)?.list ?? 0;
+    const before = wordOf(maps, policyId)?.list ?? 0;
     const applied = table.apply(examplePolicy('web', { app: ['/bin/b'] }));
-    await expect.poll(() => wordOf(opened.maps, policyId)?.list, { timeout: 60_000 }).not.toBe(before);
+    await expect.poll(() => wordOf(maps, policyId)?.list, { timeout: 60_000 }).not.toBe(before);
     await manyTurns();
-    const after = wordOf(opened.maps, policyId)?.list ?? 0;
+    const after = wordOf(maps, policyId)?.list ?? 0;
     expect([lists(before, '/bin/a'), lists(after, '/bin/b')]).toEqual([true, true]);
     await readersEnd();
     await applied;
@@ -101,7 +100,7 @@ describe('removal from the BPF maps waits for a grace period', () => {
     const table = await makeTable();
     await table.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const use = await acquire(table, 'shop/web');
-    const list = wordOf(opened.maps, use.policyId)?.list ?? 0;
+    const list = wordOf(maps, use.policyId)?.list ?? 0;
     await table.remove('shop/web');
     use.release();
     await manyTurns();
@@ -117,7 +116,7 @@ describe('removal from the BPF maps waits for a grace period', () => {
     const first = await makeTable();
     await first.apply(examplePolicy('web', { app: ['/bin/a'] }));
     const { policyId } = await acquire(first, 'shop/web');
-    const list = wordOf(opened.maps, policyId)?.list ?? 0;
+    const list = wordOf(maps, policyId)?.list ?? 0;
     const second = await makeTable();
     second.complete();
     const dropped = second.dropInherited();
@@ -126,18 +125,18 @@ describe('removal from the BPF maps waits for a grace period', () => {
     await readersEnd();
     await dropped;
     await second.settled();
-    expect(await entryCount(opened.maps)).toBe(0);
+    expect(await entryCount(maps)).toBe(0);
   });
 
   it('the slot of a container', async () => {
     const { hostMountNamespace } = EXAMPLE_FACTS;
-    const slots = createContainerSlots({ maps: opened.maps, grace, hostMountNamespace, countFailure });
+    const slots = createContainerSlots({ maps, grace, hostMountNamespace, countFailure });
     const content = { cgroupId: 70_001n, mountNamespace: 9_001, policyId: 5, learn: false, initPid: 321 };
     const { free } = slots;
     const slot = slots.bind(content);
     const released = slots.release(slot);
     await manyTurns();
-    expect(containerOf(opened.maps, 70_001n)).toBeUndefined();
+    expect(containerOf(maps, 70_001n)).toBeUndefined();
     expect(slots.free).toBe(free - 1);
     expect(slots.bind({ ...content, policyId: 6 }).slot).not.toBe(slot.slot);
     await readersEnd();

@@ -1,29 +1,28 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
-import { loadNative } from '../kernel/addon.ts';
+import { beforeEach, expect, it } from 'vitest';
+import type { KernelMaps } from '../kernel/maps.ts';
 import { CONTAINER_LAYOUT } from '../kernel/gen/abi.ts';
 import { createGracePeriod } from '../kernel/grace-period.ts';
-import { EXAMPLE_FACTS, openExampleMaps } from '../testing/kernel-maps-example.ts';
+import { EXAMPLE_FACTS } from '../testing/kernel-maps-example.ts';
+import { createMemoryMaps, NO_READERS } from '../testing/memory-maps.ts';
 import { createPolicyWords } from '../policies/policy-words.ts';
 import { createContainerSlots, type ContainerSlots } from './container-slots.ts';
 import { readKernelBindings } from './kernel-bindings.ts';
 
-const native = loadNative();
 const content = { cgroupId: 70_001n, mountNamespace: 9_001, policyId: 5, learn: false, initPid: 321 };
 
-let opened: ReturnType<typeof openExampleMaps>;
+let maps: KernelMaps;
 let slots: ContainerSlots;
 beforeEach(() => {
-  opened = openExampleMaps(native);
+  maps = createMemoryMaps();
   slots = createContainerSlots({
-    maps: opened.maps,
-    grace: createGracePeriod(native),
+    maps,
+    grace: createGracePeriod(NO_READERS),
     hostMountNamespace: EXAMPLE_FACTS.hostMountNamespace,
     countFailure: (place) => expect.fail(place),
   });
 });
-afterEach(() => opened.close());
 
-const bindings = async () => await readKernelBindings(opened.maps, EXAMPLE_FACTS.hostMountNamespace);
+const bindings = async () => await readKernelBindings(maps, EXAMPLE_FACTS.hostMountNamespace);
 
 function key(bytes: 4 | 8, value: number | bigint): Buffer {
   const buffer = Buffer.alloc(bytes);
@@ -33,7 +32,7 @@ function key(bytes: 4 | 8, value: number | bigint): Buffer {
 }
 
 it('reports every container in the BPF maps', async () => {
-  createPolicyWords(opened.maps).write(5, {
+  createPolicyWords(maps).write(5, {
     list: 1,
     mode: 'monitor',
     enabled: [],
@@ -75,7 +74,7 @@ it('reports every container in the BPF maps', async () => {
 
 it('reports a wrong index entry and an unindexed slot', async () => {
   const bound = slots.bind(content);
-  const { cgroups, containers } = opened.maps;
+  const { cgroups, containers } = maps;
   cgroups.update(key(8, 70_001n), key(4, 777));
   expect(await bindings()).toEqual([
     expect.objectContaining({ slot: bound.slot, indexed: false, slotCgroupId: 70_001n }),
@@ -95,9 +94,23 @@ it('reports a wrongly indexed mount namespace, and ignores that of the host', as
   slots.bind({ ...content, cgroupId: 70_002n, mountNamespace: EXAMPLE_FACTS.hostMountNamespace });
   const indexed = async () => (await bindings()).map(({ namespaceIndexed }) => namespaceIndexed);
   expect(await indexed()).toEqual([true, true]);
-  const { mountNamespaces } = opened.maps;
+  const { mountNamespaces } = maps;
   mountNamespaces.update(key(4, 9_001), key(4, 777));
   expect(await indexed()).toEqual([false, true]);
   mountNamespaces.delete(key(4, 9_001));
   expect(await indexed()).toEqual([false, true]);
+});
+
+it.each([
+  ['monitor', 3_600_000],
+  ['protect', -1_000],
+])('reports %s mode for an opening that ends in %d ms', async (mode, leftMs) => {
+  createPolicyWords(maps).write(5, {
+    list: 1,
+    mode: 'protect',
+    enabled: [],
+    openUntilMs: Date.now() + leftMs,
+  });
+  slots.bind(content);
+  expect(await bindings()).toMatchObject([{ mode }]);
 });

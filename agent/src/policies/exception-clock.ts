@@ -1,0 +1,84 @@
+// Ends exceptions by the wall clock. The kernel ends an opening by itself; the paths and settings of an exception are
+// part of a rule, which has to be written again.
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { CountFailure } from '../kernel/failures.ts';
+import { isOutdated } from './exception-rules.ts';
+import type { PolicyEntry } from './policy-entry.ts';
+
+/** A timer does not follow the wall clock when that is set, or across a suspension. */
+const CLOCK_CHECK_MS = 1_000;
+const RETRY_MS = 10_000;
+
+interface ExceptionClockParts {
+  /** Resolves the outdated rules of a policy again. */
+  readonly update: (entry: PolicyEntry) => Promise<void>;
+  /** Corrects the ends that the kernel holds. May throw. */
+  readonly followClock: () => void;
+  readonly log: Logger;
+  readonly countFailure: CountFailure;
+}
+
+export class ExceptionClock {
+  readonly #parts: ExceptionClockParts;
+  /** The policies that have rules with exceptions, each with the monotonic time before which it is not updated. */
+  readonly #watched = new Map<PolicyEntry, number>();
+  #timer: NodeJS.Timeout | undefined;
+  #isStopped = false;
+
+  constructor(parts: ExceptionClockParts) {
+    this.#parts = parts;
+  }
+
+  /** Watches a policy for as long as it has rules with exceptions, also after it is deleted. */
+  watch(entry: PolicyEntry): void {
+    if (this.#isStopped) return;
+    if (!this.#watched.has(entry)) this.#watched.set(entry, 0);
+    this.#schedule(0);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#watched.clear();
+    clearTimeout(this.#timer);
+  }
+
+  #schedule(delayMs: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#check(), delayMs).unref();
+  }
+
+  #check(): void {
+    try {
+      this.#parts.followClock();
+    } catch (err) {
+      this.#parts.countFailure('policy_word');
+      this.#parts.log.error({ err }, 'failed to adjust the openings to the clock; will retry');
+    }
+    const nowMs = Date.now();
+    let delayMs = CLOCK_CHECK_MS;
+    for (const [entry, notBeforeMs] of this.#watched) {
+      const rules = Array.from(entry.rules.values()).filter(({ scope }) => scope.kind === 'excepted');
+      if (rules.length === 0) this.#watched.delete(entry);
+      let isDue = false;
+      for (const { current } of rules) {
+        if (isOutdated(current, nowMs)) isDue = true;
+        else delayMs = Math.min(delayMs, (current?.resolution?.untilMs ?? Infinity) - nowMs);
+      }
+      if (isDue && performance.now() >= notBeforeMs) void this.#update(entry);
+    }
+    if (this.#watched.size > 0) this.#schedule(delayMs);
+  }
+
+  async #update(entry: PolicyEntry): Promise<void> {
+    this.#watched.set(entry, Infinity);
+    let notBeforeMs = 0;
+    try {
+      await this.#parts.update(entry);
+    } catch (err) {
+      notBeforeMs = performance.now() + RETRY_MS;
+      this.#parts.countFailure('exception_end');
+      this.#parts.log.error({ err, policy: entry.key }, 'failed to end an exception; will retry');
+    }
+    if (this.#watched.has(entry)) this.#watched.set(entry, notBeforeMs);
+  }
+}
