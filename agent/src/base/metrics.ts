@@ -151,6 +151,12 @@ export function startMetrics(): AgentMetrics {
     [PRODUCT_VERSION, process.version, 1],
   ]);
   add('resident_memory_bytes', 'Resident memory of the agent.', [], () => process.memoryUsage.rss());
+  add(
+    'start_time_seconds',
+    'When the agent started. Its own counters were 0 then.',
+    [],
+    () => performance.timeOrigin / 1_000,
+  );
   add('role', '1 for the current role of the agent, 0 for the others.', ['role'], () =>
     ROLES.map((role) => [role, role === currentRole]),
   );

@@ -14,7 +14,7 @@ import { describeRelease, waitForReleaseMark, type ReleaseMark } from '../node/r
 import { PolicyStateMap } from '../policies/policy-state.ts';
 import { createLineFile } from '../violations/line-file.ts';
 import { parseNodeViolation, type NodeViolation } from '../violations/node-violation.ts';
-import { toViolationEvent } from '../violations/violation-export.ts';
+import { ViolationExporter } from '../violations/violation-export.ts';
 import { toViolationLine } from '../violations/violation-file.ts';
 import { type ClusterAgent, createClusterAgent } from './cluster-agent.ts';
 import type { OwnDaemonSet } from './daemon-set.ts';
@@ -64,6 +64,7 @@ export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise
   signal.throwIfAborted();
   const file = await openViolationsFile(term, context);
   signal.throwIfAborted();
+  const violationExporter = exporter && new ViolationExporter((event) => exporter.emit(event));
   const agent: ClusterAgent = createClusterAgent({
     options,
     cluster,
@@ -75,11 +76,11 @@ export async function enforce(term: NodeTerm, parts: OwnerDependencies): Promise
     metrics,
     onNodeChange: () => observers?.nodeChanged(),
     onViolation(violation, occurrences) {
-      exporter?.emit(toViolationEvent(violation, occurrences));
+      violationExporter?.add(violation, occurrences);
       file?.write(toViolationLine(violation, new Date().toISOString()));
     },
   });
-  stops.add('agent', AGENT_STOP_MS, () => agent.stop());
+  stops.add('agent', AGENT_STOP_MS, () => agent.stop().finally(() => violationExporter?.flush()));
   metrics.observeReports({
     logs: { violations: store.log, observations: agent.observations },
     store,

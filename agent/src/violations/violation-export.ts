@@ -1,11 +1,15 @@
-import { toExecFacts } from '@runtime-enforcer/api/resources/violation';
+import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
+import { fileUseOf, toExecFacts } from '@runtime-enforcer/api/resources/violation';
+import { outcomeOf } from '@runtime-enforcer/api/status/violation-alerts';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
-import { toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
+import { toImageAttributes, toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import type { NodeViolation } from './node-violation.ts';
 
 /** Name of the instrumentation scope, and of the event. */
 export const VIOLATION_SCOPE = 'violation-reporter';
 const VIOLATION_EVENT = 'policy_violation';
+/** The agent reads the records and counters that several policies have of one exec within this time. */
+const PAIRING_MS = 250;
 
 /**
  * Converts a violation to an event for a collector. Unknown attributes are omitted.
@@ -21,14 +25,68 @@ export function toViolationEvent(violation: NodeViolation, occurrences: number):
       ...toViolationAttributes(violation),
       ...(podUid !== undefined && { 'k8s.pod.uid': podUid }),
       ...(pid !== undefined && { 'process.pid': pid }),
-      ...(uid !== undefined && { 'user.id': uid, 'process.user.id': uid }),
+      ...(uid !== undefined && { 'user.id': String(uid), 'process.user.id': uid }),
       ...(parentName !== undefined && { 'process.parent.name': parentName }),
       'container.id': violation.containerId,
-      ...(image !== undefined && { 'container.image.name': image }),
+      ...(image !== undefined && toImageAttributes(image)),
       ...facts,
       ...(command !== undefined && { 'process.command_args': [...command] }),
       ...(overflow === true && { overflow }),
+      denied: outcomeOf(violation) === 'denied',
       count: occurrences,
     },
   };
+}
+
+/**
+ * Exports violations, each with the outcome of its exec. Every policy that objects to an exec reports it in its own
+ * mode, so a policy in monitor mode also reports what another one denied. Its record waits for that of the other policy.
+ */
+export class ViolationExporter {
+  readonly #emit: (event: ExportedEvent) => void;
+  #waiting: { readonly violation: NodeViolation; readonly occurrences: number }[] = [];
+  /** By exec, the occurrences that were denied since the last flush. */
+  readonly #denied = new Map<string, { readonly policyName: string; readonly occurrences: number }>();
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(emit: (event: ExportedEvent) => void) {
+    this.#emit = emit;
+  }
+
+  add(violation: NodeViolation, occurrences: number): void {
+    this.#timer ??= setTimeout(() => this.flush(), PAIRING_MS).unref();
+    if (violation.action === 'monitor' && violation.origin !== 'snapshot') {
+      this.#waiting.push({ violation, occurrences });
+      return;
+    }
+    this.#emit(toViolationEvent(violation, occurrences));
+    if (outcomeOf(violation) !== 'denied') return;
+    const key = execKey(violation);
+    const { policyName = violation.policyName, occurrences: previous = 0 } = this.#denied.get(key) ?? {};
+    // Two policies that deny one exec must not count it twice.
+    if (policyName === violation.policyName)
+      this.#denied.set(key, { policyName, occurrences: previous + occurrences });
+  }
+
+  /** Exports the waiting records. A trial does not report what is denied already. */
+  flush(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    for (const { violation, occurrences } of this.#waiting) {
+      const denial = this.#denied.get(execKey(violation));
+      const isOfOtherPolicy = denial !== undefined && denial.policyName !== violation.policyName;
+      const denied = isOfOtherPolicy ? Math.min(denial.occurrences, occurrences) : 0;
+      if (denied < occurrences) this.#emit(toViolationEvent(violation, occurrences - denied));
+      if (denied > 0 && violation.policyName !== TRIAL_POLICY_NAME) {
+        const event = toViolationEvent(violation, denied);
+        this.#emit({ ...event, attributes: { ...event.attributes, denied: true } });
+      }
+    }
+    this.#waiting = [];
+    this.#denied.clear();
+  }
+}
+
+function execKey(violation: NodeViolation): string {
+  return JSON.stringify([violation.containerId, violation.executablePath, fileUseOf(violation)]);
 }

@@ -25,3 +25,19 @@ export function toViolationAttributes(violation: Violation): ExportedEvent['attr
       workloadName !== undefined && { [`k8s.${builtIn.toLowerCase()}.name`]: workloadName }),
   };
 }
+
+/** OpenTelemetry's conventions keep the tag and the digest apart from the name. `image` is the whole reference. */
+export function toImageAttributes(image: string): ExportedEvent['attributes'] {
+  const [tagged = '', digest] = image.split('@');
+  const attributes: Record<string, string | string[]> = { image, 'container.image.name': tagged };
+  const colon = tagged.lastIndexOf(':');
+  let name = tagged;
+  // A runtime names an image without a repository by its id.
+  if (colon > tagged.lastIndexOf('/') && !tagged.startsWith('sha256:')) {
+    name = tagged.slice(0, colon);
+    attributes['container.image.name'] = name;
+    attributes['container.image.tags'] = [tagged.slice(colon + 1)];
+  }
+  if (digest !== undefined) attributes['container.image.repo_digests'] = [`${name}@${digest}`];
+  return attributes;
+}
