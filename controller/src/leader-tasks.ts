@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterPolicyStatus } from '@runtime-enforcer/api/resources/cluster-policy-status';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -36,6 +37,8 @@ export interface LeaderTasks {
   statusGauges(): StatusGauges | undefined;
   /** Empty if this process is not the leader. */
   clusterPolicyStatuses(): ReadonlyMap<string, ClusterPolicyStatus>;
+  /** Empty if this process is not the leader. */
+  clusterPolicies(): readonly ClusterWorkloadPolicy[];
   /** The nodes with the startup taint. Empty if this process is not the leader. */
   taintedNodes(): readonly string[];
 }
@@ -114,6 +117,7 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
     promotionDepth: () => promotion?.depth() ?? 0,
     statusGauges: () => statusLoop?.gauges(),
     clusterPolicyStatuses: () => clusterPolicies?.statuses() ?? new Map(),
+    clusterPolicies: () => clusterPolicies?.policies() ?? [],
     taintedNodes: () => taintRemover?.taintedNodes() ?? [],
   };
 }

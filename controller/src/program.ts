@@ -37,6 +37,7 @@ import {
 import type { CertificateLocation, ControllerOptions } from './options.ts';
 import { STATUS_SCOPE } from './status/policy-events.ts';
 import { createSessionStore, type SessionStore } from './status/session-store.ts';
+import { observeExceptions } from './status/exception-metrics.ts';
 import { createStatusMetrics } from './status/status-metrics.ts';
 
 const EXPORT_STOP_MS = 700;
@@ -177,6 +178,10 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     },
   });
   observeClusterPolicies(metrics.registry, () => tasks.clusterPolicyStatuses());
+  observeExceptions(metrics.registry, {
+    policies: () => tasks.statusGauges()?.policies() ?? [],
+    clusterPolicies: () => tasks.clusterPolicies(),
+  });
   observeStartupTaints(metrics.registry, () => tasks.taintedNodes());
   const leadership = createLeadership({
     client,

@@ -5,6 +5,7 @@ import {
   observeExportLosses,
   observeStartupTaints,
 } from '@runtime-enforcer/controller/metrics';
+import { observeExceptions } from '@runtime-enforcer/controller/status/exception-metrics';
 import { createStatusMetrics } from '@runtime-enforcer/controller/status/status-metrics';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
@@ -41,6 +42,7 @@ export function listMetrics(): Readonly<Record<'agent' | 'controller', readonly 
       const { registry } = createControllerMetrics(UNREAD);
       createStatusMetrics(registry, UNREAD);
       observeClusterPolicies(registry, UNREAD);
+      observeExceptions(registry, UNREAD);
       observeStartupTaints(registry, UNREAD);
       observeExportLosses(registry, UNREAD);
       observeExportSettings(registry, UNREAD);

@@ -65,6 +65,8 @@ export interface ClusterPolicyLoopOptions {
 export interface ClusterPolicyLoop extends LeaderTask {
   /** The stored status of each cluster policy, by name. */
   statuses(): ReadonlyMap<string, ClusterPolicyStatus>;
+  /** The valid cluster policies. */
+  policies(): ClusterWorkloadPolicy[];
 }
 
 /**
@@ -276,6 +278,7 @@ export function createClusterPolicyLoop(options: ClusterPolicyLoopOptions): Clus
       isStopped = true;
       await Promise.all([...watches, ...queues].map((each) => each.stop()));
     },
+    policies: () => validPolicies(policies.values()),
     statuses: () =>
       new Map(Array.from(policies.entries(), ([name, { object }]) => [name, storedStatus(object)])),
   };

@@ -241,10 +241,14 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
       const oldestMs = Math.min(policies.pending.oldestMs(), proposals.pending.oldestMs());
       return {
         agents: fleet.counts(),
-        activeViolations: Array.from(policies.store.entries(), ([key, { object }]) => [
-          key,
-          statusOf(object).violations.length,
-        ]),
+        silentNodes: () =>
+          fleet.nodes().others.flatMap(({ nodeName, agent }) => (agent?.isReporting() ? [] : [nodeName])),
+        knownPolicies: () => (state === 'running' ? Array.from(policies.store.values()) : undefined),
+        activeViolations: () =>
+          Array.from(policies.store.entries(), ([key, { object }]) => [
+            key,
+            statusOf(object).violations.length,
+          ]),
         workloads: workloads.counts,
         policies: () => Array.from(context.pods.namespaces()).flatMap(policiesIn),
         pending: countPending(),

@@ -1,6 +1,4 @@
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import { describeScope, nextEnd } from '@runtime-enforcer/api/policy/exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
   POD_SHELLS,
@@ -10,6 +8,7 @@ import {
 } from '@runtime-enforcer/api/status/workload-state';
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
 import type { Rejection } from './pending-entries.ts';
+import { observeViolations, type ReadPolicies } from './violation-metrics.ts';
 
 /** The workloads of a namespace by their state, and by whether their application can start a shell. */
 export interface StateCounts {
@@ -23,8 +22,11 @@ const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 /** The current state of the status loop, for gauges. */
 export interface StatusGauges {
   readonly agents: Readonly<Record<string, number>>;
+  /** The nodes that have the pod of an agent, and no agent that reports. */
+  readonly silentNodes: () => Iterable<string>;
+  readonly knownPolicies: ReadPolicies;
   /** Number of records in the status of each policy. */
-  readonly activeViolations: Iterable<readonly [policy: string, count: number]>;
+  readonly activeViolations: () => Iterable<readonly [policy: string, count: number]>;
   /** Number of workloads by namespace and state. */
   readonly workloads: () => Promise<ReadonlyMap<string, StateCounts>>;
   /** The valid policies of the namespaces that have pods. */
@@ -59,13 +61,24 @@ export function createStatusMetrics(
     },
   });
   new Gauge({
+    name: 'runtime_enforcer_controller_silent_node',
+    help: '1 for each node whose agent does not report to the controller.',
+    labelNames: ['node_name'],
+    registers,
+    collect() {
+      this.reset();
+      for (const name of gauges()?.silentNodes() ?? []) this.set({ node_name: name }, 1);
+    },
+  });
+  observeViolations(registry, () => gauges()?.knownPolicies());
+  new Gauge({
     name: 'runtime_enforcer_active_violations',
     help: 'Violations in the status of a policy that are neither acknowledged nor allowed.',
     labelNames: ['k8s_namespace_name', 'policy_name'],
     registers,
     collect() {
       this.reset();
-      for (const [policy, count] of gauges()?.activeViolations ?? []) {
+      for (const [policy, count] of gauges()?.activeViolations() ?? []) {
         const { namespace, name } = parsePolicyKey(policy);
         this.set({ k8s_namespace_name: namespace, policy_name: name }, count);
       }
@@ -95,24 +108,6 @@ export function createStatusMetrics(
       this.reset();
       for (const [namespace, counts] of byNamespace ?? [])
         for (const [shell, count] of counts.shell) this.set({ k8s_namespace_name: namespace, shell }, count);
-    },
-  });
-  new Gauge({
-    name: 'runtime_enforcer_exception_end_timestamp_seconds',
-    help: 'When the next exception of a policy ends. Those of a cluster policy appear under its managed policies.',
-    labelNames: ['k8s_namespace_name', 'policy_name', 'covers'],
-    registers,
-    collect() {
-      this.reset();
-      for (const policy of gauges()?.policies() ?? []) {
-        const { exceptions } = policy.spec;
-        const endMs = nextEnd(exceptions, Date.now());
-        const next = exceptions?.find(({ until = '' }) => Date.parse(until) === endMs);
-        if (next === undefined || isTrial(policy)) continue;
-        const { namespace, name } = policy.metadata;
-        const covers = describeScope({ ...next, namespace });
-        this.set({ k8s_namespace_name: namespace, policy_name: name, covers }, endMs / MS_PER_SECOND);
-      }
     },
   });
   const gauge = (name: string, help: string, valueOf: (now: StatusGauges) => number): void => {

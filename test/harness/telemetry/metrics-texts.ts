@@ -1,11 +1,14 @@
 import { startMetrics } from '@runtime-enforcer/agent/base/metrics';
 import { createCumulativeLog } from '@runtime-enforcer/agent/violations/log/cumulative-log';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { NO_CLUSTER_STATUS } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import {
   createControllerMetrics,
   observeClusterPolicies,
   observeStartupTaints,
 } from '@runtime-enforcer/controller/metrics';
+import { observeExceptions } from '@runtime-enforcer/controller/status/exception-metrics';
+import { toKnownPolicy } from '@runtime-enforcer/controller/status/known-policy';
 import { createStatusMetrics } from '@runtime-enforcer/controller/status/status-metrics';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
@@ -21,7 +24,11 @@ export async function agentMetricsText(): Promise<string> {
       attachment: { kind: 'lsm', programs: 'check_lsm', adopted: 'fresh', kernel: '6.12.0' },
       degraded: false,
       override: () => 'none',
-      policies: () => new Map([['ready', 2]]),
+      policies: () =>
+        new Map([
+          ['ready', 2],
+          ['failed', 0],
+        ]),
       containers: () => new Map([['enforced', 1]]),
       nriConnected: () => true,
       oversizedPods: () => 1,
@@ -60,15 +67,36 @@ export async function agentMetricsText(): Promise<string> {
 /** All metrics of a controller. */
 export async function controllerMetricsText(): Promise<string> {
   const metrics = createControllerMetrics({ isLeader: () => true, promotionDepth: () => 2 });
-  const counts = { state: new Map([['protected', 2] as const]), shell: new Map([['denied', 2] as const]) };
-  const policy = policyWith({ executables: { allowed: [] } });
+  const counts = {
+    state: new Map([['protected', 2] as const, ['monitored', 1] as const]),
+    shell: new Map([['denied', 2] as const]),
+  };
+  const { metadata, spec } = policyWith({ executables: { allowed: [] } });
+  const exceptions = [{ until: '2999-01-01T00:00:00Z', mode: 'monitor' } as const];
+  const policy = { metadata: { ...metadata, namespace: 'shop' }, spec: { ...spec, exceptions } };
+  // More than one workload has series for.
+  const violations = Array.from({ length: 30 }, (_, id) => ({
+    id,
+    podName: 'web-0',
+    containerName: 'app',
+    nodeName: 'node-1',
+    executablePath: `/bin/${id}`,
+    action: id % 2 === 0 ? 'protect' : 'monitor',
+    lastObservedTimestamp: new Date().toISOString(),
+  }));
+  const object = {
+    ...workloadPolicyObject(policy),
+    metadata: { name: 'web', namespace: 'shop' },
+    status: { violations },
+  };
+  observeExceptions(metrics.registry, { policies: () => [policy], clusterPolicies: () => [] });
   const status = createStatusMetrics(metrics.registry, () => ({
     agents: { reporting: 3, silent: 1 },
-    activeViolations: [['shop/web', 4]],
+    silentNodes: () => ['node-2'],
+    knownPolicies: () => [toKnownPolicy(object)],
+    activeViolations: () => [['shop/web', 4]],
     workloads: () => Promise.resolve(new Map([['shop', counts]])),
-    policies: () => [
-      { ...policy, spec: { ...policy.spec, exceptions: [{ until: '2999-01-01T00:00:00Z' }] } },
-    ],
+    policies: () => [],
     pending: 1,
     oldestPendingMs: 1_500,
     waitingPolicies: 2,

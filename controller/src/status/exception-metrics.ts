@@ -1,0 +1,131 @@
+import { countEach } from '@runtime-enforcer/api/base/counts';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
+import {
+  changesRulesAtEnd,
+  type ExceptedPolicySpec,
+  isEndAnnounced,
+} from '@runtime-enforcer/api/policy/exception-ends';
+import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { Gauge, type Registry } from 'prom-client';
+
+const MS_PER_SECOND = 1_000;
+/** For each policy and namespace. The next ends get their series when these have passed. */
+const MAX_ENDS = 20;
+
+/** Both are empty unless this process leads. */
+export interface ExceptionSources {
+  /** The valid policies of the namespaces that have pods. */
+  readonly policies: () => Iterable<WorkloadPolicy>;
+  readonly clusterPolicies: () => readonly ClusterWorkloadPolicy[];
+}
+
+/** The active exceptions of a policy for one namespace, or for all namespaces. */
+interface ExceptionGroup {
+  readonly namespace: string | undefined;
+  readonly policyName: string;
+  readonly spec: ExceptedPolicySpec;
+  readonly exceptions: readonly PolicyException[];
+}
+
+export function observeExceptions(registry: Registry, sources: ExceptionSources): void {
+  new Gauge({
+    name: 'runtime_enforcer_exceptions',
+    help: 'Active exceptions of a policy or cluster policy, by kind: exception or opening. The namespace is empty for those that cover all namespaces.',
+    labelNames: ['k8s_namespace_name', 'policy_name', 'kind'],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const { namespace = '', policyName, exceptions } of writtenGroups(sources, Date.now())) {
+        for (const [kind, count] of countEach(exceptions.map(kindOf)))
+          this.inc({ k8s_namespace_name: namespace, policy_name: policyName, kind }, count);
+      }
+    },
+  });
+  new Gauge({
+    name: 'runtime_enforcer_exception_end_timestamp_seconds',
+    help: `When the next ${MAX_ENDS} exceptions of a policy end, unless the end changes nothing. Those of a cluster policy appear under its managed policies, or once with an empty namespace if they cover all. An opening and an exception for at most a day are not announced.`,
+    labelNames: ['k8s_namespace_name', 'policy_name', 'covers', 'kind', 'announced'],
+    registers: [registry],
+    collect() {
+      this.reset();
+      for (const { namespace, policyName, spec, exceptions } of endingGroups(sources, Date.now())) {
+        const next = exceptions
+          .toSorted((one, other) => endSeconds(one) - endSeconds(other))
+          .slice(0, MAX_ENDS)
+          .filter((exception) => changesRulesAtEnd(exception, spec));
+        // Of exceptions with equal labels, the earliest is set last.
+        for (const exception of next.toReversed()) {
+          const labels = {
+            k8s_namespace_name: namespace ?? '',
+            policy_name: policyName,
+            covers: describeScope(namespace === undefined ? exception : { ...exception, namespace }),
+            kind: kindOf(exception),
+            announced: String(isEndAnnounced(exception, spec)),
+          };
+          this.set(labels, endSeconds(exception));
+        }
+      }
+    },
+  });
+}
+
+/** The exceptions where users wrote them. A managed policy has only copies, and merges some into its rules. */
+function* writtenGroups(
+  { policies, clusterPolicies }: ExceptionSources,
+  nowMs: number,
+): Generator<ExceptionGroup> {
+  for (const policy of policies()) {
+    if (managerOf(policy) !== undefined) continue;
+    const { metadata, spec } = policy;
+    yield {
+      namespace: metadata.namespace,
+      policyName: metadata.name,
+      spec,
+      exceptions: activeIn(spec, nowMs),
+    };
+  }
+  for (const { metadata, spec } of clusterPolicies()) {
+    for (const [namespace, exceptions] of Map.groupBy(activeIn(spec, nowMs), (each) => each.namespace))
+      yield { namespace, policyName: metadata.name, spec, exceptions };
+  }
+}
+
+/** The exceptions with an end. One for all namespaces counts for its cluster policy, and not for each copy. */
+function* endingGroups(
+  { policies, clusterPolicies }: ExceptionSources,
+  nowMs: number,
+): Generator<ExceptionGroup> {
+  const endingIn = (spec: ExceptedPolicySpec) =>
+    activeIn(spec, nowMs).filter(({ until }) => until !== undefined);
+  const sharedKeys = new Map<string, ReadonlySet<string>>();
+  for (const { metadata, spec } of clusterPolicies()) {
+    const exceptions = endingIn(spec).filter(({ namespace }) => namespace === undefined);
+    sharedKeys.set(metadata.name, new Set(exceptions.map(exceptionKey)));
+    yield { namespace: undefined, policyName: metadata.name, spec, exceptions };
+  }
+  for (const policy of policies()) {
+    const { metadata, spec } = policy;
+    const manager = managerOf(policy);
+    const shared = manager === undefined ? new Set<string>() : sharedKeys.get(manager);
+    // A new leader can know a managed policy before its cluster policy.
+    if (isTrial(policy) || shared === undefined) continue;
+    const exceptions = endingIn(spec).filter((each) => shared.size === 0 || !shared.has(exceptionKey(each)));
+    yield { namespace: metadata.namespace, policyName: metadata.name, spec, exceptions };
+  }
+}
+
+function activeIn({ exceptions = [] }: ExceptedPolicySpec, nowMs: number): PolicyException[] {
+  return exceptions.filter((exception) => !hasEnded(exception, nowMs));
+}
+
+function kindOf(exception: PolicyException): 'opening' | 'exception' {
+  return isOpening(exception) ? 'opening' : 'exception';
+}
+
+function endSeconds({ until = '' }: PolicyException): number {
+  return Date.parse(until) / MS_PER_SECOND;
+}

@@ -1,0 +1,122 @@
+/**
+ * The metrics on which the alerts of violations rest. The leader derives them from the statuses of policies at each
+ * scrape. They hold times and not counts, so a failed scrape or a new leader changes none of them.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
+import {
+  isRecent,
+  NamespaceAlerts,
+  type PolicyViolations,
+} from '@runtime-enforcer/api/status/violation-alerts';
+import { Gauge, type Registry } from 'prom-client';
+import { type KnownPolicy, statusOf } from './known-policy.ts';
+import {
+  type NamespacedAlert,
+  type SeriesSelection,
+  VIOLATION_LABELS,
+  ViolationSeries,
+} from './violation-series.ts';
+
+const MS_PER_SECOND = 1_000;
+
+/** The policies in the cache. Undefined unless this process leads and its cache is synced. */
+export type ReadPolicies = () => readonly KnownPolicy[] | undefined;
+
+export function observeViolations(registry: Registry, readPolicies: ReadPolicies): void {
+  const registers = [registry];
+  const reader = new ViolationReader(readPolicies);
+  new Gauge({
+    name: 'runtime_enforcer_violation_last_timestamp_seconds',
+    help: 'When a program last violated a policy in a container of a workload. A series ends after an hour, or when the violation is acknowledged or allowed.',
+    labelNames: VIOLATION_LABELS,
+    registers,
+    async collect() {
+      const selection = await reader.read();
+      this.reset();
+      for (const { labels, lastMs } of selection?.series ?? []) this.set(labels, lastMs / MS_PER_SECOND);
+    },
+  });
+  new Gauge({
+    name: 'runtime_enforcer_violation_series_omitted',
+    help: 'Violations of the last hour that have no series of their own, because a limit is reached.',
+    labelNames: ['k8s_namespace_name', 'severity'],
+    registers,
+    async collect() {
+      const selection = await reader.read();
+      this.reset();
+      for (const { namespace, alert } of selection?.omitted ?? [])
+        this.inc({ k8s_namespace_name: namespace, severity: alert.severity });
+    },
+  });
+  new Gauge({
+    name: 'runtime_enforcer_controller_violations_synced',
+    help: '1 if this scrape has the series of violations: the process is the leader, and has read all policies.',
+    registers,
+    async collect() {
+      this.set((await reader.read()) === undefined ? 0 : 1);
+    },
+  });
+}
+
+class ViolationReader {
+  readonly #readPolicies: ReadPolicies;
+  readonly #series = new ViolationSeries();
+  /** Versions of policies without a recent violation. They need not be parsed again. */
+  readonly #quiet = new WeakSet<KnownPolicy>();
+  #reading: Promise<SeriesSelection> | undefined;
+
+  constructor(readPolicies: ReadPolicies) {
+    this.#readPolicies = readPolicies;
+  }
+
+  /** The metrics of one scrape share a reading, so that they agree. */
+  read(): Promise<SeriesSelection | undefined> {
+    const policies = this.#readPolicies();
+    if (policies === undefined) return Promise.resolve(undefined);
+    this.#reading ??= this.#select(policies).finally(() => (this.#reading = undefined));
+    return this.#reading;
+  }
+
+  /** Yields after each policy with recent violations, because the event loop also serves the webhooks. */
+  async #select(policies: readonly KnownPolicy[]): Promise<SeriesSelection> {
+    const nowMs = Date.now();
+    const alerts: NamespacedAlert[] = [];
+    const candidates = policies.filter((policy) => !this.#quiet.has(policy));
+    for (const [namespace = '', known] of Map.groupBy(
+      candidates,
+      ({ object }) => object.metadata.namespace,
+    )) {
+      const finder = new NamespaceAlerts(nowMs);
+      const violated: PolicyViolations[] = [];
+      for (const policy of known) {
+        const violations = this.#violationsOf(policy, nowMs);
+        if (violations === undefined) continue;
+        finder.add(violations);
+        violated.push(violations);
+        await nextTurn();
+      }
+      for (const violations of violated) {
+        for (const alert of finder.alertsOf(violations)) alerts.push({ namespace, alert });
+        await nextTurn();
+      }
+    }
+    return this.#series.select(alerts, nowMs);
+  }
+
+  /** Undefined if the policy has no recent violation. */
+  #violationsOf(known: KnownPolicy, nowMs: number): PolicyViolations | undefined {
+    const { violations, acknowledgedViolations } = statusOf(known.object);
+    const records = [...violations, ...acknowledgedViolations.map(({ violation }) => violation)];
+    if (!records.some((record) => isRecent(record, nowMs))) {
+      this.#quiet.add(known);
+      return undefined;
+    }
+    return {
+      name: known.object.metadata.name,
+      isTrial: known.policy !== undefined && isTrial(known.policy),
+      violations,
+      acknowledgedViolations,
+    };
+  }
+}
