@@ -280,6 +280,8 @@ monitoring:
     enabled: false
     labels: {}
     scrapedElsewhere: false
+    alertLabels: {}
+    alerts: {}
   dashboard:
     enabled: false
     labels:

@@ -1,60 +1,167 @@
-# The chart replaces AGENT-DAEMONSET and RELEASE-NAMESPACE. Each alert has a runbook with the same name.
+# The chart replaces AGENT-DAEMONSET, COLLECTOR-SERVICE and RELEASE-NAMESPACE. Each alert has a runbook with the same name.
+#
+# - The label `namespace` routes an alert: to the team of a workload, or to the operators of the product.
+# - `keep_firing_for` bridges a failed scrape, a restart and a change of leader, which would otherwise notify again.
+# - `for` applies to one node or pod, never to a count whose members change.
 groups:
   - name: runtime-enforcer.violations
     rules:
-      # increase() misses the first sample of a series, so the expression also matches new series.
+      # While no controller serves the violations, the rule repeats its previous result. So an outage ends no alert,
+      # and an acknowledgement ends one at once.
+      - record: runtime_enforcer:violation_last_timestamp_seconds:max
+        expr: |
+          max by (
+            k8s_namespace_name, policy_name, workload_kind, workload, container_name,
+            executable, caller, reason, file_state, loaded_as, outcome, cause, severity
+          ) (runtime_enforcer_violation_last_timestamp_seconds)
+          or (
+            runtime_enforcer:violation_last_timestamp_seconds:max > time() - 3600
+            unless on () runtime_enforcer_controller_violations_synced == 1
+          )
       - alert: RuntimeEnforcerExecutableDenied
-        expr: |
-          sum by (k8s_namespace_name, policy_name) (
-            increase(runtime_enforcer_violations_total{action="protect"}[5m]) > 0
-            or (runtime_enforcer_violations_total{action="protect"} unless runtime_enforcer_violations_total{action="protect"} offset 5m)
-          ) > 0
-        labels:
-          severity: critical
+        expr: runtime_enforcer:violation_last_timestamp_seconds:max{outcome="denied"} > time() - 3600
+        labels: &violation-labels
+          severity: '{{ $labels.severity }}'
+          namespace: '{{ $labels.k8s_namespace_name }}'
+          container: '{{ $labels.container_name }}'
         annotations:
-          summary: Executables were denied under policy {{ $labels.k8s_namespace_name }}/{{ $labels.policy_name }}
-          description: >-
-            {{ printf "%.0f" $value }} executions were denied within five minutes. Either something runs that should not, or
-            the policy lacks an executable that the workload needs.
+          summary: >-
+            Denied {{ or $labels.executable "further programs" }} in
+            {{ $labels.workload_kind }} {{ $labels.k8s_namespace_name }}/{{ $labels.workload }}
+          description: &violation-description >-
+            {{ if eq $labels.caller "Runtime" "FirstProgram" }}The container runtime{{ else }}{{ or $labels.caller "An unknown program" }}{{ end }}
+            {{ if eq $labels.outcome "denied" }}tried to {{ if eq $labels.loaded_as "Library" }}load{{ else }}start{{ end }}
+            {{- else if eq $labels.loaded_as "Library" }}loaded{{ else }}started{{ end }}
+            {{ or $labels.executable "further programs" }} in container {{ $labels.container_name }}.
+            Policy {{ $labels.k8s_namespace_name }}/{{ $labels.policy_name }}
+            {{ if eq $labels.outcome "denied" }}denied it{{ else }}reported it, and did not deny it{{ end }}
+            (reason: {{ or $labels.reason "unknown" }}).
+            {{- if eq $labels.cause "droppedProgram" }} The file is in a writable place, or was changed after the container started.
+            {{- else if eq $labels.cause "applicationShell" }} The application asked for a shell, as it does in a command injection.
+            {{- else if eq $labels.cause "session" }} The command came from kubectl exec or kubectl debug.
+            {{- end }}
+            To explain it, run: kubectl runtime-enforcer
+            {{ if and (match "^/[\\w./+-]+$" $labels.executable) (match "^(Unlisted|UnlistedContainer|Changed|Denied|Caller)$" $labels.reason)
+            (match "^(/[\\w./+-]+|Runtime|FirstProgram|)$" $labels.caller) (match "^(Deployment|StatefulSet|DaemonSet|CronJob)$" $labels.workload_kind) -}}
+            explain {{ toLower $labels.workload_kind }}/{{ $labels.workload }} {{ $labels.executable }}
+            -n {{ $labels.k8s_namespace_name }} -c {{ $labels.container_name }}
+            {{- if $labels.caller }} --caller {{ $labels.caller }}{{ end }}
+            {{- if or (eq $labels.reason "Changed") (eq $labels.file_state "Created" "Modified" "Metadata") }} --changed{{ end }}
+            {{- if eq $labels.loaded_as "Library" }} --library{{ end }}
+            {{- else -}}
+            violations -n {{ $labels.k8s_namespace_name }} --workload {{ $labels.workload }} -o wide
+            {{- end }}
+      # The status of a policy that denied the same exec can be written one interval later.
       - alert: RuntimeEnforcerExecutableNotAllowed
-        expr: |
-          sum by (k8s_namespace_name, policy_name) (
-            increase(runtime_enforcer_violations_total{action="monitor"}[5m]) > 0
-            or (runtime_enforcer_violations_total{action="monitor"} unless runtime_enforcer_violations_total{action="monitor"} offset 5m)
-          ) > 0
-        labels:
-          severity: warning
+        expr: runtime_enforcer:violation_last_timestamp_seconds:max{outcome="ran"} > time() - 3600
+        for: 1m
+        labels: *violation-labels
         annotations:
-          summary: Executables ran that policy {{ $labels.k8s_namespace_name }}/{{ $labels.policy_name }} does not allow
+          summary: >-
+            Ran {{ or $labels.executable "further programs" }} in
+            {{ $labels.workload_kind }} {{ $labels.k8s_namespace_name }}/{{ $labels.workload }}, against its policy
+          description: *violation-description
+      - alert: RuntimeEnforcerViolationsOmitted
+        expr: max by (k8s_namespace_name, severity) (runtime_enforcer_violation_series_omitted) > 0
+        for: 1m
+        keep_firing_for: 5m
+        labels:
+          severity: '{{ $labels.severity }}'
+          namespace: '{{ $labels.k8s_namespace_name }}'
+        annotations:
+          summary: Namespace {{ $labels.k8s_namespace_name }} has more violations than alerts
           description: >-
-            {{ printf "%.0f" $value }} executions within five minutes would have been denied in protect mode.
+            {{ printf "%.0f" $value }} violations have no alert of their own, because a limit is reached.
+            To list them, run: kubectl runtime-enforcer violations -n {{ $labels.k8s_namespace_name }} --since 1h -o wide
       - alert: RuntimeEnforcerViolationsOpen
-        expr: max by (k8s_namespace_name, policy_name) (runtime_enforcer_active_violations) > 0
+        expr: max by (k8s_namespace_name, policy_name) (last_over_time(runtime_enforcer_active_violations[5m])) > 0
         for: 1h
         labels:
           severity: info
+          namespace: '{{ $labels.k8s_namespace_name }}'
         annotations:
           summary: Policy {{ $labels.k8s_namespace_name }}/{{ $labels.policy_name }} has unresolved violations
-          description: '{{ printf "%.0f" $value }} violations have been open for an hour. Allow or acknowledge them.'
+          description: >-
+            {{ printf "%.0f" $value }} violations have been open for an hour. Allow or acknowledge them.
+            To list them, run: kubectl runtime-enforcer violations -n {{ $labels.k8s_namespace_name }} --policy {{ $labels.policy_name }}
       - alert: RuntimeEnforcerExceptionEnding
         expr: |
-          min by (k8s_namespace_name, policy_name, covers) (runtime_enforcer_exception_end_timestamp_seconds) - time() < 86400
+          min by (k8s_namespace_name, policy_name, covers) (runtime_enforcer_exception_end_timestamp_seconds{announced!="false"}) - time() < 86400
+        keep_firing_for: 5m
         labels:
           severity: info
+          namespace: '{{ or $labels.k8s_namespace_name "RELEASE-NAMESPACE" }}'
         annotations:
-          summary: An exception of policy {{ $labels.k8s_namespace_name }}/{{ $labels.policy_name }} ends within a day
+          summary: >-
+            An exception of {{ with $labels.k8s_namespace_name }}policy {{ . }}/{{ else }}cluster policy {{ end }}{{ $labels.policy_name }}
+            ends within a day
           description: It covers {{ $labels.covers }}. What it allows will be denied again.
 
   - name: runtime-enforcer.nodes
     rules:
+      # 1 for an agent that started within ten minutes. An agent of 0.3.0 or earlier has no start time, and is new if its series are.
+      - record: runtime_enforcer:agent_is_new:bool
+        expr: |
+          group by (node, pod) (runtime_enforcer_start_time_seconds > time() - 600)
+          or (
+            group by (node, pod) (runtime_enforcer_containers_bound_late_total)
+            unless on (node, pod) last_over_time(runtime_enforcer_containers_bound_late_total[1d] offset 10m)
+            unless on (node, pod) runtime_enforcer_start_time_seconds
+          )
+      # The counters on which alerts rest. Those named kernel_… continue from one agent of a node to the next.
+      - record: runtime_enforcer:agent_events:total
+        expr: |
+          sum by (node, pod, event, place) (
+            label_replace(runtime_enforcer_recursion_misses_total, "event", "kernel_misses", "", "")
+            or label_replace(runtime_enforcer_drops_total{place=~"learning_ring|violation_ring"}, "event", "kernel_drops", "", "")
+            or label_replace(runtime_enforcer_drops_total{place!~"learning_ring|violation_ring"}, "event", "drops", "", "")
+            or label_replace(label_replace(runtime_enforcer_export_lost_records_total, "place", "export_$1", "reason", "(.*)"), "event", "drops", "", "")
+            or label_replace(runtime_enforcer_containers_refused_total, "event", "refused", "", "")
+            or label_replace(runtime_enforcer_containers_failed_open_total, "event", "failed_open", "", "")
+            or label_replace(runtime_enforcer_containers_bound_late_total, "event", "bound_late", "", "")
+            or label_replace(runtime_enforcer_learned_paths_refused_total, "event", "learning_full", "", "")
+          )
+      # The events of the last ten minutes. increase() alone misses three cases: the count with which a new agent
+      # begins, what the kernel counted between two agents, and what was counted while Prometheus was not running.
+      - record: runtime_enforcer:agent_events:increase10m
+        expr: |
+          (
+            runtime_enforcer:agent_events:total > 0
+            and on (node, pod) runtime_enforcer:agent_is_new:bool
+            unless (
+              runtime_enforcer:agent_events:total{event=~"kernel_.*"}
+              and on (node, pod) runtime_enforcer_attachment_info{adopted!="fresh"}
+            )
+          )
+          or (
+            runtime_enforcer:agent_events:total{event=~"kernel_.*"}
+            - on (node, event, place) group_left ()
+            max by (node, event, place) (last_over_time(runtime_enforcer:agent_events:total{event=~"kernel_.*"}[2h] offset 10m))
+          ) > 0
+          or runtime_enforcer:agent_events:total - last_over_time(runtime_enforcer:agent_events:total[2h] offset 10m) > 0
+          or increase(runtime_enforcer:agent_events:total[10m]) > 0
+      # Not for a new agent beside a ready one, and not for a node that is unreachable, as one is that leaves the cluster.
       - alert: RuntimeEnforcerAgentDown
         expr: |
-          kube_daemonset_status_number_unavailable{namespace="RELEASE-NAMESPACE", daemonset="AGENT-DAEMONSET"} > 0
+          (
+            (
+              max by (namespace, pod) (kube_pod_status_ready{namespace="RELEASE-NAMESPACE", pod=~"AGENT-DAEMONSET-[a-z0-9]+", condition="true"}) == 0
+              unless on (namespace) kube_daemonset_status_number_unavailable{namespace="RELEASE-NAMESPACE", daemonset="AGENT-DAEMONSET"} == 0
+            )
+            * on (namespace, pod) group_left (node) (
+              topk by (namespace, pod) (1, kube_pod_info{namespace="RELEASE-NAMESPACE"})
+              or on (namespace, pod) group by (namespace, pod) (kube_pod_status_ready{namespace="RELEASE-NAMESPACE"})
+            )
+          )
+          unless on (node) kube_node_status_condition{condition="Ready", status="unknown"} == 1
         for: 5m
+        keep_firing_for: 5m
         labels:
           severity: critical
+          daemonset: AGENT-DAEMONSET
+          namespace: RELEASE-NAMESPACE
         annotations:
-          summary: No agent is ready on {{ printf "%.0f" $value }} nodes
+          summary: The agent {{ $labels.pod }}{{ with $labels.node }} of node {{ . }}{{ end }} is not ready
           description: >-
             Bound containers stay enforced. New containers start unchecked, unless the container runtime requires the
             agent.
@@ -64,8 +171,10 @@ groups:
           unless on (node)
           max by (node) (kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"})
         for: 10m
+        keep_firing_for: 5m
         labels:
           severity: critical
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: Node {{ $labels.node }} has no agent
           description: The node has no enforcement or learning. Check its taints and free resources, and the agent's node selector.
@@ -73,11 +182,13 @@ groups:
       - alert: RuntimeEnforcerAgentDetached
         expr: |
           min by (node, pod) (min_over_time(runtime_enforcer_attached[5m])) == 0
-          unless on (node, pod)
-          max by (node, pod) (runtime_enforcer_role{role="released"}) == 1
+          and on (node) runtime_enforcer_attached
+          unless on (node, pod) max_over_time(runtime_enforcer_role{role="released"}[5m]) == 1
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: critical
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: The BPF program was detached on node {{ $labels.node }}
           description: >-
@@ -86,93 +197,118 @@ groups:
       - alert: RuntimeEnforcerProgramNotCalled
         expr: min by (node, pod) (runtime_enforcer_program_called) == 0
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: critical
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: The kernel of node {{ $labels.node }} does not call the attached program
           description: Nothing is enforced on the node. Run "agent status" for the cause and the remedy.
       - alert: RuntimeEnforcerNodeReleased
         expr: max by (node, pod) (runtime_enforcer_role{role="released"}) == 1
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: Node {{ $labels.node }} was released
           description: An operator ran "agent release", so nothing is enforced. Run "agent resume" to restore enforcement.
       - alert: RuntimeEnforcerPoliciesOverridden
         expr: max by (node, pod, override) (runtime_enforcer_override_info{override!="none"}) == 1
         for: 1m
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: All policies of node {{ $labels.node }} are overridden to {{ $labels.override }}
           description: An operator ran "agent override". Run "agent override --mode clear" to end the override.
       - alert: RuntimeEnforcerRuntimeDisconnected
         expr: min by (node, pod) (runtime_enforcer_nri_connected) == 0
         for: 2m
+        keep_firing_for: 5m
         labels:
           severity: critical
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: The container runtime of node {{ $labels.node }} is not connected to the agent
           description: New containers can run unchecked until the agent binds them. Check the agent's log and the NRI socket.
       - alert: RuntimeEnforcerNodeDegraded
         expr: max by (node, pod) (runtime_enforcer_degraded) == 1
         for: 5m
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: Executions can run unchecked on node {{ $labels.node }}
           description: The kernel can preempt and skip the BPF program. Run "agent status" for the remedy.
       - alert: RuntimeEnforcerExecChecksMissed
-        expr: sum by (node, pod) (increase(runtime_enforcer_recursion_misses_total[5m])) > 0
+        expr: sum by (node, pod) (runtime_enforcer:agent_events:increase10m{event="kernel_misses"})
+        keep_firing_for: 5m
         labels:
           severity: critical
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: The kernel skipped exec checks on node {{ $labels.node }}
-          description: Up to {{ printf "%.0f" $value }} executions passed unchecked within five minutes.
+          description: Up to {{ printf "%.0f" $value }} executions passed unchecked within ten minutes.
       - alert: RuntimeEnforcerContainersRefused
-        expr: sum by (node, pod) (increase(runtime_enforcer_containers_refused_total[10m])) > 0
+        expr: sum by (node, pod) (runtime_enforcer:agent_events:increase10m{event="refused"})
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: Containers were refused on node {{ $labels.node }}
           description: Their policy does not exist or cannot be enforced. See the ContainerRefused Events of the pods.
       - alert: RuntimeEnforcerContainersUnenforced
-        expr: |
-          sum by (node, pod) (
-            increase(runtime_enforcer_containers_failed_open_total[10m])
-            + increase(runtime_enforcer_containers_bound_late_total[10m])
-          ) > 0
+        expr: sum by (node, pod) (runtime_enforcer:agent_events:increase10m{event=~"failed_open|bound_late"})
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: Containers started unenforced on node {{ $labels.node }}
           description: The runtime did not call the agent, or agent.nriFailopen is set. See the Events of the pods.
       - alert: RuntimeEnforcerRecordsDropped
-        expr: |
-          sum by (node, pod, place) (increase(runtime_enforcer_drops_total[10m])) > 0
-          or sum by (node, pod, place) (label_replace(increase(runtime_enforcer_export_lost_records_total[10m]), "place", "export_$1", "reason", "(.*)")) > 0
+        expr: sum by (node, pod, place) (runtime_enforcer:agent_events:increase10m{event=~"drops|kernel_drops"})
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: Records were dropped on node {{ $labels.node }} ({{ $labels.place }})
           description: '{{ printf "%.0f" $value }} records were dropped. The executions were still checked and counted.'
+      - alert: RuntimeEnforcerLearningFull
+        expr: sum by (node, pod) (runtime_enforcer:agent_events:increase10m{event="learning_full"})
+        keep_firing_for: 50m
+        labels:
+          severity: info
+          namespace: RELEASE-NAMESPACE
+        annotations:
+          summary: A proposal is full (seen on node {{ $labels.node }})
+          description: Find the proposal with the Full condition and complete its allow-list manually.
 
   - name: runtime-enforcer.policies
     rules:
       - alert: RuntimeEnforcerPolicyNotReady
         expr: max by (node, pod, state) (runtime_enforcer_policies{state="failed"}) > 0
         for: 5m
+        keep_firing_for: 5m
         labels:
           severity: critical
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: '{{ printf "%.0f" $value }} policies failed to load on node {{ $labels.node }}'
           description: The status of each policy lists the affected nodes and the cause.
       - alert: RuntimeEnforcerClusterPolicyFailed
         expr: max by (policy_name) (runtime_enforcer_cluster_policy_namespaces{state="failed"}) > 0
         for: 5m
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: 'Cluster policy {{ $labels.policy_name }} has failed in {{ printf "%.0f" $value }} namespaces'
           description: The status of the cluster policy lists the namespaces and the cause.
@@ -189,50 +325,56 @@ groups:
             > min by (k8s_namespace_name, state) (min_over_time(runtime_enforcer_workloads[1h]))
           )
         for: 10m
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: '{{ $labels.k8s_namespace_name }}'
         annotations:
           summary: 'A workload in namespace {{ $labels.k8s_namespace_name }} has lost its protection'
           description: Fewer workloads are protected than within the last hour, and more are monitored, without a policy or not enforceable.
-      - alert: RuntimeEnforcerLearningFull
-        expr: sum by (node, pod) (increase(runtime_enforcer_learned_paths_refused_total[1h])) > 0
-        labels:
-          severity: info
-        annotations:
-          summary: A proposal is full (seen on node {{ $labels.node }})
-          description: Find the proposal with the Full condition and complete its allow-list manually.
 
   - name: runtime-enforcer.controller
     rules:
       - alert: RuntimeEnforcerNoController
         expr: absent(runtime_enforcer_controller_leader == 1)
         for: 5m
+        keep_firing_for: 5m
         labels:
           severity: critical
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: No controller is the leader
           description: Proposals are not promoted and statuses are not updated. Nodes continue to enforce.
       - alert: RuntimeEnforcerAgentsSilent
-        expr: sum(runtime_enforcer_controller_agents{state="silent"}) > 0
+        expr: |
+          max by (node_name) (runtime_enforcer_controller_silent_node)
+          unless on (node_name)
+          label_replace(kube_node_status_condition{condition="Ready", status="unknown"} == 1, "node_name", "$1", "node", "(.*)")
         for: 5m
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
-          summary: '{{ printf "%.0f" $value }} agents are not reporting to the controller'
-          description: Their nodes are Missing in every policy status. Check the certificates and NetworkPolicies.
+          summary: The agent of node {{ $labels.node_name }} is not reporting to the controller
+          description: Violations of the node raise no alert until the agent reports. Check the certificates and NetworkPolicies.
       - alert: RuntimeEnforcerNodeTainted
         expr: max by (node_name) (runtime_enforcer_controller_startup_taint) > 0
         for: 10m
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: Node {{ $labels.node_name }} still has its startup taint
           description: Its agent does not enforce or does not report to the controller, so the node gets no workloads.
       - alert: RuntimeEnforcerStatusBehind
         expr: max(runtime_enforcer_controller_oldest_unstored_entry_seconds) > 300
         for: 5m
+        keep_firing_for: 5m
         labels:
           severity: warning
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: Agent reports have been pending for {{ printf "%.0f" $value }} s
           description: The API server rejects or delays status updates of a policy or proposal. Check the controller's log.
@@ -244,8 +386,57 @@ groups:
           < on (certificate, node) group_left
           max by (certificate, node) (max_over_time((runtime_enforcer_certificate_end_timestamp_seconds - time())[6d:1h])) / 4
         for: 15m
+        keep_firing_for: 5m
         labels:
           severity: critical
+          namespace: RELEASE-NAMESPACE
         annotations:
           summary: The certificate {{ $labels.certificate }} of pod {{ $labels.pod }} expires soon or has expired
           description: Renewal is overdue. Connections to this component fail once the certificate expires.
+
+  - name: runtime-enforcer.sources
+    rules:
+      - alert: RuntimeEnforcerViolationMetricsMissing
+        expr: absent(runtime_enforcer_controller_violations_synced == 1)
+        for: 10m
+        keep_firing_for: 5m
+        labels:
+          severity: critical
+          namespace: RELEASE-NAMESPACE
+        annotations:
+          summary: No alert on a violation can fire
+          description: Prometheus does not scrape the leading controller, or the controller cannot read the policies. Nodes continue to enforce.
+      # Compares with the lowest number of agents in ten minutes, because Prometheus finds a new agent later than the controller.
+      - alert: RuntimeEnforcerNodeMetricsMissing
+        expr: |
+          min(min_over_time(runtime_enforcer_controller_agents{state="reporting"}[10m]))
+          - (count(group by (node, pod) (last_over_time(runtime_enforcer_role{node!=""}[5m]))) or vector(0)) > 0
+        for: 10m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+          namespace: RELEASE-NAMESPACE
+        annotations:
+          summary: Prometheus does not scrape {{ printf "%.0f" $value }} agents
+          description: No alert on the enforcement of their nodes can fire. Check the PodMonitor and networkPolicy.metricsFrom.
+      - alert: RuntimeEnforcerKubeStateMetricsMissing
+        expr: |
+          group(absent(kube_node_info) or absent(kube_pod_status_ready{namespace="RELEASE-NAMESPACE"}))
+        for: 15m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+          namespace: RELEASE-NAMESPACE
+        annotations:
+          summary: Prometheus has no metrics of kube-state-metrics
+          description: RuntimeEnforcerAgentDown and RuntimeEnforcerNodeWithoutAgent cannot fire.
+      - alert: RuntimeEnforcerCollectorDown
+        expr: group(absent(up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE"} == 1))
+        for: 10m
+        keep_firing_for: 5m
+        labels:
+          severity: warning
+          namespace: RELEASE-NAMESPACE
+        annotations:
+          summary: The bundled collector is unavailable
+          description: Violations do not reach its exporters. Alerts on violations do not depend on the collector.

@@ -1,3 +1,5 @@
+import { END_NOTICE_MS } from '@runtime-enforcer/api/policy/exception-ends';
+
 /** Samples by series name and labels, in promtool notation, one per minute. */
 export type SeriesValues = Readonly<Record<string, string>>;
 
@@ -7,54 +9,124 @@ export interface AlertCase {
   /** Evaluation time. */
   readonly atMinute: number;
   readonly fires: SeriesValues;
-  /** Each is evaluated separately at the same time. */
+  /** Each is evaluated separately, and must not fire until that time. */
   readonly quiet: readonly SeriesValues[];
+  /** A history that would remove the cause of the alert. */
+  readonly withoutHistory?: string;
 }
 
 const POLICY = 'k8s_namespace_name="shop", policy_name="deploy-web"';
-const AGENT = 'node="n1", pod="agent-1"';
-const DAEMON_SET = 'namespace="RELEASE-NAMESPACE", daemonset="AGENT-DAEMONSET"';
-const AGENT_POD =
+export const AGENT = 'node="n1", pod="agent-1"';
+export const DAEMON_SET = 'namespace="RELEASE-NAMESPACE", daemonset="AGENT-DAEMONSET"';
+export const AGENT_POD =
   'namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"';
-const violations = (action: string) => `runtime_enforcer_violations_total{action="${action}", ${POLICY}}`;
-const certificate = 'runtime_enforcer_certificate_end_timestamp_seconds{certificate="grpc", pod="agent-1"}';
+export const SYNCED = 'runtime_enforcer_controller_violations_synced';
+export const agentReady = (pod: string, namespace = 'RELEASE-NAMESPACE'): string =>
+  `kube_pod_status_ready{namespace="${namespace}", pod="${pod}", condition="true"}`;
+const MINER = {
+  k8s_namespace_name: 'shop',
+  policy_name: 'cluster-policy',
+  workload_kind: 'Deployment',
+  workload: 'web',
+  container_name: 'app',
+  executable: '/tmp/miner',
+  caller: '/usr/bin/node',
+  reason: 'Changed',
+  file_state: 'Created',
+  loaded_as: 'Program',
+  outcome: 'denied',
+  cause: 'droppedProgram',
+  severity: 'critical',
+};
+/** The series of a denied miner, with some labels replaced. */
+export function violation(labels: Readonly<Record<string, string>> = {}): string {
+  const pairs = Object.entries({ ...MINER, ...labels }).map(
+    ([name, value]) => `${name}=${JSON.stringify(value)}`,
+  );
+  return `runtime_enforcer_violation_last_timestamp_seconds{${pairs.join(', ')}}`;
+}
+const certificate = `runtime_enforcer_certificate_end_timestamp_seconds{certificate="grpc", ${AGENT}}`;
 const workloads = (state: string, namespace = 'shop', pod = 'c1') =>
   `runtime_enforcer_workloads{k8s_namespace_name="${namespace}", state="${state}", pod="${pod}"}`;
 const startupTaint = (node: string) => `runtime_enforcer_controller_startup_taint{node_name="${node}"}`;
-const EXCEPTION_END = `runtime_enforcer_exception_end_timestamp_seconds{${POLICY}, covers="every container"}`;
+const exceptionEnd = (announced: boolean) =>
+  `runtime_enforcer_exception_end_timestamp_seconds{${POLICY}, covers="every container", announced="${announced}"}`;
+const SILENT = 'runtime_enforcer_controller_silent_node{node_name="n1"}';
+const UNREACHABLE = 'kube_node_status_condition{node="n1", condition="Ready", status="unknown"}';
+const UNAVAILABLE = `kube_daemonset_status_number_unavailable{${DAEMON_SET}}`;
+const REPORTING = 'runtime_enforcer_controller_agents{state="reporting"}';
+const COLLECTOR_UP = 'up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE"}';
+const STARTED = `runtime_enforcer_start_time_seconds{${AGENT}}`;
+const HOUR_SECONDS = 3_600;
 const DAY_SECONDS = 86_400;
+const OLD_AGENT = { [STARTED]: `${-DAY_SECONDS}` };
+const NOT_READY = {
+  [agentReady('AGENT-DAEMONSET-a')]: '0',
+  [`kube_pod_info{${AGENT_POD}, node="n1", pod="AGENT-DAEMONSET-a"}`]: '1',
+};
 
-/** A counter that increases once, and a constant one. */
-const rises = (series: string, atMinute = 20): AlertCase['fires'] => ({
-  [series]: `3+0x${atMinute - 2} 4+0x10`,
-});
-const stays = (series: string): SeriesValues => ({ [series]: '3+0x40' });
-const counter = (alert: string, series: string, atMinute = 20): AlertCase => ({
-  alert,
-  atMinute,
-  fires: rises(series, atMinute),
-  quiet: [stays(series)],
-});
+/** The cases of an agent's counter. Prometheus begins to scrape an agent that counted three events a day ago. */
+function counter(alert: string, series: string): AlertCase[] {
+  const newAgent = { [STARTED]: '_x18 1020', [series]: '_x18 7' };
+  return [
+    {
+      alert,
+      atMinute: 20,
+      fires: { ...OLD_AGENT, [series]: '3x18 4' },
+      quiet: [{ ...OLD_AGENT, [series]: '3' }],
+    },
+    // The counter starts above zero.
+    { alert, atMinute: 20, fires: newAgent, quiet: [{ ...newAgent, [series]: '_x18 0' }] },
+    {
+      // The event falls into half an hour without samples.
+      alert,
+      atMinute: 36,
+      fires: { ...OLD_AGENT, [series]: '3x4 _x30 4' },
+      quiet: [{ ...OLD_AGENT, [series]: '3x4 _x30 3' }],
+    },
+  ];
+}
 
+/** The kernel's counter of misses, when a second agent has taken over the node. */
+function missesAfterRollout(count: number): SeriesValues {
+  const next = 'node="n1", pod="agent-2"';
+  return {
+    ...OLD_AGENT,
+    [`runtime_enforcer_recursion_misses_total{${AGENT}}`]: '3x15 stale',
+    [`runtime_enforcer_recursion_misses_total{${next}}`]: `_x18 ${count}`,
+    [`runtime_enforcer_start_time_seconds{${next}}`]: '_x18 1020',
+    [`runtime_enforcer_attachment_info{${next}, adopted="adopted"}`]: '_x18 1',
+  };
+}
+
+/** The first case of each alert is also tested under every history. A series continues with its last sample. */
 export const ALERT_CASES: readonly AlertCase[] = [
   {
     alert: 'RuntimeEnforcerExecutableDenied',
-    atMinute: 20,
-    fires: rises(violations('protect')),
-    quiet: [stays(violations('protect')), rises(violations('monitor'))],
-  },
-  {
-    // The first violation of a policy begins a series.
-    alert: 'RuntimeEnforcerExecutableDenied',
-    atMinute: 20,
-    fires: { [violations('protect')]: '_x17 1+0x10' },
-    quiet: [{ [violations('protect')]: '_x10 1+0x20' }],
+    atMinute: 10,
+    fires: { [SYNCED]: '1', [violation()]: '_x10 590' },
+    quiet: [
+      { [SYNCED]: '1', [violation()]: `${-HOUR_SECONDS}` },
+      { [SYNCED]: '1', [violation({ outcome: 'ran' })]: '_x5 290' },
+    ],
   },
   {
     alert: 'RuntimeEnforcerExecutableNotAllowed',
-    atMinute: 20,
-    fires: rises(violations('monitor')),
-    quiet: [stays(violations('monitor')), rises(violations('protect'))],
+    atMinute: 10,
+    fires: { [SYNCED]: '1', [violation({ outcome: 'ran' })]: '_x9 530' },
+    quiet: [
+      { [SYNCED]: '1', [violation({ outcome: 'ran' })]: `${-HOUR_SECONDS}` },
+      // The status of the policy that denied it is written later.
+      { [SYNCED]: '1', [violation({ outcome: 'ran' })]: '_x2 110 stale', [violation()]: '_x3 110' },
+    ],
+  },
+  {
+    alert: 'RuntimeEnforcerViolationsOmitted',
+    atMinute: 10,
+    fires: {
+      'runtime_enforcer_violation_series_omitted{k8s_namespace_name="shop", severity="critical"}': '_x8 4',
+    },
+    quiet: [{ [SYNCED]: '1', [violation()]: '0' }],
   },
   {
     alert: 'RuntimeEnforcerViolationsOpen',
@@ -68,21 +140,30 @@ export const ALERT_CASES: readonly AlertCase[] = [
   {
     alert: 'RuntimeEnforcerExceptionEnding',
     atMinute: 10,
-    fires: { [EXCEPTION_END]: `${DAY_SECONDS}+0x20` },
-    quiet: [{ [EXCEPTION_END]: `${2 * DAY_SECONDS}+0x20` }],
+    fires: { [exceptionEnd(true)]: `${END_NOTICE_MS / 1_000}` },
+    quiet: [
+      { [exceptionEnd(true)]: `${2 * DAY_SECONDS}+0x20` },
+      { [exceptionEnd(false)]: `${HOUR_SECONDS}` },
+    ],
   },
   {
     alert: 'RuntimeEnforcerAgentDown',
     atMinute: 10,
-    fires: { [`kube_daemonset_status_number_unavailable{${DAEMON_SET}}`]: '1+0x20' },
+    fires: { ...NOT_READY, [UNAVAILABLE]: '1' },
     quiet: [
-      { [`kube_daemonset_status_number_unavailable{${DAEMON_SET}}`]: '0+0x20' },
       // A rolling update.
-      { [`kube_daemonset_status_number_unavailable{${DAEMON_SET}}`]: '0+0x7 1+0x1 0+0x10' },
-      {
-        'kube_daemonset_status_number_unavailable{namespace="other", daemonset="AGENT-DAEMONSET"}': '1+0x20',
-      },
+      { ...NOT_READY, [agentReady('AGENT-DAEMONSET-a')]: '0x2 1', [UNAVAILABLE]: '1x2 0' },
+      // The previous agent runs while the next one waits for room.
+      { ...NOT_READY, [UNAVAILABLE]: '0' },
+      { ...NOT_READY, [UNAVAILABLE]: '1', [UNREACHABLE]: '1' },
+      { [agentReady('AGENT-DAEMONSET-a', 'other')]: '0', [agentReady('controller-a')]: '0' },
     ],
+  },
+  {
+    alert: 'RuntimeEnforcerAgentDown',
+    atMinute: 10,
+    fires: { [agentReady('AGENT-DAEMONSET-a')]: '0' },
+    quiet: [{ [agentReady('AGENT-DAEMONSET-a')]: '1' }],
   },
   {
     alert: 'RuntimeEnforcerNodeWithoutAgent',
@@ -108,7 +189,7 @@ export const ALERT_CASES: readonly AlertCase[] = [
       { [`runtime_enforcer_attached{${AGENT}}`]: '1+0x20' },
       // The node is being released.
       {
-        [`runtime_enforcer_attached{${AGENT}}`]: '1+0x5 0+0x0 _x10',
+        [`runtime_enforcer_attached{${AGENT}}`]: '1+0x5 0+0x0 stale',
         [`runtime_enforcer_role{${AGENT}, role="released"}`]: '0+0x6 1+0x10',
       },
     ],
@@ -150,20 +231,31 @@ export const ALERT_CASES: readonly AlertCase[] = [
     fires: { [`runtime_enforcer_degraded{${AGENT}}`]: '1+0x20' },
     quiet: [{ [`runtime_enforcer_degraded{${AGENT}}`]: '0+0x20' }],
   },
-  counter('RuntimeEnforcerExecChecksMissed', `runtime_enforcer_recursion_misses_total{${AGENT}}`),
-  counter('RuntimeEnforcerContainersRefused', `runtime_enforcer_containers_refused_total{${AGENT}}`),
-  ...['failed_open', 'bound_late'].map((how): AlertCase => {
-    const series = (name: string) => `runtime_enforcer_containers_${name}_total{${AGENT}}`;
-    const both = { [series('failed_open')]: '0+0x40', [series('bound_late')]: '0+0x40' };
-    return {
-      alert: 'RuntimeEnforcerContainersUnenforced',
-      atMinute: 20,
-      fires: { ...both, ...rises(series(how)) },
-      quiet: [both],
-    };
-  }),
-  counter('RuntimeEnforcerRecordsDropped', `runtime_enforcer_drops_total{${AGENT}, place="violation_ring"}`),
-  counter(
+  ...counter('RuntimeEnforcerExecChecksMissed', `runtime_enforcer_recursion_misses_total{${AGENT}}`),
+  ...counter('RuntimeEnforcerContainersRefused', `runtime_enforcer_containers_refused_total{${AGENT}}`),
+  {
+    alert: 'RuntimeEnforcerExecChecksMissed',
+    atMinute: 20,
+    fires: missesAfterRollout(5),
+    quiet: [missesAfterRollout(3)],
+  },
+  ...counter('RuntimeEnforcerContainersUnenforced', `runtime_enforcer_containers_bound_late_total{${AGENT}}`),
+  ...counter(
+    'RuntimeEnforcerContainersUnenforced',
+    `runtime_enforcer_containers_failed_open_total{${AGENT}}`,
+  ),
+  {
+    // An agent of an earlier release has no start time.
+    alert: 'RuntimeEnforcerContainersUnenforced',
+    atMinute: 20,
+    fires: { [`runtime_enforcer_containers_bound_late_total{${AGENT}}`]: '_x18 7' },
+    quiet: [{ [`runtime_enforcer_containers_bound_late_total{${AGENT}}`]: '_x18 0' }],
+  },
+  ...counter(
+    'RuntimeEnforcerRecordsDropped',
+    `runtime_enforcer_drops_total{${AGENT}, place="violation_ring"}`,
+  ),
+  ...counter(
     'RuntimeEnforcerRecordsDropped',
     `runtime_enforcer_export_lost_records_total{${AGENT}, reason="queue_full"}`,
   ),
@@ -203,20 +295,20 @@ export const ALERT_CASES: readonly AlertCase[] = [
     alert: 'RuntimeEnforcerWorkloadLostProtection',
     atMinute: 30,
     fires: {
-      [workloads('protected')]: '1+0x10',
-      [workloads('monitored')]: '0+0x10',
+      [workloads('protected')]: '1+0x10 stale',
+      [workloads('monitored')]: '0+0x10 stale',
       [workloads('protected', 'shop', 'c2')]: '_x11 0+0x30',
       [workloads('monitored', 'shop', 'c2')]: '_x11 1+0x30',
     },
     quiet: [
       {
-        [workloads('protected')]: '1+0x10',
+        [workloads('protected')]: '1+0x10 stale',
         [workloads('protected', 'shop', 'c2')]: '_x11 1+0x30',
         [workloads('monitored', 'shop', 'c2')]: '_x11 1+0x30',
       },
     ],
   },
-  counter('RuntimeEnforcerLearningFull', `runtime_enforcer_learned_paths_refused_total{${AGENT}}`, 70),
+  ...counter('RuntimeEnforcerLearningFull', `runtime_enforcer_learned_paths_refused_total{${AGENT}}`),
   {
     alert: 'RuntimeEnforcerNoController',
     atMinute: 10,
@@ -233,24 +325,32 @@ export const ALERT_CASES: readonly AlertCase[] = [
     atMinute: 12,
     fires: { [startupTaint('n1')]: '1+0x20' },
     // Under an autoscaler, some node may always be joining.
-    quiet: [{ [startupTaint('n1')]: '1+0x6 stale', [startupTaint('n2')]: '_x5 1+0x15' }],
+    quiet: [
+      {
+        [startupTaint('n1')]: '1+0x6 stale',
+        [startupTaint('n2')]: '_x5 1+0x4 stale',
+        [startupTaint('n3')]: '_x9 1+0x4 stale',
+      },
+    ],
   },
   {
     alert: 'RuntimeEnforcerAgentsSilent',
     atMinute: 10,
-    fires: { 'runtime_enforcer_controller_agents{state="silent"}': '1+0x20' },
-    quiet: [
-      {
-        'runtime_enforcer_controller_agents{state="silent"}': '0+0x20',
-        'runtime_enforcer_controller_agents{state="reporting"}': '3+0x20',
-      },
-    ],
+    fires: { [SILENT]: '1' },
+    quiet: [{ [SILENT]: '1x2 stale' }, { [SILENT]: '1', [UNREACHABLE]: '1' }],
   },
   {
     alert: 'RuntimeEnforcerStatusBehind',
     atMinute: 15,
     fires: { runtime_enforcer_controller_oldest_unstored_entry_seconds: '400+60x20' },
     quiet: [{ runtime_enforcer_controller_oldest_unstored_entry_seconds: '30+0x20' }],
+  },
+  {
+    // The certificate is missing.
+    alert: 'RuntimeEnforcerCertificateEnding',
+    atMinute: 20,
+    fires: { [certificate]: '0+0x30' },
+    quiet: [{ [certificate]: `0+0x10 ${5 * DAY_SECONDS}+0x30` }],
   },
   {
     // A one-day certificate, renewed after two thirds of its lifetime.
@@ -263,10 +363,44 @@ export const ALERT_CASES: readonly AlertCase[] = [
     ],
   },
   {
-    // The certificate is missing.
-    alert: 'RuntimeEnforcerCertificateEnding',
-    atMinute: 20,
-    fires: { [certificate]: '0+0x30' },
-    quiet: [{ [certificate]: `0+0x10 ${5 * DAY_SECONDS}+0x30` }],
+    alert: 'RuntimeEnforcerViolationMetricsMissing',
+    atMinute: 12,
+    fires: { [SYNCED]: '0' },
+    quiet: [{ [SYNCED]: '1' }, { [SYNCED]: '0x2 1' }],
+  },
+  {
+    alert: 'RuntimeEnforcerNodeMetricsMissing',
+    atMinute: 12,
+    fires: { [REPORTING]: '2', [`runtime_enforcer_role{${AGENT}, role="owner"}`]: '1' },
+    quiet: [
+      { [REPORTING]: '1', [`runtime_enforcer_role{${AGENT}, role="owner"}`]: '1' },
+      // Prometheus finds each new agent a minute after the controller.
+      Object.fromEntries([
+        [REPORTING, '1+1x12'],
+        ...Array.from({ length: 13 }, (_, index) => [
+          `runtime_enforcer_role{node="n${index}", pod="agent-${index}", role="owner"}`,
+          `_x${index + 1} 1`,
+        ]),
+      ]) as SeriesValues,
+    ],
+  },
+  {
+    alert: 'RuntimeEnforcerNodeMetricsMissing',
+    atMinute: 12,
+    fires: { [REPORTING]: '2' },
+    quiet: [{ [REPORTING]: '0' }],
+  },
+  {
+    alert: 'RuntimeEnforcerKubeStateMetricsMissing',
+    atMinute: 17,
+    fires: { [SYNCED]: '1' },
+    quiet: [{ 'kube_node_info{node="n1"}': '1', [agentReady('AGENT-DAEMONSET-a')]: '1' }],
+    withoutHistory: 'nodes that come and go',
+  },
+  {
+    alert: 'RuntimeEnforcerCollectorDown',
+    atMinute: 12,
+    fires: { [COLLECTOR_UP]: '0' },
+    quiet: [{ [COLLECTOR_UP]: '1' }],
   },
 ];

@@ -1,110 +1,279 @@
+import { randomUUID } from 'node:crypto';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { ALERT_WINDOW_MS } from '@runtime-enforcer/api/status/violation-alerts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parse, stringify } from 'yaml';
+import { parse } from 'yaml';
 import { promtoolBinary } from '../../harness/telemetry/promtool-binary.ts';
+import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
-import { ALERT_CASES, type AlertCase, type SeriesValues } from './alert-cases.ts';
+import { ALERT_CASES, type AlertCase, type SeriesValues, SYNCED, violation } from './alert-cases.ts';
+import { HISTORIES, type Samples, toSamples } from './alert-histories.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
 
 const ALERTS = join(CHART, 'files/alerts.yaml');
+const DENIED = 'RuntimeEnforcerExecutableDenied';
+/** How long an alert is watched after an event has begun. */
+const WATCHED_MINUTES = 5;
+
+interface Rule {
+  /** Undefined for a recording rule. */
+  readonly alert?: string;
+  readonly expr: string;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly annotations?: Readonly<Record<string, string>>;
+}
 
 interface RuleFile {
-  readonly groups: readonly {
-    readonly rules: readonly {
-      readonly alert: string;
-      readonly expr: string;
-      readonly labels: Readonly<Record<string, string>>;
-      readonly annotations: Readonly<Record<string, string>>;
-    }[];
-  }[];
+  readonly groups: readonly { readonly name: string; readonly rules: readonly Rule[] }[];
 }
 
 let promtool: string;
 let directory: string;
-let alerts: readonly string[];
+let file: RuleFile;
+let alerts: readonly (string | undefined)[];
 beforeAll(async () => {
   promtool = await promtoolBinary(printProgress);
   directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-alerts-'));
-  alerts = alertsOf(parse(await readFile(ALERTS, 'utf8')) as RuleFile).map(({ alert }) => alert);
+  file = parse(await readFile(ALERTS, 'utf8')) as RuleFile;
+  alerts = alertsOf(file).map(({ alert }) => alert);
 });
 afterAll(async () => await rm(directory, { recursive: true }));
 
-function alertsOf({ groups }: RuleFile): RuleFile['groups'][number]['rules'] {
-  return groups.flatMap(({ rules }) => rules);
+function alertsOf({ groups }: RuleFile): Rule[] {
+  return groups.flatMap(({ rules }) => rules).filter(({ alert }) => alert !== undefined);
 }
 
-/** A promtool test of how many instances of the alert fire for the series. */
-function testOf({ alert, atMinute }: AlertCase, series: SeriesValues, firing: number | undefined): object {
+/** A promtool test of the value of each expression at a minute. 0 stands for no result. */
+function testOf(name: string, samples: Samples, minute: number, expected: Readonly<Record<string, number>>) {
   return {
+    name,
     interval: '1m',
-    name: alert,
-    input_series: Object.entries(series).map(([name, values]) => ({ series: name, values })),
-    promql_expr_test: [
-      {
-        expr: `count(ALERTS{alertname="${alert}", alertstate="firing"})`,
-        eval_time: `${atMinute}m`,
-        exp_samples: firing === undefined ? [] : [{ labels: '{}', value: firing }],
-      },
-    ],
+    input_series: Array.from(samples, ([series, values]) => ({ series, values: values.join(' ') })),
+    promql_expr_test: Object.entries(expected).map(([expr, value]) => ({
+      expr,
+      eval_time: `${minute}m`,
+      exp_samples: value === 0 ? [] : [{ labels: '{}', value }],
+    })),
   };
 }
 
-async function runTests(tests: readonly object[]): Promise<string> {
-  const file = join(directory, `${Math.random().toString(36).slice(2)}.yaml`);
-  await writeFile(file, stringify({ rule_files: [ALERTS], evaluation_interval: '1m', tests }));
-  return await runHostCommand([promtool, 'test', 'rules', file]);
+const FIRING = 'ALERTS{alertstate="firing"}';
+const EVER_FIRED = `count(count_over_time(${FIRING}[1d]))`;
+
+function samplesOf({ atMinute }: AlertCase, series: SeriesValues): Samples {
+  return toSamples(series, atMinute + WATCHED_MINUTES + 1);
+}
+
+/** Runs tests with one alert, and the recording rules that it reads. */
+async function runTests(alert: string, tests: readonly object[]): Promise<void> {
+  const group = file.groups.find(({ rules }) => rules.some((rule) => rule.alert === alert));
+  const usesRecords = alertsOf(file).some((rule) => rule.alert === alert && rule.expr.includes('enforcer:'));
+  const rules = group?.rules.filter(
+    (rule) => rule.alert === alert || (usesRecords && rule.alert === undefined),
+  );
+  const name = join(directory, randomUUID());
+  await writeFile(`${name}.rules`, JSON.stringify({ groups: [{ ...group, rules }] }));
+  await writeFile(name, JSON.stringify({ rule_files: [`${name}.rules`], evaluation_interval: '1m', tests }));
+  await runHostCommand([promtool, 'test', 'rules', name]);
 }
 
 describe('the alerts', () => {
   it('are valid Prometheus rules', async () => {
     expect(
       await runHostCommand([promtool, 'check', 'rules', '--lint=all', '--lint-fatal', ALERTS]),
-    ).toContain(`${alerts.length} rules found`);
+    ).toContain(`${file.groups.flatMap(({ rules }) => rules).length} rules found`);
   });
 
-  it('each have a firing test case', () => {
+  it('each have a firing test case, a severity, and a namespace by which they are routed', () => {
     expect(new Set(ALERT_CASES.map(({ alert }) => alert))).toEqual(new Set(alerts));
+    for (const { alert, labels = {} } of alertsOf(file))
+      expect(Object.keys(labels), alert).toEqual(expect.arrayContaining(['severity', 'namespace']));
   });
 
-  it.each(ALERT_CASES)('$alert fires when it should, and only then', async (each) => {
-    await runTests([
-      testOf(each, each.fires, 1),
-      ...each.quiet.map((series) => testOf(each, series, undefined)),
+  it.each([...Map.groupBy(ALERT_CASES, ({ alert }) => alert)])(
+    '%s fires when it should, and only then, whatever else happens',
+    async (alert, cases) => {
+      const tests = cases.flatMap((each, index) => [
+        testOf(`case ${index} fires`, samplesOf(each, each.fires), each.atMinute, {
+          [`count(${FIRING})`]: 1,
+        }),
+        ...each.quiet.map((series, position) =>
+          testOf(`case ${index}, quiet ${position}`, samplesOf(each, series), each.atMinute, {
+            [EVER_FIRED]: 0,
+          }),
+        ),
+      ]);
+      const [first = expect.fail('there is no case')] = cases;
+      const { atMinute, fires, quiet, withoutHistory } = first;
+      const endMinute = atMinute + WATCHED_MINUTES;
+      for (const history of HISTORIES.filter(({ name }) => name !== withoutHistory)) {
+        // The alert fires in every minute, and one that does not name a pod is always the same alert.
+        const withoutBreak = {
+          [`sum(count_over_time(group(${FIRING})[${WATCHED_MINUTES * 60 - 1}s:1m]))`]: WATCHED_MINUTES,
+          [`count(group without (pod) (count_over_time(${FIRING}[1d])))`]: 1,
+        };
+        const firing = history.apply(samplesOf(first, fires), atMinute + 1);
+        const calm = history.apply(samplesOf(first, quiet[0] ?? {}), atMinute - 1);
+        tests.push(
+          testOf(`continues after ${history.name}`, firing, endMinute, withoutBreak),
+          testOf(`stays quiet after ${history.name}`, calm, endMinute, { [EVER_FIRED]: 0 }),
+        );
+      }
+      await runTests(alert, tests);
+    },
+  );
+
+  it('fail the promtool test when the expectation is wrong', async () => {
+    const [each = expect.fail('there is no case')] = ALERT_CASES;
+    const wrong = testOf('wrong', samplesOf(each, each.fires), each.atMinute, { [EVER_FIRED]: 0 });
+    await expect(runTests(each.alert, [wrong])).rejects.toThrow();
+  });
+});
+
+describe('the alert of a denial', () => {
+  const minutesFiring = `sum(count_over_time(${FIRING}[1d]))`;
+  const test = (name: string, series: SeriesValues, expected: Readonly<Record<string, number>>) =>
+    testOf(name, toSamples(series, 71), 70, expected);
+
+  it('ends with an acknowledgement or after an hour, and not with an outage of the controller', async () => {
+    const collector = 'runtime_enforcer_violations_total{action="protect", k8s_namespace_name="shop"}';
+    const outage = { [SYNCED]: '1x9 stale _x19 1' };
+    await runTests(DENIED, [
+      test('an hour', { [SYNCED]: '1', [violation()]: '0' }, { [minutesFiring]: ALERT_WINDOW_MS / 60_000 }),
+      test('outage', { ...outage, [violation()]: '0x9 stale _x19 0' }, { [minutesFiring]: 60 }),
+      test('acknowledged, then an outage', { ...outage, [violation()]: '0x7 stale' }, { [minutesFiring]: 8 }),
+      test(
+        'the collector misses a scrape',
+        { [SYNCED]: '1', [collector]: '42x30 stale 42' },
+        { [EVER_FIRED]: 0 },
+      ),
+      test(
+        'a new denial beside one that repeats',
+        { [SYNCED]: '1', [violation()]: '0+60x70', [violation({ executable: '/tmp/new' })]: '_x70 4190' },
+        { [`count(${FIRING})`]: 2 },
+      ),
     ]);
   });
 
-  it('fail the promtool test when the expectation is wrong', async () => {
-    const [each] = ALERT_CASES;
-    if (each === undefined) throw new Error('there is no case');
-    await expect(runTests([testOf(each, each.fires, undefined)])).rejects.toThrow();
-    await expect(runTests([testOf(each, each.quiet[0] ?? {}, 1)])).rejects.toThrow();
+  it.each<[string, Record<string, string>, string, string]>([
+    [
+      'a dropped program',
+      {},
+      'Denied /tmp/miner in Deployment shop/web',
+      '/usr/bin/node tried to start /tmp/miner in container app. Policy shop/cluster-policy denied it (reason: Changed). ' +
+        'The file is in a writable place, or was changed after the container started. To explain it, run: ' +
+        'kubectl runtime-enforcer explain deployment/web /tmp/miner -n shop -c app --caller /usr/bin/node --changed',
+    ],
+    [
+      'a path that a shell would interpret',
+      {
+        executable: '/bin/a b',
+        caller: 'Runtime',
+        reason: 'Unlisted',
+        cause: 'session',
+        severity: 'warning',
+      },
+      'Denied /bin/a b in Deployment shop/web',
+      'The container runtime tried to start /bin/a b in container app. Policy shop/cluster-policy denied it (reason: Unlisted). ' +
+        'The command came from kubectl exec or kubectl debug. To explain it, run: ' +
+        'kubectl runtime-enforcer violations -n shop --workload web -o wide',
+    ],
+    [
+      'a library that was loaded',
+      { executable: '/a.so', outcome: 'ran', loaded_as: 'Library', cause: 'other', caller: '/app' },
+      'Ran /a.so in Deployment shop/web, against its policy',
+      '/app loaded /a.so in container app. Policy shop/cluster-policy reported it, and did not deny it (reason: Changed). ' +
+        'To explain it, run: kubectl runtime-enforcer explain deployment/web /a.so -n shop -c app --caller /app --changed --library',
+    ],
+  ])('describes %s', async (name, labels, summary, description) => {
+    const series = violation(labels);
+    const alertname = labels['outcome'] === 'ran' ? 'RuntimeEnforcerExecutableNotAllowed' : DENIED;
+    const own = Array.from(
+      series.matchAll(/(\w+)="(.*?)"/g),
+      ([, label = '', value]) => [label, value] as const,
+    );
+    const expected = {
+      exp_labels: { ...Object.fromEntries(own), namespace: 'shop', container: 'app' },
+      exp_annotations: { summary, description },
+    };
+    await runTests(alertname, [
+      {
+        ...testOf(name, toSamples({ [series]: '0' }, 3), 2, {}),
+        alert_rule_test: [{ alertname, eval_time: '2m', exp_alerts: [expected] }],
+      },
+    ]);
   });
+});
 
-  it('appear in the PrometheusRule with the release names and a valid runbook link', async () => {
-    const runbooks = await readFile(join(REPOSITORY, 'docs/runbooks.md'), 'utf8');
-    const headings = Array.from(runbooks.matchAll(/^## (\S+)$/gm), ([, heading]) => heading ?? '');
-    expect(headings.toSorted()).toEqual(alerts.toSorted());
+describe('the PrometheusRule', () => {
+  const MONITORS = { serviceMonitor: { enabled: true }, podMonitor: { enabled: true } };
+
+  async function render(monitoring: object, others: object = {}): Promise<Rule[]> {
     const rendered = await renderChart({
       release: 'mine',
-      namespace: 'safety',
-      values: {
-        monitoring: {
-          serviceMonitor: { enabled: true },
-          prometheusRule: { enabled: true },
-          runbookUrl: 'https://example.org/books',
-        },
-      },
+      namespace: '2024',
+      values: { monitoring, ...others },
     });
-    const rule = rendered.find(({ object }) => object.kind === 'PrometheusRule')?.object;
-    const rules = alertsOf(rule?.['spec'] as RuleFile);
+    return alertsOf(
+      rendered.find(({ object }) => object.kind === 'PrometheusRule')?.object['spec'] as RuleFile,
+    );
+  }
+
+  it('has every alert, with the release names and a valid runbook link', async () => {
+    const runbooks = await readFile(join(REPOSITORY, 'docs/runbooks.md'), 'utf8');
+    const headings = Array.from(runbooks.matchAll(/^## (\S+)$/gm), ([, heading]) => heading ?? '');
+    expect(new Set(headings)).toEqual(new Set(alerts));
+    const runbookUrl = 'https://example.org/books';
+    const rules = await render({ ...MONITORS, prometheusRule: { enabled: true }, runbookUrl });
     expect(rules.map(({ alert }) => alert)).toEqual(alerts);
-    expect(JSON.stringify(rules)).not.toMatch(/AGENT-DAEMONSET|RELEASE-NAMESPACE/);
+    expect(JSON.stringify(rules)).not.toMatch(/AGENT-DAEMONSET|COLLECTOR-SERVICE|RELEASE-NAMESPACE/);
     expect(JSON.stringify(rules)).toContain('daemonset=\\"mine-runtime-enforcer-agent\\"');
-    for (const { alert, annotations } of rules)
-      expect(annotations['runbook_url']).toBe(`https://example.org/books#${alert.toLowerCase()}`);
+    expect(rules.at(-1)?.labels).toEqual({ severity: 'warning', namespace: '2024' });
+    for (const { alert = '', annotations } of rules)
+      expect(annotations?.['runbook_url']).toBe(`${runbookUrl}#${alert.toLowerCase()}`);
+  });
+
+  it('lacks only the alert of the collector if that is not bundled', async () => {
+    const global = { otel: { endpoint: 'collector:4317' } };
+    const rules = await render({ ...MONITORS, prometheusRule: { enabled: true } }, { global });
+    expect(rules.map(({ alert }) => alert)).toEqual(
+      alerts.filter((name) => name !== 'RuntimeEnforcerCollectorDown'),
+    );
+  });
+
+  it('takes the severity and further labels of an alert from the values', async () => {
+    const own = { [DENIED]: { severity: 'critical', labels: { team: 'security' } } };
+    const [denied, ran] = await render({
+      prometheusRule: { enabled: true, alertLabels: { team: 'platform', site: 'a' }, alerts: own },
+    });
+    expect(denied?.labels).toMatchObject({ severity: 'critical', team: 'security', site: 'a' });
+    expect(ran?.labels).toMatchObject({ severity: '{{ $labels.severity }}', team: 'platform', site: 'a' });
+  });
+
+  it('is refused with an alert or a label that cannot exist', async () => {
+    await expect(render({ prometheusRule: { enabled: true, alerts: { Denied: {} } } })).rejects.toThrow(
+      'there is no alert "Denied"',
+    );
+    await expect(render({ prometheusRule: { alertLabels: { 'a-b': 'c' } } })).rejects.toThrow('a-b');
+  });
+
+  it('comes with a warning that names the alerts that cannot fire', async () => {
+    const notesWith = async (...values: string[]): Promise<string> => {
+      const flags = ['prometheusRule.enabled=true', ...values].map((value) => `--set=monitoring.${value}`);
+      const helm = await helmBinary(printProgress);
+      const output = await runHostCommand([helm, 'install', 'x', CHART, '--dry-run=client', ...flags]);
+      return output.slice(output.lastIndexOf('NOTES:'));
+    };
+    const ofController = await notesWith('podMonitor.enabled=true');
+    expect(ofController).toMatch(new RegExp(`nothing scrapes the controller.*${DENIED}`, 's'));
+    expect(ofController).not.toContain('RuntimeEnforcerNodeDegraded');
+    const ofAgents = await notesWith('serviceMonitor.enabled=true');
+    expect(ofAgents).toMatch(/nothing scrapes the agents.*RuntimeEnforcerContainersUnenforced/s);
+    expect(ofAgents).not.toContain(DENIED);
+    expect(await notesWith('prometheusRule.scrapedElsewhere=true')).not.toContain('cannot fire');
   });
 });

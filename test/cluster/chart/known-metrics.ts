@@ -4,8 +4,15 @@ import { parse } from 'yaml';
 import { agentMetricsText, controllerMetricsText } from '../../harness/telemetry/metrics-texts.ts';
 import { CHART } from '../../../tools/host/repository.ts';
 
-/** Metric names from the kube-state-metrics documentation. */
-const CLUSTER_METRICS = ['kube_node_info', 'kube_pod_info', 'kube_daemonset_status_number_unavailable'];
+/** Prometheus' own `up`, and names from the kube-state-metrics documentation. */
+const CLUSTER_METRICS = [
+  'up',
+  'kube_node_info',
+  'kube_node_status_condition',
+  'kube_pod_status_ready',
+  'kube_pod_info',
+  'kube_daemonset_status_number_unavailable',
+];
 
 interface CollectorConfiguration {
   readonly connectors: {
@@ -20,7 +27,9 @@ export async function knownMetrics(): Promise<ReadonlySet<string>> {
     await readFile(join(CHART, 'files/otel-collector.yaml'), 'utf8'),
   ) as CollectorConfiguration;
   const counted = configuration.connectors.signal_to_metrics.logs.map(({ name }) => `${name}_total`);
-  return new Set([...texts.flatMap(seriesOf), ...counted, ...CLUSTER_METRICS]);
+  const rules = await readFile(join(CHART, 'files/alerts.yaml'), 'utf8');
+  const recorded = Array.from(rules.matchAll(/- record: (\S+)/g), ([, name = '']) => name);
+  return new Set([...texts.flatMap(seriesOf), ...counted, ...recorded, ...CLUSTER_METRICS]);
 }
 
 function seriesOf(text: string): string[] {

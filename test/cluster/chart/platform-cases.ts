@@ -267,4 +267,20 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     alertsOf,
     ['AgentDown', 'NoController'],
   ],
+  [
+    'monitoring.prometheusRule.alerts',
+    {
+      monitoring: {
+        prometheusRule: { enabled: true, alerts: { RuntimeEnforcerAgentDown: { enabled: false } } },
+      },
+    },
+    alertsOf,
+    [],
+  ],
+  [
+    'monitoring.prometheusRule.alertLabels',
+    { monitoring: { prometheusRule: { enabled: true, alertLabels: { team: 'security' } } } },
+    (all) => [...new Set(fieldsOf('PrometheusRule', 'team')(all))],
+    ['security'],
+  ],
 ];

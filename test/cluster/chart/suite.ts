@@ -3,6 +3,7 @@ import { etcdBinaries } from '../../harness/control-plane/etcd-binary.ts';
 import { kubernetesBinary } from '../../harness/control-plane/kubernetes-binary.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
+import { prometheusBinary } from '../../harness/telemetry/prometheus.ts';
 import { promtoolBinary } from '../../harness/telemetry/promtool-binary.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { foreignResources } from '../../harness/chart/foreign-resources.ts';
@@ -14,6 +15,7 @@ export const run: RunSuite = async (report, scope) => {
   // Build the tools first, with progress output and outside the test timeouts.
   await helmBinary(printProgress);
   await promtoolBinary(printProgress);
+  await prometheusBinary(printProgress);
   await etcdBinaries(printProgress);
   for (const program of ['kube-apiserver', 'kubectl'] as const)
     await kubernetesBinary(program, printProgress);

@@ -3,11 +3,10 @@ import {
   POLICY_LABEL,
   PROMOTED_FROM_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
-import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { renderChart } from '../../harness/chart/render-chart.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
+import { scrapeController } from '../../harness/whole-cluster/controller-scrape.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import {
   FORBIDDEN_LOOP_PATHS,
@@ -17,13 +16,7 @@ import {
 import { AGENTS, CONTROLLERS, helm, install, RELEASE } from '../../harness/whole-cluster/installation.ts';
 import { type KubectlUser, STARTS, createKubectlUser } from '../../harness/whole-cluster/kubectl-user.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
-import {
-  agentMetrics,
-  agentPids,
-  collectorAddress,
-  collectorCount,
-} from '../../harness/whole-cluster/product-pods.ts';
-import { startPrometheus } from '../../harness/whole-cluster/prometheus.ts';
+import { agentMetrics, agentPids, collectorCount } from '../../harness/whole-cluster/product-pods.ts';
 import { type Workflow, WORKFLOWS } from '../../harness/whole-cluster/workflow.ts';
 import type { WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
 import { createBarePod } from '../../harness/whole-cluster/workload-kinds.ts';
@@ -198,6 +191,31 @@ function walk(workflow: Workflow, workload: string): void {
     expect(status.violations).toMatchObject([{ id: 1, executablePath: FORBIDDEN, action: 'protect' }]);
   });
 
+  if (workload === WORKLOADS[0]) {
+    it('raises the alert for the denial in a Prometheus that scrapes the controller', async () => {
+      const prometheus = await scrapeController({ cluster, operator });
+      try {
+        const firing = 'ALERTS{alertname="RuntimeEnforcerExecutableDenied", alertstate="firing"}';
+        const alert = await eventually(
+          'the alert fires',
+          async () => (await prometheus.query(firing))[0],
+          240_000,
+        );
+        expect(alert).toMatchObject({
+          namespace: TENANTS,
+          k8s_namespace_name: TENANTS,
+          policy_name: policy,
+          workload,
+          container: CONTAINER,
+          executable: FORBIDDEN,
+          severity: 'warning',
+        });
+      } finally {
+        await prometheus.stop();
+      }
+    });
+  }
+
   it('acknowledges a violation with a reason', async () => {
     await workflow.acknowledge(tenant, policy, 1, 'looked-at');
     const status = await statusWith(policy, 0, 2);
@@ -234,37 +252,6 @@ function walk(workflow: Workflow, workload: string): void {
     await isLearned();
   });
 }
-
-it('raises the alert for a denial in a Prometheus that scrapes the collector', async () => {
-  const rules = await renderChart({ values: { monitoring: { prometheusRule: { enabled: true } } } });
-  const { object } =
-    rules.find((rendered) => rendered.object.kind === 'PrometheusRule') ??
-    expect.fail('the chart has no rules');
-  const prometheus = await startPrometheus(
-    cluster.user.directory,
-    [await collectorAddress(operator)],
-    yamlText({ ...specOf(object) }),
-  );
-  try {
-    const wanted = {
-      alertname: 'RuntimeEnforcerExecutableDenied',
-      k8s_namespace_name: TENANTS,
-      policy_name: `deploy-${WORKLOADS[0]}`,
-    };
-    const alert = await eventually(
-      'the alert fires',
-      async () =>
-        (await prometheus.alerts()).find(
-          ({ state, labels }) =>
-            state === 'firing' && Object.entries(wanted).every(([name, value]) => labels[name] === value),
-        ),
-      240_000,
-    );
-    expect(alert.annotations['summary']).toContain(`${TENANTS}/${wanted.policy_name}`);
-  } finally {
-    await prometheus.stop();
-  }
-});
 
 it('does not start a pod until its policy exists', async () => {
   await tenant.kubectl('apply -f -', createBoundPod('early', LATER, `${LS} / && exec ${SLEEP} 3600`));

@@ -76,7 +76,7 @@ export async function agentMetrics(operator: KubectlUser): Promise<string> {
 }
 
 /** The bundled collector's metrics endpoint, as `ADDRESS:PORT`. */
-export async function collectorAddress(operator: KubectlUser): Promise<string> {
+async function collectorAddress(operator: KubectlUser): Promise<string> {
   const [pod] = await podsOf(operator, 'otel-collector');
   if (pod?.status.podIP === undefined) throw new Error('no pod of the collector has an address');
   return `${pod.status.podIP}:${COLLECTOR_METRICS_PORT}`;
