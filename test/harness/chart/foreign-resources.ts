@@ -17,7 +17,7 @@ const MODULES = [
   },
   {
     module: 'github.com/prometheus-operator/prometheus-operator@v0.92.0',
-    files: ['servicemonitors', 'podmonitors', 'prometheusrules'].map((plural) =>
+    files: ['servicemonitors', 'podmonitors', 'prometheusrules', 'alertmanagerconfigs'].map((plural) =>
       join('example/prometheus-operator-crd', `monitoring.coreos.com_${plural}.yaml`),
     ),
   },

@@ -88,6 +88,7 @@ const SUITES: readonly Suite[] = [
   },
   { name: 'release', level: 'e2e', run: suiteModule('test/e2e/release/suite.ts'), isByNameOnly: true },
   { name: 'kind', level: 'e2e', run: suiteModule('test/e2e/kind/suite.ts'), isByNameOnly: true },
+  { name: 'alerts', level: 'e2e', run: suiteModule('test/e2e/alerts/suite.ts'), isByNameOnly: true },
   { name: 'faults', level: 'e2e', run: suiteModule('test/e2e/faults/suite.ts'), isByNameOnly: true },
   {
     name: 'conformance',
