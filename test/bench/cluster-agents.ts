@@ -3,7 +3,7 @@ import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { createConfirmedPolicies } from '@runtime-enforcer/agent/cluster/confirmed-policies';
 import { createOwnDaemonSet } from '@runtime-enforcer/agent/cluster/daemon-set';
-import { createPolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
+import { PolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
 import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/policy-choice';
 import { createClusterLearner } from '@runtime-enforcer/agent/learning/cluster-learner';
 import { type PolicyState, PolicyStateMap } from '@runtime-enforcer/agent/policies/policy-state';
@@ -88,7 +88,7 @@ async function startCurrent(client: ApiClient, agent: SimulatedAgent, index: num
   });
   const labels = new Map([[POLICY_LABEL, POLICY]]);
   const pods = tenantsOf(index).map((tenant) => ({ namespace: namespaceOf(tenant), labels }));
-  const watch = createPolicyWatch({
+  const watch = new PolicyWatch({
     client,
     table: { complete: ignore, state: (key) => loaded.get(key), states: () => loaded },
     applier: confirmed.applier,
@@ -99,7 +99,7 @@ async function startCurrent(client: ApiClient, agent: SimulatedAgent, index: num
   });
   watch.start();
   await watch.loaded;
-  await watch.awaitPods(pods);
+  await watch.prepareRunning(pods);
   watch.onPodsKnown();
   await watch.complete;
   const ownPod = { namespace: CONTROLLER_NAMESPACE, name: agent.podName };

@@ -14,7 +14,7 @@ import { createClusterLearner } from '../learning/cluster-learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import type { AgentStatus } from '../node/agent-status.ts';
 import type { KernelHandles } from '../node/kernel-side.ts';
-import { createNodeAgent } from '../node/node-agent.ts';
+import { NodeAgent } from '../node/node-agent.ts';
 import { createPeriodicTask } from '../base/periodic-task.ts';
 import type { ObserverSources } from '../server/observer-server.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
@@ -25,7 +25,8 @@ import { createImplicitPolicyStore } from './implicit-policy-store.ts';
 import type { HealthSubjects } from './node-health.ts';
 import { createPodNotices } from './pod-notices.ts';
 import { createPodReader } from './pod-reader.ts';
-import { createPolicyComparison, createPolicyWatch } from './policy-watch.ts';
+import { createPolicyComparison } from './policy-comparison.ts';
+import { PolicyWatch } from './policy-watch.ts';
 
 /** How long the agent waits for the policy cache to sync before it connects to the runtime. */
 const POLICY_SYNC_TIMEOUT_MS = 5_000;
@@ -121,34 +122,17 @@ export function createClusterAgent(parts: {
     log,
     failures,
   });
-  const node = createNodeAgent({
-    options,
-    kernel,
-    tracker,
-    learner,
-    notices,
-    log,
-    metrics,
-    policy: (key) => watch.policy(key),
-    policiesKnown: () => watch.complete,
-    demand: {
-      awaitPods: (pods, limitMs) => watch.awaitPods(pods, limitMs),
-      onPodsKnown: () => watch.onPodsKnown(),
-      unreadIn: (namespace) => watch.unreadIn(namespace),
-    },
-    policyExistence: (key) => watch.existence(key),
-    awaitPolicy: (key) => watch.awaitPolicy(key),
-    awaitManaged: (policy) => watch.awaitManaged(policy),
-    onImplicitChanged: (namespace) => store.update(namespace),
-    onStateChange: parts.onNodeChange,
-    podSource: { readPod: createPodReader(client) },
-  });
   const confirmed = createConfirmedPolicies({
     loaded: table.states(),
     implicit: binder.implicit,
-    applier: node.applier,
+    // The watch gives the node its policies, and the node loads those of the watch.
+    applier: {
+      apply: (policy, origin) => node.applier.apply(policy, origin),
+      reject: (key, message, origin) => node.applier.reject(key, message, origin),
+      remove: (key) => node.applier.remove(key),
+    },
   });
-  const watch = createPolicyWatch({
+  const watch = new PolicyWatch({
     client,
     table,
     applier: confirmed.applier,
@@ -157,6 +141,19 @@ export function createClusterAgent(parts: {
     log,
     failures,
     timings,
+  });
+  const node: NodeAgent = new NodeAgent({
+    options,
+    kernel,
+    tracker,
+    learner,
+    notices,
+    log,
+    metrics,
+    policies: watch,
+    onImplicitChanged: (namespace) => store.update(namespace),
+    onStateChange: parts.onNodeChange,
+    podSource: { readPod: createPodReader(client) },
   });
   const comparison = createPolicyComparison({ watch, log, failures });
 

@@ -1,3 +1,6 @@
+import { findOldest } from '@runtime-enforcer/api/policy/binding';
+import type { ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import {
   API_VERSION,
@@ -14,6 +17,7 @@ import type { PathSharing } from '../policies/path-interner.ts';
 
 const MAX_REPORTED_ERRORS = 3;
 const ROW_KIND = 'TableRow';
+const NO_ROLES: readonly ImplicitRole[] = [];
 
 /** What an agent knows of every policy of the cluster. It omits the status, which changes often. */
 export interface ListedPolicy {
@@ -26,8 +30,12 @@ export interface ListedPolicy {
   readonly promotedFrom: string | undefined;
   readonly manager: string | undefined;
   readonly mode: PolicyMode;
-  /** Whether it asks to apply to pods that do not name it. */
-  readonly isImplicit: boolean;
+  /** The roles in which it asks to apply to pods that do not name it. */
+  readonly roles: readonly ImplicitRole[];
+  /** Only for a policy with roles. */
+  readonly createdAt: string | undefined;
+  /** The name of the workload that it was made for. */
+  readonly workload: string | undefined;
   /** Absent for a row. A stored policy can be invalid if an older CRD admitted it. */
   readonly reading?: { ok: true; policy: WorkloadPolicy } | { ok: false; problem: string };
 }
@@ -45,29 +53,26 @@ export const POLICY_ROWS: TableView = {
     'Cluster Policy',
     'Promoted From',
     'Temporary Exceptions',
+    'Created',
+    'Trial',
+    'Workload',
   ],
-  toObject: ([
-    name,
-    namespace,
-    uid,
-    generation,
-    mode,
-    allPods,
-    namespaceDefault,
-    manager,
-    promotedFrom,
-    digest,
-  ]) => ({
-    kind: ROW_KIND,
-    metadata: {
-      name: String(name),
-      namespace: String(namespace),
-      uid: String(uid),
-      generation,
-      labels: toLabels(promotedFrom, manager, digest),
-    },
-    spec: { mode, binding: { allPods, namespaceDefault } },
-  }),
+  toObject(cells) {
+    const [name, namespace, uid, generation, mode, allPods, namespaceDefault, ...others] = cells;
+    const [manager, promotedFrom, digest, creationTimestamp, trial, workload] = others;
+    return {
+      kind: ROW_KIND,
+      metadata: {
+        name: String(name),
+        namespace: String(namespace),
+        uid: String(uid),
+        generation,
+        creationTimestamp,
+        labels: toLabels(promotedFrom, manager, digest),
+      },
+      spec: { mode, binding: { allPods, namespaceDefault, trial, workload: { name: workload } } },
+    };
+  },
 };
 
 /**
@@ -79,8 +84,11 @@ export function toListedPolicy(
   cached: ListedPolicy | undefined,
   share: PathSharing,
 ): ListedPolicy {
-  const { name, namespace = '', uid, generation, labels } = object.metadata;
-  const { mode, binding } = isJsonObject(object['spec']) ? object['spec'] : {};
+  const { name, namespace = '', uid, generation, labels, creationTimestamp } = object.metadata;
+  const spec = isJsonObject(object['spec']) ? object['spec'] : {};
+  const binding = isJsonObject(spec['binding']) ? spec['binding'] : {};
+  const manager = labels?.[CLUSTER_POLICY_LABEL];
+  const roles = rolesAskedFor(binding, manager);
   const listed: ListedPolicy = {
     name,
     namespace,
@@ -88,13 +96,14 @@ export function toListedPolicy(
     generation: typeof generation === 'number' ? generation : undefined,
     temporaryDigest: labels?.[TEMPORARY_EXCEPTIONS_KEY],
     promotedFrom: labels?.[PROMOTED_FROM_LABEL],
-    manager: labels?.[CLUSTER_POLICY_LABEL],
-    mode: mode === 'monitor' ? 'monitor' : 'protect',
-    isImplicit:
-      isJsonObject(binding) && (binding['allPods'] === true || binding['namespaceDefault'] === true),
+    manager,
+    mode: spec['mode'] === 'monitor' ? 'monitor' : 'protect',
+    roles,
+    createdAt: roles.length > 0 && typeof creationTimestamp === 'string' ? creationTimestamp : undefined,
+    workload: roles.length > 0 ? undefined : workloadOf(name, binding),
   };
   const isRow = object.kind === ROW_KIND;
-  if (cached !== undefined && isSame(cached, listed) && isRow === (cached.reading === undefined))
+  if (cached !== undefined && isSameRow(cached, listed) && isRow === (cached.reading === undefined))
     return cached;
   return isRow ? listed : { ...listed, reading: read(object, listed, share) };
 }
@@ -103,7 +112,7 @@ export function toListedPolicy(
 export function toStoredPolicy(policy: WorkloadPolicy): ListedPolicy {
   const { name, namespace, uid, generation, labels } = policy.metadata;
   const [promotedFrom, manager] = [labels.get(PROMOTED_FROM_LABEL), labels.get(CLUSTER_POLICY_LABEL)];
-  const { mode } = policy.spec;
+  const { mode, binding } = policy.spec;
   return {
     name,
     namespace,
@@ -113,28 +122,73 @@ export function toStoredPolicy(policy: WorkloadPolicy): ListedPolicy {
     promotedFrom,
     manager,
     mode,
-    isImplicit: true,
+    roles: rolesAskedFor(binding, manager),
+    createdAt: undefined,
+    workload: undefined,
     reading: { ok: true, policy },
   };
 }
 
-/** Whether `held` is the version that `listed` describes, or a later one. */
-export function isUpToDate(held: ListedPolicy | undefined, listed: ListedPolicy): boolean {
-  if (held === undefined || held.uid !== listed.uid) return false;
-  const ahead = (held.generation ?? -1) - (listed.generation ?? 0);
-  if (ahead !== 0) return ahead > 0;
-  return held.manager === listed.manager && held.temporaryDigest === listed.temporaryDigest;
-}
-
-function isSame(one: ListedPolicy, other: ListedPolicy): boolean {
+/**
+ * Whether two rows or policies describe the same version. Versions have no order: a restore of etcd keeps the UID and
+ * lowers the generation. Every column that changes what a node enforces belongs here.
+ */
+export function isSameVersion(one: ListedPolicy, other: ListedPolicy): boolean {
   return (
     one.generation !== undefined &&
     one.generation === other.generation &&
     one.uid === other.uid &&
     one.temporaryDigest === other.temporaryDigest &&
-    one.promotedFrom === other.promotedFrom &&
-    one.manager === other.manager
+    one.manager === other.manager &&
+    one.mode === other.mode &&
+    one.roles.length === other.roles.length
   );
+}
+
+/**
+ * The rows of the policies that apply to a namespace: the oldest in each role. An invalid policy leaves its role to the
+ * next oldest, and both are returned.
+ */
+export function selectRows(
+  candidates: readonly ListedPolicy[],
+  isInvalid: (row: ListedPolicy) => boolean,
+): readonly ListedPolicy[] {
+  const selected = new Set<ListedPolicy>();
+  for (const role of new Set(candidates.flatMap(({ roles }) => roles))) {
+    const valid = [];
+    for (const row of candidates.filter(({ roles }) => roles.includes(role))) {
+      if (isInvalid(row)) selected.add(row);
+      else valid.push({ row, metadata: { name: row.name, creationTimestamp: row.createdAt } });
+    }
+    const oldest = findOldest(valid);
+    if (oldest !== undefined) selected.add(oldest.row);
+  }
+  return [...selected];
+}
+
+function isSameRow(one: ListedPolicy, other: ListedPolicy): boolean {
+  return (
+    isSameVersion(one, other) &&
+    one.promotedFrom === other.promotedFrom &&
+    one.createdAt === other.createdAt &&
+    one.workload === other.workload
+  );
+}
+
+function rolesAskedFor(
+  { namespaceDefault, allPods, trial }: Readonly<Record<string, unknown>>,
+  manager: string | undefined,
+): readonly ImplicitRole[] {
+  const roles: ImplicitRole[] = [];
+  if (namespaceDefault === true) roles.push('namespaceDefault');
+  if (allPods === true && manager === undefined) roles.push('namespaceWide');
+  if (allPods === true && manager !== undefined) roles.push(trial === true ? 'clusterTrial' : 'clusterWide');
+  return roles.length === 0 ? NO_ROLES : roles;
+}
+
+function workloadOf(policyName: string, { workload }: Readonly<Record<string, unknown>>): string | undefined {
+  const name = isJsonObject(workload) ? workload['name'] : undefined;
+  return typeof name === 'string' ? name : workloadOfProposal(policyName)?.name;
 }
 
 function read(

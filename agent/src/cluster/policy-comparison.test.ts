@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { fakeReporting } from '../testing/fake-kernel.ts';
-import { createPolicyComparison } from './policy-watch.ts';
+import { createPolicyComparison } from './policy-comparison.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

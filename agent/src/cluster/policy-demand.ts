@@ -1,45 +1,67 @@
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { ListedPolicy } from './listed-policy.ts';
+import type { PolicyUser } from '../node/policy-source.ts';
 
 /** Exceeds the kubelet's longest back-off and the interval of `expire`, so that a crashing container keeps its policies. */
 const KEEP_MS = 900_000;
 
-/** A pod, or one of its containers. */
-export interface PolicyUser {
-  readonly namespace: string;
-  readonly labels: ReadonlyMap<string, string>;
-}
+/** What the pods of this node have asked for lately. Each map holds the time of the last request. */
+export class PolicyDemand {
+  readonly #now: () => number;
+  readonly #namespaces = new Map<string, number>();
+  /** By `namespace/name`, the policies that pods name. */
+  readonly #policies = new Map<string, number>();
+  /** By `namespace/name`, the workloads whose pods name no policy. */
+  readonly #unboundWorkloads = new Map<string, number>();
 
-/** The policies that the pods of this node name, and the namespaces of these pods. */
-export interface PolicyDemand {
-  /** Returns the key of the policy that the pod names, if any. */
-  add(user: PolicyUser): string | undefined;
-  includes(key: string, policy: ListedPolicy): boolean;
+  constructor(now = () => performance.now()) {
+    this.#now = now;
+  }
+
+  add(user: PolicyUser): void {
+    const { namespace, workload } = user;
+    const nowMs = this.#now();
+    this.#namespaces.set(namespace, nowMs);
+    const named = namedKey(user);
+    if (named !== undefined) this.#policies.set(named, nowMs);
+    else if (workload !== undefined) this.#unboundWorkloads.set(`${namespace}/${workload.name}`, nowMs);
+  }
+
+  hasNamespace(namespace: string): boolean {
+    return this.#namespaces.has(namespace);
+  }
+
+  hasPolicy(key: string): boolean {
+    return this.#policies.has(key);
+  }
+
+  hasUnboundWorkload(namespace: string, name: string | undefined): boolean {
+    return name !== undefined && this.#unboundWorkloads.has(`${namespace}/${name}`);
+  }
+
+  get unboundWorkloads(): number {
+    return this.#unboundWorkloads.size;
+  }
+
   /** Forgets what no pod has asked for in a quarter of an hour. */
-  expire(): void;
+  expire(): void {
+    const limitMs = this.#now() - KEEP_MS;
+    for (const askedAtMs of this.#all())
+      for (const [key, atMs] of askedAtMs) if (atMs < limitMs) askedAtMs.delete(key);
+  }
+
   /** Starts that time again. */
-  renew(): void;
+  renew(): void {
+    const nowMs = this.#now();
+    for (const askedAtMs of this.#all()) for (const key of askedAtMs.keys()) askedAtMs.set(key, nowMs);
+  }
+
+  #all(): readonly Map<string, number>[] {
+    return [this.#namespaces, this.#policies, this.#unboundWorkloads];
+  }
 }
 
-export function createPolicyDemand(now = () => performance.now()): PolicyDemand {
-  /** By namespace, and by `namespace/name`. */
-  const askedAtMs = new Map<string, number>();
-  return {
-    add({ namespace, labels }) {
-      askedAtMs.set(namespace, now());
-      const name = labels.get(POLICY_LABEL);
-      if (name === undefined) return undefined;
-      const key = `${namespace}/${name}`;
-      askedAtMs.set(key, now());
-      return key;
-    },
-    includes: (key, { namespace, isImplicit }) =>
-      askedAtMs.has(key) || (isImplicit && askedAtMs.has(namespace)),
-    expire() {
-      for (const [key, atMs] of askedAtMs) if (now() - atMs > KEEP_MS) askedAtMs.delete(key);
-    },
-    renew() {
-      for (const key of askedAtMs.keys()) askedAtMs.set(key, now());
-    },
-  };
+/** The key of the policy that a pod names, if any. */
+export function namedKey({ namespace, labels }: PolicyUser): string | undefined {
+  const name = labels.get(POLICY_LABEL);
+  return name === undefined || name === '' ? undefined : `${namespace}/${name}`;
 }

@@ -1,99 +1,132 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
-import type { PolicyIdentity } from '@runtime-enforcer/api/resources/policy-key';
+import { parsePolicyKey, type PolicyIdentity } from '@runtime-enforcer/api/resources/policy-key';
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { isNotFound } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
-import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
+import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { BackOffSettings } from '@runtime-enforcer/kube/back-off';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { PathSharing } from '../policies/path-interner.ts';
-import { isUpToDate, type ListedPolicy, toListedPolicy } from './listed-policy.ts';
+import { isSameVersion, type ListedPolicy, toListedPolicy } from './listed-policy.ts';
+import { RequestTurns, type Urgency } from './request-turns.ts';
 
-/** Each concurrent request needs a connection, whose handshake costs the API server more than the request. */
-const CONCURRENCY = 4;
 const BACK_OFF: BackOffSettings = { baseMs: 200, maxMs: 30_000, jitter: 1 };
+/** A request that hangs is sent again after this long. */
+const TIMEOUT_MS = 10_000;
 
-/** Gets the policies that this node needs from the API server. */
-export interface PolicyFetcher {
-  /** Tries until the policy is read or no longer wanted. Resolves when the next attempt has ended. Never rejects. */
-  fetch(key: string): Promise<void>;
-  /** One consistent read. Undefined if the policy does not exist. Rejects as {@link ApiClient.request} does. */
-  get(policy: PolicyIdentity, request: Pick<ApiRequest, 'timeoutMs'>): Promise<ListedPolicy | undefined>;
-  stop(): Promise<void>;
+/** A policy that is still to be read. */
+export interface WantedPolicy {
+  readonly row: ListedPolicy;
+  /** False if the watch cache could return an older version than the node has. */
+  readonly mayUseCache: boolean;
 }
 
-export function createPolicyFetcher(parts: {
+interface PolicyFetcherParts {
   readonly client: ApiClient;
   readonly share: PathSharing;
-  /** The row of a policy that is still to be read. */
-  readonly wanted: (key: string) => ListedPolicy | undefined;
-  readonly onRead: (key: string, policy: ListedPolicy) => void;
+  readonly wanted: (key: string) => WantedPolicy | undefined;
+  /** `policy` is the version that `row` describes, or a later one. */
+  readonly onRead: (key: string, policy: ListedPolicy, row: ListedPolicy) => void;
   readonly onFailure: (key: string, problem: string) => void;
   readonly log: Logger;
   readonly backOff?: BackOffSettings | undefined;
-}): PolicyFetcher {
-  const { client, share, wanted, log, backOff = BACK_OFF } = parts;
-  const attempts = new Map<string, PromiseWithResolvers<undefined>>();
-  let lastProblem = '';
+}
 
-  async function get({ namespace, name }: PolicyIdentity, request: Omit<ApiRequest, 'path'>) {
+/** Gets the policies that this node needs from the API server. */
+export class PolicyFetcher {
+  readonly #parts: PolicyFetcherParts;
+  readonly #turns = new RequestTurns();
+  /** Removes duplicates and retries. The turns limit the requests. */
+  readonly #queue: WorkQueue;
+  /** Resolved at the end of the next attempt. */
+  readonly #attempts = new Map<string, PromiseWithResolvers<undefined>>();
+  /** The policies for whose next attempt a container waits. */
+  readonly #urgent = new Set<string>();
+  #lastProblem = '';
+
+  constructor(parts: PolicyFetcherParts) {
+    this.#parts = parts;
+    this.#queue = createWorkQueue({
+      concurrency: Infinity,
+      backOff: parts.backOff ?? BACK_OFF,
+      maxFailures: Infinity,
+      process: (key, signal) => this.#attempt(key, signal),
+      onFailure: (key, error, waitMs) => this.#reportFailure(key, error, waitMs),
+    });
+    this.#queue.start();
+  }
+
+  /** Tries until the policy is read or no longer wanted. Resolves when the next attempt has ended. Never rejects. */
+  fetch(key: string, urgency: Urgency): Promise<void> {
+    const attempt = this.#attempts.get(key) ?? Promise.withResolvers<undefined>();
+    this.#attempts.set(key, attempt);
+    if (urgency === 'urgent') {
+      this.#urgent.add(key);
+      this.#turns.hurry(parsePolicyKey(key).namespace, key);
+    }
+    this.#queue.add(key);
+    return attempt.promise;
+  }
+
+  /** One request. Undefined if the policy does not exist. Rejects as {@link ApiClient.request} does. */
+  async get(
+    { namespace, name }: PolicyIdentity,
+    request: Omit<ApiRequest, 'path'>,
+  ): Promise<ListedPolicy | undefined> {
     try {
       const path = objectPath({ resource: WORKLOAD_POLICIES, namespace, name });
-      const object = await client.request({ path, ...request });
-      return isKubeObject(object) ? toListedPolicy(object, undefined, share) : undefined;
+      const object = await this.#parts.client.request({ path, timeoutMs: TIMEOUT_MS, ...request });
+      return isKubeObject(object) ? toListedPolicy(object, undefined, this.#parts.share) : undefined;
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;
     }
   }
 
-  async function read(row: ListedPolicy, signal: AbortSignal): Promise<ListedPolicy> {
-    // The watch cache answers without etcd. That of another API server than the watch's can be behind.
-    const cached = await get(row, { query: { resourceVersion: 0 }, signal });
-    const policy = isUpToDate(cached, row) ? cached : await get(row, { signal });
+  stop(): Promise<void> {
+    return this.#queue.stop();
+  }
+
+  async #attempt(key: string, signal: AbortSignal): Promise<undefined> {
+    const isWanted = this.#parts.wanted(key) !== undefined;
+    const urgency = this.#urgent.has(key) ? 'urgent' : 'background';
+    const endTurn = isWanted
+      ? await this.#turns.take(parsePolicyKey(key).namespace, key, urgency)
+      : undefined;
+    const attempt = this.#attempts.get(key);
+    this.#attempts.delete(key);
+    this.#urgent.delete(key);
+    try {
+      // The row can change while the request waits for its turn.
+      const wanted = this.#parts.wanted(key);
+      if (wanted === undefined) return;
+      this.#parts.onRead(key, await this.#read(wanted, signal), wanted.row);
+      this.#lastProblem = '';
+    } finally {
+      endTurn?.();
+      attempt?.resolve(undefined);
+    }
+  }
+
+  async #read({ row, mayUseCache }: WantedPolicy, signal: AbortSignal): Promise<ListedPolicy> {
+    if (mayUseCache) {
+      // The watch cache answers without etcd. The cache of another API server than the watch's can be behind.
+      const cached = await this.get(row, { query: { resourceVersion: 0 }, signal });
+      if (cached !== undefined && isSameVersion(cached, row)) return cached;
+    }
+    const policy = await this.get(row, { signal });
     if (policy === undefined) throw new Error('the policy does not exist any more');
     return policy;
   }
 
-  const queue = createWorkQueue({
-    concurrency: CONCURRENCY,
-    backOff,
-    maxFailures: Infinity,
-    async process(key, signal): Promise<undefined> {
-      const attempt = attempts.get(key);
-      attempts.delete(key);
-      try {
-        const row = wanted(key);
-        if (row === undefined) return;
-        parts.onRead(key, await read(row, signal));
-        lastProblem = '';
-      } finally {
-        attempt?.resolve(undefined);
-      }
-    },
-    onFailure(policy, err, waitMs) {
-      if (wanted(policy) === undefined) return;
-      const problem = describeError(err);
-      parts.onFailure(policy, problem);
-      log[problem === lastProblem ? 'debug' : 'warn'](
-        { err, policy, waitMs },
-        'failed to get the policy; will retry',
-      );
-      lastProblem = problem;
-    },
-  });
-  queue.start();
-
-  return {
-    fetch(key) {
-      const attempt = attempts.get(key) ?? Promise.withResolvers<undefined>();
-      attempts.set(key, attempt);
-      queue.add(key);
-      return attempt.promise;
-    },
-    get,
-    stop: () => queue.stop(),
-  };
+  #reportFailure(key: string, err: unknown, waitMs: number | undefined): void {
+    if (this.#parts.wanted(key) === undefined) return;
+    const problem = describeError(err);
+    this.#parts.onFailure(key, problem);
+    const level = problem === this.#lastProblem ? 'debug' : 'warn';
+    this.#parts.log[level]({ err, policy: key, waitMs }, 'failed to get the policy; will retry');
+    this.#lastProblem = problem;
+  }
 }

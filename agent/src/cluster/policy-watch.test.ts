@@ -1,4 +1,9 @@
-import { POLICY_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import {
+  CLUSTER_POLICY_LABEL,
+  MANAGED_POLICY_ANNOTATION,
+  POLICY_LABEL,
+  PROMOTED_FROM_LABEL,
+} from '@runtime-enforcer/api/resources/api-names';
 import { startFakeApiServer, type FakeApiServer } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { BoundContainer } from '../base/bound-container.ts';
@@ -7,8 +12,8 @@ import type { NriContainer } from '../nri/messages.ts';
 import { createPolicyApplier } from '../node/policy-applier.ts';
 import type { PolicyState } from '../policies/policy-state.ts';
 import { createFakePolicyApi, policySpec, type FakePolicyApi } from '../testing/fake-policy-api.ts';
-import type { PolicyUser } from './policy-demand.ts';
-import { createPolicyWatch, type PolicyWatch } from './policy-watch.ts';
+import type { PolicyUser } from '../node/policy-source.ts';
+import { PolicyWatch } from './policy-watch.ts';
 
 const BACK_OFF = { baseMs: 10, maxMs: 50, jitter: 0 };
 
@@ -41,7 +46,7 @@ afterEach(async () => {
 
 function createWatch(): PolicyWatch {
   const { table, binder } = kernel;
-  return createPolicyWatch({
+  return new PolicyWatch({
     client: server.client,
     table,
     log: reporting.log,
@@ -195,7 +200,7 @@ it('reports a slow policy as overdue without delaying the others', async () => {
   api.put('one', policySpec('/bin/b'));
   await expect.poll(appliedNames).toEqual(['one', 'two', 'one']);
   await expect.poll(() => watch.waitingFor(), { timeout: 60_000 }).toBe('1 policies are not loaded yet');
-  const upToDate = watch.awaitPolicy('shop/slow');
+  const upToDate = watch.prepare({ namespace: 'shop', labels: new Map([[POLICY_LABEL, 'slow']]) });
   stuck.resolve(undefined);
   await upToDate;
   expect(stateOf('slow')?.state).toBe('ready');
@@ -255,7 +260,7 @@ describe('with the printer columns', () => {
     api.hasColumns = true;
     watch.start();
     await watch.loaded;
-    await watch.awaitPods(pods);
+    await watch.prepareRunning(pods);
     watch.onPodsKnown();
   };
 
@@ -265,7 +270,7 @@ describe('with the printer columns', () => {
     await start(podOf('web', 'other'));
     await watch.complete;
     expect(countGets()).toBe(0);
-    await watch.awaitPods([podOf('web')]);
+    await watch.prepareRunning([podOf('web')]);
     await expect.poll(() => appliedNames().toSorted(), POLL).toEqual(['all', 'web']);
     api.touch('web');
     api.put('db', { ...policySpec('/bin/b'), mode: 'monitor' });
@@ -294,7 +299,7 @@ describe('with the printer columns', () => {
       await start(podOf('web'));
       await expect.poll(() => unloaded.get('shop/web')?.state, POLL).toBe('failed');
       expect(watch.existence('shop/web')).toEqual({ problem: 'the API server has not returned it' });
-      expect(watch.unreadIn('shop')).toBe('all');
+      expect(watch.unreadIn('shop')).toEqual([{ name: 'all', protects: true }]);
       expect(watch.waitingFor()).toBe('2 policies are not loaded yet');
       // The previous agent's allow-lists stay usable.
       await kernel.table.reject('shop/web', 'loaded by the previous agent');
@@ -304,7 +309,7 @@ describe('with the printer columns', () => {
       await watch.complete;
       expect([stateOf('web')?.state, watch.unreadIn('shop'), unloaded.get('shop/web')]).toEqual([
         'ready',
-        undefined,
+        [],
         undefined,
       ]);
     },
@@ -317,8 +322,7 @@ describe('with the printer columns', () => {
     api.gets = 'ignored';
     api.put('web', policySpec('/bin/b'));
     await expect.poll(countGets, POLL).toBe(2);
-    await watch.awaitPods([podOf('web')], 10);
-    await watch.awaitPolicy('shop/web');
+    await watch.prepare(podOf('web'), 10);
     expect([watch.existence('shop/web'), stateOf('web')?.state]).toEqual(['exists', 'ready']);
   });
 
@@ -340,7 +344,7 @@ describe('with the printer columns', () => {
     expect(watch.compare()).toBe(0);
     await expect.poll(() => kernel.removed, POLL).toEqual(['shop/job']);
     expect(unloaded.get('shop/job')?.revision).toBe('uid-2/1');
-    await watch.awaitPods([podOf('job')]);
+    await watch.prepareRunning([podOf('job')]);
     await expect.poll(() => stateOf('job')?.state, POLL).toBe('ready');
   });
 
@@ -355,5 +359,135 @@ describe('with the printer columns', () => {
     await start();
     await watch.complete;
     expect([countGets(), kernel.removed]).toEqual([1, ['shop/all']]);
+  });
+
+  describe('of the policies that apply without being named', () => {
+    const MANAGED = { labels: { [CLUSTER_POLICY_LABEL]: 'only-images' } };
+    const forAllPods = () => kernel.binder.implicit.of('shop').namespaceWide?.metadata.name;
+
+    it('gets the oldest in each role', async () => {
+      for (let index = 400; index > 0; index--) api.put(`all-${index}`, FOR_ALL);
+      for (const name of ['default-b', 'default-a'])
+        api.put(name, { ...FOR_ALL, binding: { namespaceDefault: true } });
+      api.put('trial', { ...FOR_ALL, binding: { allPods: true, trial: true } }, MANAGED);
+      api.put('cluster', FOR_ALL, MANAGED);
+      await start(podOf());
+      await watch.complete;
+      expect(appliedNames().toSorted()).toEqual(['all-400', 'cluster', 'default-b', 'trial']);
+      expect([countGets(), watch.unreadIn('shop')]).toEqual([4, []]);
+      expect(unloaded.get('shop/all-399')?.revision).toBe('uid-2/1');
+    });
+
+    it('gets the next oldest if the oldest is invalid', async () => {
+      api.put('invalid', { ...FOR_ALL, rulesByContainer: 'none' });
+      for (const name of ['valid', 'youngest']) api.put(name, FOR_ALL);
+      await start(podOf());
+      await watch.complete;
+      expect([forAllPods(), countGets()]).toEqual(['valid', 2]);
+    });
+
+    it.each([
+      ['is deleted', () => api.remove('old')],
+      ['no longer applies to all pods', () => api.put('old', policySpec('/bin/a'))],
+    ])('keeps one that %s until its successor is loaded', async (_, change) => {
+      for (const name of ['old', 'young']) api.put(name, FOR_ALL);
+      await start(podOf());
+      await watch.complete;
+      api.hanging = new Set(['young']);
+      change();
+      await expect.poll(() => unloaded.get('shop/young')?.revision, POLL).toBe('uid-2/0');
+      api.put('later', policySpec());
+      await watch.prepareRunning([podOf('later')]);
+      await expect.poll(() => stateOf('later')?.state, POLL).toBe('ready');
+      expect([forAllPods(), watch.compare()]).toEqual(['old', 0]);
+      api.hanging = new Set();
+      server.cut();
+      await expect.poll(forAllPods, POLL).toBe('young');
+    });
+
+    it('gets the copy of a cluster policy that a pod announces, and reports it while that fails', async () => {
+      const pod = { ...podOf(), annotations: new Map([[MANAGED_POLICY_ANNOTATION, 'cluster']]) };
+      api.put('cluster', FOR_ALL, MANAGED);
+      api.gets = 'refused';
+      await watch.prepare(pod);
+      expect(watch.unreadIn('shop')).toEqual([{ name: 'cluster', protects: false }]);
+      api.gets = 'answered';
+      await watch.prepare(pod);
+      await expect
+        .poll(() => [stateOf('cluster')?.state, watch.unreadIn('shop')], POLL)
+        .toEqual(['ready', []]);
+    });
+  });
+
+  it('gets the policy of a starting container while all other requests hang', async () => {
+    const others = Array.from({ length: 40 }, (_, index) => `other-${index}`);
+    for (const name of [...others, 'web']) api.put(name, policySpec('/bin/a'));
+    api.hanging = new Set(others);
+    await start(...others.map((name) => podOf(name)), podOf('web'));
+    await watch.prepare(podOf('web'));
+    await expect.poll(() => stateOf('web')?.state, POLL).toBe('ready');
+    expect(countGets()).toBeLessThan(others.length);
+  });
+
+  describe('a policy that was made for a workload of the node', () => {
+    const container = { ...podOf(), workload: { name: 'web' } };
+
+    it.each([
+      ['deploy-web', {}],
+      ['renamed', { workload: { kind: 'Deployment', name: 'web' } }],
+    ])('is confirmed only once it is loaded: %s', async (name, binding) => {
+      await start(podOf());
+      watch.anticipate([container]);
+      api.hanging = new Set([name]);
+      api.put(name, { ...policySpec('/bin/a'), binding });
+      api.put('deploy-db', policySpec('/bin/a'));
+      await expect
+        .poll(() => [unloaded.get('shop/deploy-db')?.state, countGets()], POLL)
+        .toEqual(['ready', 1]);
+      expect(unloaded.get(`shop/${name}`)).toBeUndefined();
+      api.hanging = new Set();
+      server.cut();
+      await expect.poll(() => stateOf(name)?.state, POLL).toBe('ready');
+    });
+
+    it('fails before a pod names it, also if it is older than the pod', async () => {
+      api.put('deploy-web', { mode: 'protect', rulesByContainer: 'none' });
+      await start(podOf());
+      watch.anticipate([container]);
+      await expect.poll(() => stateOf('deploy-web')?.state, POLL).toBe('failed');
+    });
+  });
+
+  describe('after a restore of etcd', () => {
+    const allowed = (name: string) =>
+      watch.policy(`shop/${name}`)?.spec.rulesByContainer.get('main')?.executables.allowed;
+
+    it('loads the lower generation, each later edit, and a generation that now names another spec', async () => {
+      for (const name of ['web', 'db']) api.put(name, policySpec('/bin/restored'));
+      const restore = api.snapshot();
+      for (const name of ['web', 'web', 'web', 'db']) api.put(name, policySpec('/bin/lost'));
+      await start(podOf('web'), podOf('db'));
+      await watch.complete;
+      restore();
+      api.put('db', policySpec('/bin/edited'));
+      server.cut();
+      await expect.poll(() => ['web', 'db'].map(allowed), POLL).toEqual([['/bin/restored'], ['/bin/edited']]);
+      api.put('web', policySpec('/bin/next'));
+      await expect.poll(() => allowed('web'), POLL).toEqual(['/bin/next']);
+    });
+
+    it('replaces a stored policy of a higher generation', async () => {
+      api.put('all', { ...FOR_ALL, mode: 'monitor' });
+      const restore = api.snapshot();
+      api.put('all', FOR_ALL);
+      await start(podOf());
+      await watch.complete;
+      await watch.stop();
+      restore();
+      watch = createWatch();
+      await watch.restore([...kernel.applied]);
+      await start(podOf());
+      await expect.poll(() => stateOf('all')?.mode, POLL).toBe('monitor');
+    });
   });
 });

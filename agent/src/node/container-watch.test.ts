@@ -6,13 +6,7 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ReconcileReport } from '../containers/container-binder.ts';
 import type { NriPodSandbox } from '../nri/messages.ts';
-import {
-  createContainerWatch,
-  type ContainerWatch,
-  type PodFacts,
-  type PodSource,
-  type ReadPod,
-} from './container-watch.ts';
+import { ContainerWatch, type PodFacts, type PodSource, type ReadPod } from './container-watch.ts';
 import { createKnownPods } from '../standalone/known-pods.ts';
 import { createFakeKernel, fakeReporting, type FakeKernel } from '../testing/fake-kernel.ts';
 
@@ -46,7 +40,7 @@ afterEach(async () => {
 });
 
 function start(source: ReadPod | PodSource = {}, timings = TIMINGS): void {
-  watch = createContainerWatch({
+  watch = new ContainerWatch({
     tree: { root: join(root, 'cgroup') },
     logDirectory: join(root, 'log'),
     binder: kernel.binder,
@@ -131,6 +125,8 @@ describe('without a connection to the runtime', () => {
     const answer = Promise.withResolvers<PodFacts>();
     const bindRunning = vi.spyOn(kernel.binder, 'bindRunning');
     const images = () => bindRunning.mock.calls.map(([, containers]) => containers[0]?.image);
+    // A comparison forgets a pod that has no cgroup.
+    await createCgroup('sandbox');
     start(() => answer.promise);
     watch.remember([pod]);
     await createCgroup('app');

@@ -1,5 +1,10 @@
-import { createDirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
+// Binds containers that start without an NRI event: restored checkpoints, and all while the agent is disconnected. The
+// watch is notified of the log link that the kubelet creates right after each start. It also removes ended containers and
+// repairs the BPF maps.
+
+import { createDirectoryWatch, type DirectoryWatch } from '@runtime-enforcer/certs/directory-watch';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { BoundContainer } from '../base/bound-container.ts';
 import type { CgroupTree } from '../containers/cgroup-tree.ts';
 import type { ContainerBinder, ReconcileReport } from '../containers/container-binder.ts';
 import {
@@ -14,7 +19,7 @@ import {
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
-import { createPeriodicTask } from '../base/periodic-task.ts';
+import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts';
 import { forEachPaced } from '../base/pacer.ts';
 
 /** Polling interval while the log links cannot be watched, and the longest time from a notification to the scan. */
@@ -56,25 +61,12 @@ export interface PodSource {
   readonly storePods?: (pods: readonly NriPodSandbox[]) => Promise<void>;
 }
 
-/**
- * Binds containers that start without an NRI event: restored checkpoints, and all while the agent is disconnected.
- * It is notified of the log link that the kubelet creates right after each start. Also removes ended containers and repairs the BPF maps.
- */
-export interface ContainerWatch {
-  start(): void;
-  /** Call when `isConnected` has changed. */
-  connectionChanged(): void;
-  /** Advances the next comparison, which retries the containers that could not be bound. */
-  compareSoon(): void;
-  /** Caches pods from NRI, and a container created in the first of them. */
-  remember(pods: readonly NriPodSandbox[], created?: NriContainer): void;
-  stop(): Promise<void>;
-}
-
-export function createContainerWatch(parts: {
+interface ContainerWatchParts {
   readonly tree: Pick<CgroupTree, 'root'>;
   readonly logDirectory: string;
   readonly binder: Pick<ContainerBinder, 'container' | 'containers' | 'hasEnded' | 'bindRunning' | 'verify'>;
+  /** Awaited before containers of these pods are bound. Must not reject. */
+  readonly prepare?: (pods: readonly NriPodSandbox[]) => Promise<void>;
   readonly podSource: PodSource;
   readonly isConnected: () => boolean;
   /** Registers with the runtime again, which then sends all containers. */
@@ -86,89 +78,307 @@ export function createContainerWatch(parts: {
   readonly log: Logger;
   readonly failures: (place: string) => void;
   readonly timings?: { readonly pollMs: number; readonly firstPollMs: number; readonly compareMs: number };
-}): ContainerWatch {
-  const { tree, logDirectory, binder, podSource, isConnected, register, onReport, onScanned, remove } = parts;
-  const { log, failures, timings } = parts;
-  /** By uid. */
-  const pods = new Map<string, NriPodSandbox>();
-  /** By id. */
-  const created = new Map<string, ContainerNames & { readonly image: string }>();
-  let links: ReadonlySet<string> = new Set();
-  let unexplained: ReadonlySet<string> = new Set();
+}
+
+/** The time of the next attempt, with a delay that doubles. */
+class Retry {
+  atMs: number | undefined;
+  readonly #limits: { readonly first: number; readonly max: number };
+  #delayMs: number;
+
+  constructor(limits: { readonly first: number; readonly max: number }) {
+    this.#limits = limits;
+    this.#delayMs = limits.first;
+  }
+
+  postpone(): void {
+    this.atMs = performance.now() + this.#delayMs;
+    this.#delayMs = Math.min(2 * this.#delayMs, this.#limits.max);
+  }
+
+  resetDelay(): void {
+    this.#delayMs = this.#limits.first;
+  }
+}
+
+export class ContainerWatch {
+  readonly #parts: ContainerWatchParts;
+  readonly #pollMs: number;
+  readonly #linkWatch: DirectoryWatch;
+  readonly #task: PeriodicTask;
+  readonly #stopping = new AbortController();
+
+  /** The pods from NRI, by uid. */
+  readonly #pods = new Map<string, NriPodSandbox>();
+  /** The containers that NRI has reported as created, by id. */
+  readonly #created = new Map<string, ContainerNames & { readonly image: string }>();
+  #hasNewPods = false;
+
+  /** The log links of the previous poll. */
+  #links: ReadonlySet<string> = new Set();
+  /** The containers that the previous comparison could not identify. */
+  #unexplained: ReadonlySet<string> = new Set();
   /** Containers that failed to bind. They are retried at the next comparison. */
-  let failed: ReadonlySet<string> = new Set();
-  let hasNewPods = false;
-  let wasConnected = false;
-  let compareAt = 0;
-  let readAgainAt = Number.POSITIVE_INFINITY;
-  let readAgainMs = READ_AGAIN_MS.first;
-  let registerAt = 0;
-  let registerAgainMs = REGISTER_AGAIN_MS.first;
-  let isFailing = false;
-  let hasScanned = false;
-  const pollMs = timings?.pollMs ?? POLL_MS;
-  const stopping = new AbortController();
+  readonly #failed = new Set<string>();
 
-  const isUnknown = (link: string): boolean => binder.container(linkedContainerId(link) ?? '') === undefined;
+  #compareAtMs = 0;
+  readonly #podRead = new Retry(READ_AGAIN_MS);
+  readonly #registration = new Retry(REGISTER_AGAIN_MS);
+  #wasConnected = false;
+  #hasScanned = false;
+  #isFailing = false;
 
-  /** The cgroup that a scan has found may locate a container that the runtime's description did not. */
-  const needsBinding = ({ containerId }: PodCgroup): boolean => {
-    const known = binder.container(containerId);
-    const isUnlocated =
-      known === undefined || (known.isPending === true && known.slot === 0 && known.cgroupPath === '');
-    return isUnlocated && !failed.has(containerId);
-  };
+  constructor(parts: ContainerWatchParts) {
+    this.#parts = parts;
+    this.#pollMs = parts.timings?.pollMs ?? POLL_MS;
+    this.#linkWatch = createDirectoryWatch(parts.logDirectory, (link = '') => {
+      if (this.#isUnknown(link)) this.#scanSoon();
+    });
+    this.#task = createPeriodicTask({
+      intervalMs: this.#pollMs,
+      run: () => this.#run(),
+      onFailure: (error) => this.#onFailure(error),
+    });
+  }
+
+  start(): void {
+    this.#task.schedule(this.#parts.timings?.firstPollMs ?? FIRST_POLL_MS);
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#linkWatch.close();
+    await this.#task.stop();
+  }
+
+  /** Call when `isConnected` has changed. */
+  connectionChanged(): void {
+    this.#scanSoon();
+  }
+
+  /** Advances the next comparison, which retries the containers that could not be bound. */
+  compareSoon(): void {
+    this.#compareAtMs = Math.min(this.#compareAtMs, performance.now() + RETRY_MS);
+    this.#scanSoon();
+  }
+
+  /** Caches pods from NRI, and a container created in the first of them. */
+  remember(pods: readonly NriPodSandbox[], created?: NriContainer): void {
+    this.#hasNewPods ||= pods.some(({ uid }) => !this.#pods.has(uid));
+    if (this.#hasNewPods && this.#parts.podSource.storePods !== undefined) this.#scanSoon();
+    // Annotations can be large and are not needed.
+    for (const pod of pods) setNewest(this.#pods, pod.uid, { ...pod, annotations: new Map() }, CACHE_SIZE);
+    const [pod] = pods;
+    if (created === undefined || pod === undefined) return;
+    const { namespace, name: podName, uid: podUid } = pod;
+    const { id, name: containerName, image } = created;
+    setNewest(this.#created, id, { namespace, podName, podUid, containerName, image }, CACHE_SIZE);
+  }
+
+  #isStopped(): boolean {
+    return this.#stopping.signal.aborted;
+  }
+
+  #scanSoon(): void {
+    if (this.#hasScanned) this.#task.schedule();
+  }
+
+  /** Returns the time until the next poll. */
+  async #run(): Promise<number> {
+    this.#hasScanned = true;
+    const isWatched = await this.#linkWatch.follow();
+    await this.#poll();
+    this.#isFailing = false;
+    if (!isWatched) return this.#pollMs;
+    const nextMs = Math.min(this.#compareAtMs, this.#podRead.atMs ?? Infinity);
+    return Math.max(this.#pollMs, nextMs - performance.now() + 1);
+  }
+
+  #onFailure(err: unknown): void {
+    this.#parts.failures('container_watch');
+    this.#links = new Set();
+    if (!this.#isFailing) this.#parts.log.error({ err }, "failed to scan the node's containers; will retry");
+    this.#isFailing = true;
+  }
+
+  async #poll(): Promise<void> {
+    const { tree, podSource, timings } = this.#parts;
+    const isConnected = this.#parts.isConnected();
+    if (this.#wasConnected && !isConnected) this.#compareAtMs = 0;
+    this.#wasConnected = isConnected;
+    const hasNewLinks = await this.#hasNewLinks();
+    const nowMs = performance.now();
+    const compares = nowMs >= this.#compareAtMs;
+    if (isConnected && (this.#hasNewPods || compares)) {
+      this.#hasNewPods = false;
+      await podSource.storePods?.([...this.#pods.values()]);
+    }
+    const readsAgain = nowMs >= (this.#podRead.atMs ?? Infinity);
+    if (!hasNewLinks && !compares && !readsAgain) return;
+    if (compares) {
+      this.#compareAtMs =
+        nowMs + (timings?.compareMs ?? COMPARE_MS[isConnected ? 'connected' : 'notConnected']);
+      this.#failed.clear();
+    }
+
+    const knownPods = [...this.#pods.keys()];
+    const cgroups = await listPodCgroups(tree);
+    if (compares) this.#forgetEndedPods(knownPods, new Set(cgroups.map(({ podUid }) => podUid)));
+    const { unnamed, isUnread } = await this.#bind(cgroups.filter((each) => this.#needsBinding(each)));
+    if (isUnread) {
+      this.#podRead.postpone();
+    } else {
+      this.#podRead.atMs = undefined;
+      this.#podRead.resetDelay();
+    }
+    if (compares) await this.#compareKnown();
+
+    const unidentified = this.#withoutSandboxes(unnamed);
+    if (!isConnected) await this.#parts.onScanned(!isUnread && unidentified.length === 0);
+    else if (compares) await this.#registerIfNeeded(unidentified);
+  }
+
+  #isUnknown(link: string): boolean {
+    return this.#parts.binder.container(linkedContainerId(link) ?? '') === undefined;
+  }
 
   /** Whether the kubelet has started an unknown container since the previous poll. */
-  const hasNewLinks = async (): Promise<boolean> => {
-    const present = await listContainerLinks(logDirectory);
-    const added = present.filter((link) => !links.has(link));
-    links = new Set(present);
-    return added.some(isUnknown);
-  };
+  async #hasNewLinks(): Promise<boolean> {
+    const present = await listContainerLinks(this.#parts.logDirectory);
+    const added = present.filter((link) => !this.#links.has(link));
+    this.#links = new Set(present);
+    return added.some((link) => this.#isUnknown(link));
+  }
 
-  const removeEnded = (): Promise<void> =>
-    forEachPaced(Array.from(binder.containers()), async ({ containerId, cgroupPath, state }) => {
-      if (stopping.signal.aborted) return;
-      // The cgroup of an ignored container is never resolved.
-      if (cgroupPath === '' && state !== 'refused' && state !== 'notEnforceable') return;
-      try {
-        if (await binder.hasEnded(containerId)) await remove(containerId);
-      } catch (error) {
-        failures('container_watch');
-        log.debug({ err: error, containerId }, 'failed to check whether the container has ended');
-      }
-    });
+  /** The cgroup that a scan has found may locate a container that the runtime's description did not. */
+  #needsBinding({ containerId }: PodCgroup): boolean {
+    const known = this.#parts.binder.container(containerId);
+    const isUnlocated =
+      known === undefined || (known.isPending === true && known.slot === 0 && known.cgroupPath === '');
+    return isUnlocated && !this.#failed.has(containerId);
+  }
 
-  const compareKnown = async (): Promise<void> => {
-    await removeEnded();
+  #forgetEndedPods(known: readonly string[], present: ReadonlySet<string>): void {
+    for (const uid of known) if (!present.has(uid)) this.#pods.delete(uid);
+    for (const [containerId, { podUid }] of this.#created) {
+      const isBound = this.#parts.binder.container(containerId) !== undefined;
+      if (isBound || !this.#pods.has(podUid)) this.#created.delete(containerId);
+    }
+  }
+
+  async #compareKnown(): Promise<void> {
+    const { binder, onReport } = this.#parts;
+    await forEachPaced(Array.from(binder.containers()), (container) => this.#removeIfEnded(container));
     const report = await binder.verify();
     const { boundLate, repaired, waiting, notEnforceable, failed, strays } = report;
     if (strays > 0 || [boundLate, repaired, waiting, notEnforceable, failed].flat().length > 0)
       onReport(report);
-  };
+  }
 
-  const forgetEndedPods = (known: readonly string[], present: ReadonlySet<string>): void => {
-    for (const uid of known) if (!present.has(uid)) pods.delete(uid);
-    for (const [containerId, { podUid }] of created) {
-      if (!pods.has(podUid) || binder.container(containerId) !== undefined) created.delete(containerId);
+  async #removeIfEnded({ containerId, cgroupPath, state }: BoundContainer): Promise<void> {
+    const { binder, remove, failures, log } = this.#parts;
+    if (this.#isStopped()) return;
+    // The cgroup of an ignored container is never resolved.
+    if (cgroupPath === '' && state !== 'refused' && state !== 'notEnforceable') return;
+    try {
+      if (await binder.hasEnded(containerId)) await remove(containerId);
+    } catch (error) {
+      failures('container_watch');
+      log.debug({ err: error, containerId }, 'failed to check whether the container has ended');
     }
-  };
+  }
+
+  /** Returns the cgroups that could not be identified, and whether a pod request failed. */
+  async #bind(
+    cgroups: readonly PodCgroup[],
+  ): Promise<{ readonly unnamed: readonly PodCgroup[]; readonly isUnread: boolean }> {
+    const found: FoundContainer[] = [];
+    const unnamed: PodCgroup[] = [];
+    let problem: unknown;
+    await mapInParallel(cgroups, PARALLEL, async (cgroup) => {
+      if (this.#isStopped()) return;
+      try {
+        const result = await this.#identify(cgroup);
+        if (result === 'unnamed') unnamed.push(cgroup);
+        else if (result !== 'ended') found.push(result);
+      } catch (error) {
+        problem = error;
+      }
+    });
+    if (found.length > 0) {
+      const report = await this.#bindRunning(
+        found.map(({ pod }) => pod),
+        found.map(({ container }) => container),
+      );
+      for (const { containerId } of report.failed) this.#failed.add(containerId);
+      this.#parts.onReport(report);
+      await mapInParallel(found, PARALLEL, (each) => this.#bindWithImage(each));
+    }
+    if (problem !== undefined && !this.#isStopped())
+      this.#parts.log.warn({ err: problem }, 'failed to get a pod to bind its containers; will retry');
+    return { unnamed, isUnread: problem !== undefined };
+  }
+
+  async #bindRunning(
+    pods: readonly NriPodSandbox[],
+    containers: readonly NriContainer[],
+  ): Promise<ReconcileReport> {
+    await this.#parts.prepare?.(pods);
+    return await this.#parts.binder.bindRunning(pods, containers);
+  }
+
+  /** Exceptions can name the image. The container is bound first, because it runs unchecked until then. */
+  async #bindWithImage({ names, pod, container }: FoundContainer): Promise<void> {
+    const { binder, podSource, onReport, log } = this.#parts;
+    const lacksImage = (): boolean => binder.container(container.id)?.image === '';
+    if (this.#isStopped() || !lacksImage()) return;
+    const facts = await podSource.readPod?.(names, this.#stopping.signal).catch((err: unknown) => {
+      if (!this.#isStopped())
+        log.warn({ err, containerId: container.id }, "failed to get a container's image from its pod");
+    });
+    const image = facts?.images.get(container.name);
+    if (image !== undefined && lacksImage())
+      onReport(await this.#bindRunning([pod], [{ ...container, image }]));
+  }
+
+  /** Rejects if the request for the pod fails. */
+  async #identify(cgroup: PodCgroup): Promise<FoundContainer | 'unnamed' | 'ended'> {
+    const names = await this.#namesOf(cgroup.containerId);
+    const known = names && (await this.#podOf(names, cgroup.containerId));
+    if (names === undefined || known === undefined) return 'unnamed';
+    const process = await findFirstProcess(`${this.#parts.tree.root}${cgroup.path}`);
+    if (process === undefined) return 'ended';
+    const { pod, image } = known;
+    const container: NriContainer = {
+      id: cgroup.containerId,
+      podSandboxId: pod.id,
+      name: names.containerName,
+      state: 'running',
+      labels: new Map(),
+      annotations: new Map(),
+      args: [],
+      cgroupsPath: cgroup.path,
+      pid: process.pid,
+      image,
+    };
+    return { names, pod, container };
+  }
 
   /** A created container without a log link may still get its StartContainer event. */
-  const namesOf = async (containerId: string): Promise<ContainerNames | undefined> => {
-    const linked = await findContainerNames(logDirectory, links, containerId);
+  async #namesOf(containerId: string): Promise<ContainerNames | undefined> {
+    const linked = await findContainerNames(this.#parts.logDirectory, this.#links, containerId);
     if (linked !== undefined) return linked;
-    return isConnected() && !unexplained.has(containerId) ? undefined : created.get(containerId);
-  };
+    const mayGetEvent = this.#parts.isConnected() && !this.#unexplained.has(containerId);
+    return mayGetEvent ? undefined : this.#created.get(containerId);
+  }
 
-  const podOf = async (
+  async #podOf(
     names: ContainerNames,
     containerId: string,
-  ): Promise<readonly [NriPodSandbox, image: string] | undefined> => {
-    const known = pods.get(names.podUid);
-    if (known !== undefined) return [known, created.get(containerId)?.image ?? ''];
-    const facts = await podSource.readPod?.(names, stopping.signal);
+  ): Promise<{ readonly pod: NriPodSandbox; readonly image: string } | undefined> {
+    const known = this.#pods.get(names.podUid);
+    if (known !== undefined) return { pod: known, image: this.#created.get(containerId)?.image ?? '' };
+    const facts = await this.#parts.podSource.readPod?.(names, this.#stopping.signal);
     if (facts === undefined) return undefined;
     const { namespace, podName: name, podUid: uid } = names;
     const pod: NriPodSandbox = {
@@ -182,176 +392,37 @@ export function createContainerWatch(parts: {
       runtimeHandler: '',
       pid: 0,
     };
-    return [pod, facts.images.get(names.containerName) ?? ''];
-  };
-
-  /** Exceptions can name the image. The container is bound first, because it runs unchecked until then. */
-  const bindWithImage = async ({ names, pod, container }: FoundContainer): Promise<void> => {
-    const lacksImage = (): boolean => binder.container(container.id)?.image === '';
-    if (stopping.signal.aborted || !lacksImage()) return;
-    const facts = await podSource.readPod?.(names, stopping.signal).catch((err: unknown) => {
-      if (!stopping.signal.aborted)
-        log.warn({ err, containerId: container.id }, "failed to get a container's image from its pod");
-    });
-    const image = facts?.images.get(container.name);
-    if (image !== undefined && lacksImage())
-      onReport(await binder.bindRunning([pod], [{ ...container, image }]));
-  };
-
-  /** Returns the cgroups that could not be identified, and whether a pod request failed. */
-  const bind = async (
-    cgroups: readonly PodCgroup[],
-  ): Promise<{ readonly unnamed: readonly PodCgroup[]; readonly isUnread: boolean }> => {
-    const found: FoundContainer[] = [];
-    const unnamed: PodCgroup[] = [];
-    let problem: unknown;
-    const lookUp = async (cgroup: PodCgroup): Promise<void> => {
-      if (stopping.signal.aborted) return;
-      const named = await namesOf(cgroup.containerId);
-      const known = named && (await podOf(named, cgroup.containerId));
-      if (named === undefined || known === undefined) {
-        unnamed.push(cgroup);
-        return;
-      }
-      const process = await findFirstProcess(`${tree.root}${cgroup.path}`);
-      if (process === undefined) return;
-      const [pod, image] = known;
-      const container: NriContainer = {
-        id: cgroup.containerId,
-        podSandboxId: pod.id,
-        name: named.containerName,
-        state: 'running',
-        labels: new Map(),
-        annotations: new Map(),
-        args: [],
-        cgroupsPath: cgroup.path,
-        pid: process.pid,
-        image,
-      };
-      found.push({ names: named, pod, container });
-    };
-    await mapInParallel(cgroups, PARALLEL, (cgroup) =>
-      lookUp(cgroup).catch((error: unknown) => (problem = error)),
-    );
-    if (found.length > 0) {
-      const report = await binder.bindRunning(
-        found.map(({ pod }) => pod),
-        found.map(({ container }) => container),
-      );
-      failed = new Set([...failed, ...report.failed.map(({ containerId }) => containerId)]);
-      onReport(report);
-      await mapInParallel(found, PARALLEL, bindWithImage);
-    }
-    if (problem !== undefined && !stopping.signal.aborted)
-      log.warn({ err: problem }, 'failed to get a pod to bind its containers; will retry');
-    return { unnamed, isUnread: problem !== undefined };
-  };
+    return { pod, image: facts.images.get(names.containerName) ?? '' };
+  }
 
   /** Each pod has one sandbox, which has a cgroup but no log link. */
-  const withoutSandboxes = (cgroups: readonly PodCgroup[]): readonly PodCgroup[] => {
-    const sandboxIds = new Set(Array.from(pods.values(), ({ id }) => id));
+  #withoutSandboxes(cgroups: readonly PodCgroup[]): readonly PodCgroup[] {
+    const sandboxIds = new Set(Array.from(this.#pods.values(), ({ id }) => id));
     const sandboxes = new Map<string, string>();
     for (const { containerId, podUid } of cgroups) {
       if (!sandboxes.has(podUid) || sandboxIds.has(containerId)) sandboxes.set(podUid, containerId);
     }
     return cgroups.filter(({ containerId, podUid }) => sandboxes.get(podUid) !== containerId);
-  };
+  }
 
-  /** A registration blocks all pod starts on the node while any container is stopping. */
-  const registerIfNeeded = async (lasting: readonly PodCgroup[]): Promise<void> => {
+  /**
+   * Registers again for containers that two comparisons could not identify. A registration blocks all pod starts on the
+   * node while any container is stopping.
+   */
+  async #registerIfNeeded(unidentified: readonly PodCgroup[]): Promise<void> {
+    const containerIds = unidentified.map(({ containerId }) => containerId);
+    const lasting = containerIds.filter((id) => this.#unexplained.has(id));
+    this.#unexplained = new Set(containerIds);
     if (lasting.length === 0) {
-      registerAgainMs = REGISTER_AGAIN_MS.first;
+      this.#registration.resetDelay();
       return;
     }
-    if (performance.now() < registerAt) return;
-    registerAt = performance.now() + registerAgainMs;
-    registerAgainMs = Math.min(2 * registerAgainMs, REGISTER_AGAIN_MS.max);
-    log.warn(
-      { containerIds: lasting.slice(0, 10).map(({ containerId }) => containerId), count: lasting.length },
+    if (performance.now() < (this.#registration.atMs ?? 0)) return;
+    this.#registration.postpone();
+    this.#parts.log.warn(
+      { containerIds: lasting.slice(0, 10), count: lasting.length },
       'found unidentified containers; registering with the container runtime again',
     );
-    await register();
-  };
-
-  const poll = async (): Promise<void> => {
-    const connected = isConnected();
-    if (wasConnected && !connected) compareAt = 0;
-    wasConnected = connected;
-    const isNew = await hasNewLinks();
-    const now = performance.now();
-    const isDue = now >= compareAt;
-    if (connected && (hasNewPods || isDue)) {
-      hasNewPods = false;
-      await podSource.storePods?.([...pods.values()]);
-    }
-    if (!isNew && !isDue && now < readAgainAt) return;
-    if (isDue) {
-      compareAt = now + (timings?.compareMs ?? COMPARE_MS[connected ? 'connected' : 'notConnected']);
-      failed = new Set();
-    }
-    const podsBefore = [...pods.keys()];
-    const cgroups = await listPodCgroups(tree);
-    if (isDue) forgetEndedPods(podsBefore, new Set(cgroups.map(({ podUid }) => podUid)));
-    const { unnamed, isUnread } = await bind(cgroups.filter(needsBinding));
-    readAgainAt = isUnread ? performance.now() + readAgainMs : Number.POSITIVE_INFINITY;
-    readAgainMs = isUnread ? Math.min(2 * readAgainMs, READ_AGAIN_MS.max) : READ_AGAIN_MS.first;
-    if (isDue) await compareKnown();
-    const unidentified = withoutSandboxes(unnamed);
-    if (!connected) {
-      await onScanned(!isUnread && unidentified.length === 0);
-      return;
-    }
-    if (!isDue) return;
-    const lasting = unidentified.filter(({ containerId }) => unexplained.has(containerId));
-    unexplained = new Set(unidentified.map(({ containerId }) => containerId));
-    await registerIfNeeded(lasting);
-  };
-
-  const scanSoon = (): void => {
-    if (hasScanned) task.schedule();
-  };
-  const linkWatch = createDirectoryWatch(logDirectory, (link = '') => {
-    if (isUnknown(link)) scanSoon();
-  });
-  const task = createPeriodicTask({
-    intervalMs: pollMs,
-    async run() {
-      hasScanned = true;
-      const isWatched = await linkWatch.follow();
-      await poll();
-      isFailing = false;
-      return Math.max(pollMs, isWatched ? Math.min(compareAt, readAgainAt) - performance.now() + 1 : 0);
-    },
-    onFailure(err) {
-      failures('container_watch');
-      links = new Set();
-      if (!isFailing) log.error({ err }, "failed to scan the node's containers; will retry");
-      isFailing = true;
-    },
-  });
-
-  return {
-    start: () => task.schedule(timings?.firstPollMs ?? FIRST_POLL_MS),
-    connectionChanged: scanSoon,
-    compareSoon() {
-      compareAt = Math.min(compareAt, performance.now() + RETRY_MS);
-      scanSoon();
-    },
-    remember(named, container) {
-      hasNewPods ||= named.some(({ uid }) => !pods.has(uid));
-      if (hasNewPods && podSource.storePods !== undefined) scanSoon();
-      // Annotations can be large and are not needed.
-      for (const pod of named) setNewest(pods, pod.uid, { ...pod, annotations: new Map() }, CACHE_SIZE);
-      const [pod] = named;
-      if (container === undefined || pod === undefined) return;
-      const { namespace, name: podName, uid: podUid } = pod;
-      const { id, name: containerName, image } = container;
-      setNewest(created, id, { namespace, podName, podUid, containerName, image }, CACHE_SIZE);
-    },
-    async stop() {
-      stopping.abort();
-      linkWatch.close();
-      await task.stop();
-    },
-  };
+    await this.#parts.register();
+  }
 }

@@ -4,11 +4,9 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { shownName } from '../base/shown-name.ts';
+import type { PolicyExistence } from './policy-source.ts';
 
 const REFUSALS_MAX = 4_096;
-
-/** The result of a cache lookup. `problem`: the policy exists and is invalid. */
-export type PolicyExistence = 'exists' | 'missing' | 'not known' | { readonly problem: string };
 
 /** Why a container may not be created or started. */
 export interface Refusal {

@@ -14,7 +14,7 @@ import { ContainerRefusedError } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { createFakeKernel, fakeReporting } from '../testing/fake-kernel.ts';
 import { examplePolicy } from '../testing/policy-example.ts';
-import type { PolicyExistence } from './refusals.ts';
+import type { PolicyExistence } from './policy-source.ts';
 import { createRuntimeHandlers } from './runtime-handlers.ts';
 
 const RUNTIME = { name: 'containerd', version: '2.1.9', requestTimeoutMs: 2_000 };
@@ -71,7 +71,7 @@ function createFixture(failOpen = false, existence: PolicyExistence = 'exists', 
     failOpen,
     policyFailOpen,
     ...reporting,
-    policyExistence: () => existence,
+    policies: { prepare: () => Promise.resolve(), existence: () => existence, unreadIn: () => [] },
     select({ uid, labels, namespace, annotations, hostNetwork }, { name, hostNetwork: ofContainer }) {
       const subject = {
         container: name,

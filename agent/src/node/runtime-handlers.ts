@@ -1,7 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { MANAGED_POLICY_ANNOTATION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import type { PolicySelection, Selectable } from '@runtime-enforcer/api/policy/applied-policies';
-import { toPolicyKey, type PolicyIdentity } from '@runtime-enforcer/api/resources/policy-key';
+import {
+  isStaticPod,
+  type PolicySelection,
+  type Selectable,
+} from '@runtime-enforcer/api/policy/applied-policies';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { ownPolicy, type BoundContainer } from '../base/bound-container.ts';
@@ -17,14 +20,8 @@ import type { AgentCounters } from '../base/metrics.ts';
 import { DeadlineExceededError } from '../nri/deadline.ts';
 import { ContainerRefusedError, type NriHandlers } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import {
-  createRefusalMemory,
-  policyReason,
-  policyRefusal,
-  type PolicyExistence,
-  type Refusal,
-  type Applied,
-} from './refusals.ts';
+import { createRefusalMemory, policyReason, policyRefusal, type Refusal, type Applied } from './refusals.ts';
+import type { PolicySource } from './policy-source.ts';
 import { shownName } from '../base/shown-name.ts';
 
 /** Callbacks must not throw or reject. */
@@ -77,16 +74,8 @@ export function createRuntimeHandlers(parts: {
   binder: ContainerBinder;
   events: RuntimeEvents;
   notices?: ContainerNotices;
-  policyExistence: (namespacedName: string) => PolicyExistence;
+  policies: Pick<PolicySource, 'prepare' | 'existence' | 'unreadIn'>;
   select: (pod: NriPodSandbox, container: NriContainer) => PolicySelection<Selectable>;
-  /** Waits a limited time for the policies of the pod to be read. */
-  awaitPod?: (pod: NriPodSandbox) => Promise<void>;
-  /** The name of a policy that may protect the container without being named, and that could not be read. */
-  unreadPolicy?: (pod: NriPodSandbox, container: NriContainer) => string | undefined;
-  /** Waits for a pending change of the policy to be loaded. */
-  awaitPolicy?: (namespacedName: string) => Promise<void>;
-  /** Waits for the copy of a cluster policy that admission has announced on a pod. */
-  awaitManaged?: (policy: PolicyIdentity) => Promise<void>;
   failOpen: boolean;
   /** Overrides `failOpen` for a pod whose policy does not exist. */
   policyFailOpen?: boolean | undefined;
@@ -94,8 +83,9 @@ export function createRuntimeHandlers(parts: {
   log: Logger;
   counters: AgentCounters;
 }): RuntimeHandlers {
-  const { binder, events, notices = {}, awaitPolicy, failOpen, policyFailOpen, log, counters } = parts;
-  const { policyExistence, select, awaitManaged, endedPausesMs = ENDED_PAUSES_MS } = parts;
+  const { binder, events, notices = {}, policies, failOpen, policyFailOpen, log, counters } = parts;
+  const { select, endedPausesMs = ENDED_PAUSES_MS } = parts;
+  const policyExistence = (key: string) => policies.existence(key);
   const refusals = createRefusalMemory();
 
   const nriSetting = { isOpen: failOpen, variable: 'NRI_FAILOPEN', chartValue: 'nriFailopen' };
@@ -201,13 +191,7 @@ export function createRuntimeHandlers(parts: {
   };
 
   const bind = async (pod: NriPodSandbox, container: NriContainer): Promise<BindResult> => {
-    const managed = pod.annotations.get(MANAGED_POLICY_ANNOTATION);
-    await Promise.all([
-      parts.awaitPod?.(pod),
-      managed === undefined ? undefined : awaitManaged?.({ namespace: pod.namespace, name: managed }),
-    ]);
-    const policy = pod.labels.get(POLICY_LABEL);
-    if (policy !== undefined) await awaitPolicy?.(`${pod.namespace}/${policy}`);
+    await policies.prepare(pod);
     return await binder.bind(pod, container);
   };
 
@@ -267,9 +251,9 @@ export function createRuntimeHandlers(parts: {
       const setting = failOpenSetting(pod);
       const refusal = setting.isOpen ? undefined : policyRefusal(pod, policyExistence);
       if (refusal !== undefined) throw refuse(pod, container, { refusal, setting });
-      const unread = failOpen ? undefined : parts.unreadPolicy?.(pod, container);
-      if (unread !== undefined) {
-        const reason = `namespace ${shownName(pod.namespace)} has policy ${shownName(unread)} in mode protect, but the API server has not returned it`;
+      const unread = policies.unreadIn(pod.namespace).find(({ protects }) => protects);
+      if (unread !== undefined && !failOpen && !isEssential(pod, container)) {
+        const reason = `namespace ${shownName(pod.namespace)} has policy ${shownName(unread.name)} in mode protect, but the API server has not returned it`;
         throw refuse(pod, container, { refusal: { kind: 'not known', reason }, setting: nriSetting });
       }
       const protecting = applied.find(({ mode, isRefusable }) => mode === 'protect' && isRefusable);
@@ -328,6 +312,11 @@ export function createRuntimeHandlers(parts: {
       await remove(id);
     },
   };
+}
+
+/** A node needs these pods to come up. */
+function isEssential(pod: NriPodSandbox, container: NriContainer): boolean {
+  return isStaticPod(pod.annotations) || pod.hostNetwork === true || container.hostNetwork === true;
 }
 
 function refusalOf(pod: NriPodSandbox, error: unknown, applied: Applied | undefined): Refusal {

@@ -1,16 +1,15 @@
-import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { RunOptions } from '../options/run-options.ts';
 import { createFileLearner } from '../learning/learner.ts';
 import type { AgentMetrics } from '../base/metrics.ts';
 import type { AgentStatus } from '../node/agent-status.ts';
 import type { KernelHandles } from '../node/kernel-side.ts';
-import { createNodeAgent } from '../node/node-agent.ts';
+import { NodeAgent } from '../node/node-agent.ts';
 import type { LineFile } from '../violations/line-file.ts';
 import type { NodeViolation } from '../violations/node-violation.ts';
 import { toViolationLine } from '../violations/violation-file.ts';
 import { createViolationSource, createViolationTracker } from '../violations/violation-tracker.ts';
+import { createDirectorySource } from './directory-source.ts';
 import { createKnownPods } from './known-pods.ts';
 import { createPolicyDirectory } from './policy-directory.ts';
 import { createPolicyLoader } from './policy-loader.ts';
@@ -63,21 +62,14 @@ export function createStandaloneAgent(parts: {
   });
   tracker.recover(recovered);
 
-  const isPromoted = (namespace: string, name: string): boolean => {
-    if (policies.policy(`${namespace}/${name}`) !== undefined) return true;
-    for (const { metadata } of policies.policies()) {
-      if (metadata.namespace === namespace && metadata.labels.get(PROMOTED_FROM_LABEL) === shortName(name))
-        return true;
-    }
-    return false;
-  };
+  const source = createDirectorySource(policies);
   const learner =
     options.learnDirectory === undefined
       ? undefined
       : createFileLearner({
           directory: options.learnDirectory,
           nodeName,
-          isPromoted,
+          isPromoted: (namespace, proposal) => source.isPromoted(namespace, proposal),
           log,
           counters,
           learnCommands: options.learnCommands,
@@ -85,7 +77,7 @@ export function createStandaloneAgent(parts: {
           readRunning: async (container) => (await kernel.binder.running(container)).programs,
         });
 
-  const node = createNodeAgent({
+  const node = new NodeAgent({
     options,
     kernel,
     tracker,
@@ -98,8 +90,7 @@ export function createStandaloneAgent(parts: {
       log,
       failures: metrics.failures,
     }),
-    policy: (name) => policies.policy(name),
-    policyExistence: (name) => (policies.policy(name) === undefined ? 'missing' : 'exists'),
+    policies: source,
   });
   const directory =
     options.policyDirectory === undefined

@@ -108,7 +108,7 @@ export async function createExampleAgent({
     log,
     counters,
     failOpen: true,
-    policyExistence: () => 'exists',
+    policies: { prepare: () => Promise.resolve(), existence: () => 'exists', unreadIn: () => [] },
     select: () => ({ isExempt: false, isRefusable: true, applied: [] }),
     events: {
       onReconciled: () => Promise.resolve(),

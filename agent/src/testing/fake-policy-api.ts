@@ -1,4 +1,9 @@
-import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import {
+  API_VERSION,
+  CLUSTER_POLICY_LABEL,
+  TEMPORARY_EXCEPTIONS_KEY,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
 import { type FakeRequest, fakeStatus } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { POLICY_ROWS } from '../cluster/listed-policy.ts';
 
@@ -15,6 +20,10 @@ export interface FakePolicyApi {
   broken: number | undefined;
   /** Serves the printer columns, as with the chart's resource definition. */
   hasColumns: boolean;
+  /** The policies whose requests get no response, whatever `gets` says. */
+  hanging: ReadonlySet<string>;
+  /** Returns a function that restores the policies as they are now, and expires all watches. */
+  snapshot(): () => void;
   /** How it treats the request for one policy. */
   gets: 'answered' | 'refused' | 'ignored';
 }
@@ -28,6 +37,7 @@ export function createFakePolicyApi(): FakePolicyApi {
   const objects = new Map<string, Stored>();
   const watchers = new Set<(type: string, object: Stored) => void>();
   let version = 1;
+  let expiredBefore = 0;
   let uids = 0;
   const history: { readonly version: number; readonly type: string; readonly object: Stored }[] = [];
   const emit = (type: string, object: Stored): void => {
@@ -37,12 +47,21 @@ export function createFakePolicyApi(): FakePolicyApi {
   const api: FakePolicyApi = {
     broken: undefined,
     hasColumns: false,
+    hanging: new Set(),
     gets: 'answered',
+    snapshot() {
+      const saved = [...objects];
+      return () => {
+        objects.clear();
+        for (const [name, object] of saved) objects.set(name, object);
+        expiredBefore = ++version;
+      };
+    },
     answer(request) {
       const name = /\/workloadpolicies\/([^/]+)$/.exec(request.url.pathname)?.[1];
       if (name !== undefined) {
         const code = api.gets === 'refused' ? 503 : (api.broken ?? (objects.has(name) ? 200 : 404));
-        if (api.gets !== 'ignored')
+        if (api.gets !== 'ignored' && !api.hanging.has(name))
           request.reply(code, code === 200 ? objects.get(name) : fakeStatus(code, 'Injected'));
         return true;
       }
@@ -70,11 +89,15 @@ export function createFakePolicyApi(): FakePolicyApi {
         });
         return true;
       }
+      const since = Number(searchParams.get('resourceVersion'));
+      if (since < expiredBefore) {
+        request.reply(410, fakeStatus(410, 'Expired'));
+        return true;
+      }
       const sendJson = request.watch();
       const send = (type: string, object: Stored): void =>
         sendJson(type, isTable ? toTable([object], object.metadata['resourceVersion']) : object);
       watchers.add(send);
-      const since = Number(searchParams.get('resourceVersion'));
       for (const { version: at, type, object } of history) if (at > since) send(type, object);
       request.response.on('close', () => watchers.delete(send));
       return true;
@@ -90,6 +113,7 @@ export function createFakePolicyApi(): FakePolicyApi {
           resourceVersion: String(++version),
           uid: known?.metadata['uid'] ?? `uid-${++uids}`,
           generation: Number(known?.metadata['generation'] ?? 0) + 1,
+          creationTimestamp: known?.metadata['creationTimestamp'] ?? new Date(uids * 1_000).toISOString(),
           managedFields: [{ manager: 'test' }],
           ...change,
         },
@@ -117,21 +141,24 @@ export function createFakePolicyApi(): FakePolicyApi {
 }
 
 function toTable(objects: readonly Stored[], resourceVersion: unknown): object {
-  const rows = objects.map(({ metadata: { name, namespace, uid, generation }, spec }) => {
+  const rows = objects.map(({ metadata, spec }) => {
     const { mode, binding = {} } = spec as { mode: string; binding?: Record<string, unknown> };
-    return {
-      cells: [
-        name,
-        namespace,
-        uid,
-        generation,
-        mode,
-        binding['allPods'],
-        binding['namespaceDefault'],
-        null,
-        null,
-      ],
+    const labels = (metadata['labels'] ?? {}) as Record<string, string>;
+    const cells: Record<string, unknown> = {
+      Name: metadata['name'],
+      Namespace: metadata['namespace'],
+      UID: metadata['uid'],
+      Generation: metadata['generation'],
+      Mode: mode,
+      'All Pods': binding['allPods'],
+      Default: binding['namespaceDefault'],
+      'Cluster Policy': labels[CLUSTER_POLICY_LABEL],
+      'Temporary Exceptions': labels[TEMPORARY_EXCEPTIONS_KEY],
+      Created: metadata['creationTimestamp'],
+      Trial: binding['trial'],
+      Workload: (binding['workload'] as { name: string } | undefined)?.name,
     };
+    return { cells: POLICY_ROWS.columns.map((column) => cells[column] ?? null) };
   });
   return { kind: 'Table', metadata: { resourceVersion }, rows };
 }

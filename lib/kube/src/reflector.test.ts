@@ -173,6 +173,20 @@ describe('reflector', () => {
     expect(fake.requests.at(-1)).toContain('resourceVersion=11&');
   });
 
+  it('lists again after an outage, and reports a list that is older than the store', async () => {
+    const listed: boolean[] = [];
+    await reflect(
+      (request, watches) => {
+        if (!request.url.searchParams.has('watch')) request.reply(200, listOf(listed.length === 0 ? 10 : 7));
+        else if (watches === 1) setTimeout(() => request.response.end(), 20);
+        else if (watches === 2) request.response.destroy();
+        else request.watch();
+      },
+      { onListed: ({ isOlder }) => listed.push(isOlder) },
+    );
+    await waitFor(() => expect(listed).toEqual([false, true]));
+  });
+
   it('a bookmark advances the resource version', async () => {
     const { fake } = await reflect((request, watches) => {
       if (!request.url.searchParams.has('watch')) request.reply(200, listOf(10));

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient, QueryValue } from './api-client.ts';
-import { ApiError, isGone, isRefusedConnection } from './api-error.ts';
+import { ApiError, ConnectionError, isGone, isRefusedConnection } from './api-error.ts';
 import { backOffMs, type BackOffSettings } from './back-off.ts';
 import { objectKey } from './kube-object.ts';
 import type { ObjectStore, PreparedObject, StoreChange } from './object-store.ts';
@@ -46,6 +46,11 @@ export interface ReflectorOptions<Value, IndexName extends string> {
   readonly store: ObjectStore<Value, IndexName>;
   /** Called after each change of the store. Errors are counted and passed to `onError`. */
   readonly onChange: (change: StoreChange<Value>) => void;
+  /**
+   * Called after the changes of each complete list. `isOlder`: its resource version is lower than the store's was, as
+   * after a restore of etcd. Must not throw.
+   */
+  readonly onListed?: (list: { readonly isOlder: boolean }) => void;
   /** Called with each error and the wait until the next attempt. Must not throw. */
   readonly onError?: (error: unknown, waitMs: number) => void;
   readonly timings?: Partial<ReflectorTimings>;
@@ -89,6 +94,8 @@ export function createReflector<Value, IndexName extends string = never>(
   const firstSync = Promise.withResolvers<undefined>();
   /** The resource version of the store; undefined if a new list is needed. */
   let resourceVersion: string | undefined;
+  /** The resource version that the store had when a new list became necessary. */
+  let previousVersion: string | undefined;
   let listsAsWatch = options.initial !== 'list';
   /** Set while the store holds the rows of a Table. */
   let readRow: RowReader | undefined;
@@ -109,6 +116,7 @@ export function createReflector<Value, IndexName extends string = never>(
 
   function takeAll(objects: Iterable<PreparedObject<Value>>, version: string): void {
     notify(store.replace(objects));
+    options.onListed?.({ isOlder: Number(version) < Number(previousVersion) });
     resourceVersion = version;
     heardAtMs = listedAtMs = performance.now();
     counters.lists++;
@@ -182,9 +190,13 @@ export function createReflector<Value, IndexName extends string = never>(
     }
   }
 
+  function requireList(): void {
+    previousVersion = resourceVersion ?? previousVersion;
+    resourceVersion = undefined;
+  }
+
   async function cycle(): Promise<void> {
-    if (timings.resyncMs > 0 && performance.now() - listedAtMs >= timings.resyncMs)
-      resourceVersion = undefined;
+    if (timings.resyncMs > 0 && performance.now() - listedAtMs >= timings.resyncMs) requireList();
     if (resourceVersion === undefined && typeof view === 'object') await listTable(view);
     if (resourceVersion === undefined && listsAsWatch && (await streamAndFollow())) return;
     if (resourceVersion === undefined) await list();
@@ -227,7 +239,9 @@ export function createReflector<Value, IndexName extends string = never>(
       if (failure instanceof SilentWatchError) counters.silences++;
       else if (isGone(failure)) counters.expired++;
       else if (failure !== undefined) counters.failures++;
-      if (isGone(failure) || failure instanceof ColumnsChangedError) resourceVersion = undefined;
+      const hasHeard = (heardAtMs ?? 0) >= startMs;
+      if (isGone(failure) || failure instanceof ColumnsChangedError || isOutage(failure, hasHeard))
+        requireList();
       // A watch that ended at its time limit is opened again immediately.
       if (failure === undefined && isStable) continue;
       failures++;
@@ -250,6 +264,17 @@ export function createReflector<Value, IndexName extends string = never>(
     counters: () => ({ ...counters }),
     quietMs: () => (heardAtMs === undefined ? undefined : performance.now() - heardAtMs),
   };
+}
+
+/**
+ * Whether the API server may have been down. Its etcd may then have been restored, and it does not reject a watch from a
+ * resource version that it has not reached: it only omits the events up to that version.
+ *
+ * @param hasHeard whether the failed watch had delivered anything
+ */
+function isOutage(error: unknown, hasHeard: boolean): boolean {
+  if (error instanceof SilentWatchError) return true;
+  return !hasHeard && (error instanceof ConnectionError || (error instanceof ApiError && error.code >= 500));
 }
 
 /** A server without this feature rejects its parameters as invalid. */

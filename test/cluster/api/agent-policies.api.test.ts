@@ -4,7 +4,7 @@ import {
   type FakeKernel,
 } from '@runtime-enforcer/agent/testing/fake-kernel';
 import { createPolicyApplier } from '@runtime-enforcer/agent/node/policy-applier';
-import { createPolicyWatch, type PolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
+import { PolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
 import { POLICY_LABEL, PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
@@ -51,7 +51,7 @@ beforeEach(() => {
   revisions = new Map();
   const { log, counters } = fakeReporting();
   const { table, binder } = kernel;
-  watch = createPolicyWatch({
+  watch = new PolicyWatch({
     client: account.client,
     table,
     log,
@@ -61,7 +61,7 @@ beforeEach(() => {
     onUnloaded: (key, state) => revisions.set(key, state?.revision),
     failures: (place) => failures.push(place),
   });
-  void watch.awaitPods(['web', 'db', 'stays', 'goes', 'comes'].map(podOf));
+  void watch.prepareRunning(['web', 'db', 'stays', 'goes', 'comes'].map(podOf));
   watch.onPodsKnown();
 });
 afterEach(async () => {

@@ -1,7 +1,7 @@
 import { createOwnDaemonSet } from '@runtime-enforcer/agent/cluster/daemon-set';
 import { createPodReader } from '@runtime-enforcer/agent/cluster/pod-reader';
 import { createPodNotices } from '@runtime-enforcer/agent/cluster/pod-notices';
-import { createPolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
+import { PolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
 import { createFakeKernel, fakeReporting } from '@runtime-enforcer/agent/testing/fake-kernel';
 import { createPolicyApplier } from '@runtime-enforcer/agent/node/policy-applier';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -122,7 +122,7 @@ async function proposalOfOther(name: string): Promise<void> {
 async function isEnforced(): Promise<boolean> {
   const { log, counters } = fakeReporting();
   const { table, binder } = createFakeKernel();
-  const watch = createPolicyWatch({
+  const watch = new PolicyWatch({
     client: account.client,
     table,
     log,
@@ -134,7 +134,7 @@ async function isEnforced(): Promise<boolean> {
   });
   watch.start();
   const name = fresh();
-  await watch.awaitPods([{ namespace: NAMESPACE, labels: new Map([[POLICY_LABEL, name]]) }]);
+  await watch.prepareRunning([{ namespace: NAMESPACE, labels: new Map([[POLICY_LABEL, name]]) }]);
   const { group, version } = WORKLOAD_POLICIES;
   const metadata = { name };
   const spec = { mode: 'protect' };

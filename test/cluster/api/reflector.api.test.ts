@@ -294,7 +294,7 @@ describe('a reflector during control plane outages', () => {
     proxy.setFault(undefined);
     await arrives(store, 'compacted', 'last');
     expect(changes.filter((change) => change === 'added watched/compacted')).toHaveLength(1);
-    expect(mine.counters().expired).toBeGreaterThanOrEqual(1);
+    expect(mine.counters().lists).toBeGreaterThanOrEqual(2);
   });
 });
 

@@ -73,6 +73,18 @@ spec:
           type: string
           jsonPath: .metadata.labels.runtimeenforcer\.kubewarden\.io/temporary-exceptions
           priority: 1
+        - name: Created
+          type: string
+          jsonPath: .metadata.creationTimestamp
+          priority: 1
+        - name: Trial
+          type: boolean
+          jsonPath: .spec.binding.trial
+          priority: 1
+        - name: Workload
+          type: string
+          jsonPath: .spec.binding.workload.name
+          priority: 1
       schema:
         openAPIV3Schema:
           type: object

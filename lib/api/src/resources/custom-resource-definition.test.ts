@@ -73,6 +73,9 @@ describe('the CRDs', () => {
         'Namespace',
         'UID',
         'Temporary Exceptions',
+        'Created',
+        'Trial',
+        'Workload',
       ].map((name): unknown => expect.objectContaining({ name, priority: 1 })),
     ]);
     expect(proposal.crd.spec.versions[0].additionalPrinterColumns).toBeUndefined();
