@@ -1,10 +1,12 @@
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
-  readClusterPolicy,
-  toManagedPolicy,
-  WITHOUT_EXCEPTIONS,
-} from '@runtime-enforcer/api/policy/cluster-policy';
-import { describePodLosses, describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
+  describePodLosses,
+  describePolicyLosses,
+  describeClusterLosses,
+  type ClusterLoss,
+  type PodContainer,
+} from '@runtime-enforcer/api/policy/losses';
 import { clusterPolicyWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
 import {
@@ -43,7 +45,7 @@ export function createPolicyChangeAdmission(policies: Pick<KnownPolicies, 'impli
     const before = oldObject && toPolicy(oldObject);
     const startsBinding = after.spec.binding.autoBind && before?.spec.binding.autoBind !== true;
     const warnings = [
-      ...(before ? describePolicyLosses(before.spec, after.spec).map(toLossWarning) : []),
+      ...(before ? describePolicyLosses(before.spec, after.spec, Date.now()).map(toLossWarning) : []),
       ...(startsBinding ? autoBindLosses(after, policies.implicitIn(namespace)) : []),
       ...(verdict.warnings ?? []),
     ];
@@ -62,13 +64,10 @@ function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefin
   }
   const before = oldObject && parse(oldObject);
   const { executables } = after.value.spec;
-  const { spec } = toManagedPolicy(after.value, WITHOUT_EXCEPTIONS);
-  const losses = before?.ok
-    ? describePolicyLosses(toManagedPolicy(before.value, WITHOUT_EXCEPTIONS).spec, spec)
-    : [];
+  const losses = before?.ok ? describeClusterLosses(before.value, after.value, Date.now()) : [];
   const warnings = new Set([
     ...(ALLOWING.some((name) => isEnabled(executables, name)) ? [] : [ALLOWS_NOTHING]),
-    ...losses.map(toLossWarning),
+    ...losses.map(toClusterLossWarning),
     ...clusterPolicyWarnings(after.value),
   ]);
   return { allowed: true, warnings: [...warnings] };
@@ -77,11 +76,13 @@ function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefin
 /** A bound pod leaves the namespace's default. */
 function autoBindLosses(policy: WorkloadPolicy, implicit: readonly WorkloadPolicy[]): string[] {
   const { name } = policy.metadata;
+  const { workload } = policy.spec.binding;
   const policies = [policy, ...implicit.filter(({ metadata }) => metadata.name !== name)];
   return describePodLosses(
     { labels: new Map(), policies },
     { labels: new Map([[POLICY_LABEL, name]]), policies },
-    [...writtenRules(policy.spec).keys()],
+    Array.from(writtenRules(policy.spec).keys(), (container) => ({ container, workload })),
+    Date.now(),
   ).map((loss) => `binding pods to ${quote(name)} lowers protection: ${loss}`);
 }
 
@@ -90,7 +91,7 @@ export interface LabelChange {
   readonly namespace: string;
   readonly before: string | undefined;
   readonly after: string | undefined;
-  readonly containers: readonly string[];
+  readonly containers: readonly PodContainer[];
 }
 
 /** Warnings about what the containers lose by a change of their policy label. @throws ApiError, ConnectionError */
@@ -111,9 +112,15 @@ export async function describeLabelLosses(
   };
   const [previous, next] = await Promise.all([situationOf(before), situationOf(after)]);
   const cause = after ? `binding pods to ${quote(after)}` : 'unbinding the pods';
-  return describePodLosses(previous, next, containers).map((loss) => `${cause} lowers protection: ${loss}`);
+  return describePodLosses(previous, next, containers, Date.now()).map(
+    (loss) => `${cause} lowers protection: ${loss}`,
+  );
 }
 
 function toLossWarning(loss: string): string {
   return `this change lowers protection: ${loss}`;
+}
+
+function toClusterLossWarning({ namespace, loss }: ClusterLoss): string {
+  return namespace === undefined ? toLossWarning(loss) : `in namespace ${namespace}, ${toLossWarning(loss)}`;
 }

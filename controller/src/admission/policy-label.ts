@@ -48,7 +48,11 @@ export function createPolicyLabelAdmission(options: PolicyLabelOptions): Admit {
     });
     const [metadata, spec] = ['metadata', 'spec'].map((field) => fieldAt(object, [...path, field]));
     const podSpec = specWithHooks({ metadata, spec });
-    const containers = [...containersOf(podSpec).keys()];
+    const containers = Array.from(containersOf(podSpec), ([container, { image }]) => ({
+      container,
+      workload: { kind, name },
+      image: typeof image === 'string' ? image : undefined,
+    }));
     const warnings = [
       ...(await describeDenials({ namespace, workload: { kind, name }, label: after, podSpec }, signal)),
       ...(await describeLosses({ namespace, before, after, containers }, signal)),

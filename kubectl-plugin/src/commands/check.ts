@@ -132,7 +132,7 @@ async function checkImage(
   return toReport(policy, [
     ...doubts.map((message): Finding => ({ check: 'binding', status: 'warning', message })),
     // A pod can replace the image's command.
-    ...checkStarts({ container, policies: checked, ignored }, analysis).map(asWarning),
+    ...checkStarts({ container, image: given.image, policies: checked, ignored }, analysis).map(asWarning),
     // The paths of a cluster policy are for many images.
     ...(policy === implicit.clusterWide ? [] : checkPaths(rules.executables, container, [analysis])),
     ...checkLinks(ofCluster?.rules.executables, container, analysis),

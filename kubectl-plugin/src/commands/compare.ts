@@ -1,6 +1,5 @@
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { shortName } from '@runtime-enforcer/api/learning/promotion';
-import { compareRules, type RulesDifference, allRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { shortName, proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import {
   clusterWorkloadPolicyObject,
@@ -9,9 +8,16 @@ import {
 import { toComparableText } from '@runtime-enforcer/api/resources/exported-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
-import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import {
+  comparePolicies,
+  compareWithProposal,
+  type PolicyDifference,
+} from '@runtime-enforcer/api/policy/policy-difference';
+import { describePodScope } from '@runtime-enforcer/api/policy/compared-scopes';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { readManifests } from '../base/manifest-files.ts';
@@ -47,9 +53,11 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
   const given = file === undefined ? undefined : await policyFromFile(file, terminal, name);
   const connection = connectionFor(given, flags, await connect());
   const policy = await getPolicy(connection, name);
-  const { spec } = given?.policy ?? (await getProposal(connection, proposalName(other ?? name)));
   const to = file ?? `wpp/${other ?? name}`;
-  const differences = compareRules(allRules(policy.spec), allRules(spec));
+  const differences =
+    given === undefined
+      ? findProposedChanges(policy, await getProposal(connection, proposalName(other ?? name)))
+      : comparePolicies(policy.spec, given.policy.spec, context.now().getTime());
   return printComparison(terminal, format, { from: `wp/${name}`, to, differences });
 };
 
@@ -59,16 +67,19 @@ export const diffProposal: RunCommand = async ({ terminal, connect }, [operand =
   const name = proposalName(operand);
   const policy = policyName(other ?? shortName(name));
   const connection = await connect();
-  const rules = (await getProposal(connection, name)).spec.rulesByContainer;
-  const { spec } = await getPolicy(connection, policy);
-  const differences = compareRules(allRules(spec), rules);
+  const proposal = await getProposal(connection, name);
+  const differences = findProposedChanges(await getPolicy(connection, policy), proposal);
   return printComparison(terminal, format, { from: `wp/${policy}`, to: `wpp/${name}`, differences });
 };
+
+function findProposedChanges({ spec }: WorkloadPolicy, proposal: WorkloadPolicyProposal) {
+  return compareWithProposal(spec, proposal.spec.rulesByContainer, proposalWorkload(proposal));
+}
 
 interface Comparison {
   readonly from: string;
   readonly to: string;
-  readonly differences: readonly RulesDifference[];
+  readonly differences: readonly PolicyDifference[];
 }
 
 function printComparison(terminal: Terminal, format: OutputFormat, comparison: Comparison): ExitCode {
@@ -82,9 +93,12 @@ function printComparison(terminal: Terminal, format: OutputFormat, comparison: C
 function printDifferences(terminal: Terminal, { from, to, differences }: Comparison): void {
   const { red, green, bold } = terminal.colors;
   terminal.write(`${red(escapeUnprintable(`--- ${from}`))}\n${green(escapeUnprintable(`+++ ${to}`))}\n`);
-  for (const { containerName, container, added, removed, common, patterns, ...settings } of differences) {
+  for (const { workload, image, from: start, until, ...difference } of differences) {
+    const { containerName, container, added, removed, common, patterns, ...settings } = difference;
+    const times = [start && ` from ${start}`, until && ` until ${until}`].join('');
+    const title = `${containerName}${describePodScope({ workload, image })}${times}`;
     const only = container === 'both' ? `${counted(common, 'path')} in both` : `container ${container}`;
-    terminal.write(`${bold(escapeUnprintable(containerName))} (${only})\n`);
+    terminal.write(`${bold(escapeUnprintable(title))} (${only})\n`);
     const minus = [...removed, ...(patterns?.removed ?? []).map((each) => `pattern ${each}`)];
     const plus = [
       ...added,

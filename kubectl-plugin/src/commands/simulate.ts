@@ -12,6 +12,9 @@ import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
+import { observationsOf } from '@runtime-enforcer/api/learning/call-graph';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { readInput } from '../base/input-file.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -44,7 +47,7 @@ interface PolicySimulation extends Simulation {
 }
 
 /** `simulate POLICY`: evaluates recorded execs against a policy. Exit code 3 on violations. */
-export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [operand], options) => {
+export const simulatePolicy: RunCommand = async ({ terminal, flags, connect, now }, [operand], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const file = options.text('filename');
   if ((operand === undefined) === (file === undefined)) {
@@ -66,7 +69,7 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect }, [
         ? await execsOfCluster(connectionFor(given, flags, await connect()), recorded, policy)
         : readRecording(recorded, recording, owner, terminal.note);
     const spec = { ...policy.spec, mode: mode ?? policy.spec.mode };
-    const nowMs = Date.now();
+    const nowMs = now().getTime();
     const simulation = simulate(spec, execs, nowMs);
     const isAssumed = simulation.execs.some((exec) => {
       const { drift, imageFiles } = rulesForRecord(spec, exec, nowMs).executables ?? {};
@@ -126,6 +129,7 @@ function printSimulation(terminal: Terminal, simulation: PolicySimulation, heade
         ...callerColumns(execs, (exec) => exec),
         { title: 'EXECUTABLE', cell: describeExecutable },
         ...argumentColumns(execs, (exec) => exec),
+        ...(execs.some(describeExcepted) ? [{ title: 'EXCEPTION FOR', cell: describeExcepted }] : []),
       ],
       { headers, wide: true },
     );
@@ -139,6 +143,12 @@ function printSimulation(terminal: Terminal, simulation: PolicySimulation, heade
     decision.outcome === 'violation' ? 'failing' : 'others',
   );
   terminal.write(`${describeTotal(failing)} would be ${verb}, ${describeTotal(others)} would pass.\n`);
+}
+
+/** The workload and the image whose exceptions apply to an exec. Empty if there are none. */
+function describeExcepted({ workloadKind, workloadName, image }: SimulatedExec): string {
+  const workload = workloadName && `${workloadKind ?? ''}/${workloadName}`;
+  return [workload, image].filter(Boolean).join(', ');
 }
 
 /** Such as "2 executables (5 execs) and 1 library (3 loads)". */
@@ -163,12 +173,24 @@ async function execsOfCluster(
   const { name } = policy.metadata;
   if (source === 'proposal') {
     const proposal = withReadStatus(await getProposal(connection, name));
-    return execsOfProposal(proposal, await findPodSpec(connection, proposal));
+    const workload = proposalWorkload(proposal);
+    return execsOfProposal(proposal, await findPodSpec(connection, proposal)).map((exec) => ({
+      ...exec,
+      workloadKind: workload?.kind ?? '',
+      workloadName: workload?.name ?? '',
+      image: latestImage(proposal, exec.containerName) ?? '',
+    }));
   }
   // A policy from a file is evaluated on the violations of the cluster's policy with the same name.
   const { violations, acknowledgedViolations } =
     policy.status ?? policyStatusOf(await objectAt(connection, POLICIES, name).get());
   return execsOfViolations([...violations, ...acknowledgedViolations.map(({ violation }) => violation)]);
+}
+
+function latestImage(proposal: WorkloadPolicyProposal, container: string): string | undefined {
+  return observationsOf(proposal, container)
+    .flatMap(({ images = [] }) => images)
+    .at(-1);
 }
 
 function outcomeText(decision: Decision): string {

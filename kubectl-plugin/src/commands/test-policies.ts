@@ -6,6 +6,7 @@ import {
   type PolicyTest,
   type PolicyTestCase,
   runPolicyTest,
+  type TestedPolicy,
 } from '@runtime-enforcer/api/policy/policy-test';
 import {
   API_VERSION,
@@ -15,20 +16,20 @@ import {
   WORKLOAD_POLICY_PROPOSAL_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
 import { type ResourceDocument, resourceDocuments } from '@runtime-enforcer/api/resources/policy-document';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
+import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { readInput, unreadable } from '../base/input-file.ts';
 import { textOf, unchecked } from '../base/kube-types.ts';
-import { parseManifest } from '../base/manifest-files.ts';
+import { parseManifest, readManifests } from '../base/manifest-files.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
-import { policiesFromFile } from '../cluster/policy-file.ts';
+import { policiesFromFile, isClusterPolicy, isMeantAsPolicy } from '../cluster/policy-file.ts';
 import { junitReport, type TestSuite } from '../output/junit.ts';
 import { counted } from '../output/named.ts';
 
@@ -44,7 +45,7 @@ const OTHER_KINDS: readonly string[] = [
 ];
 
 /** `test DIR`: runs every PolicyTest below a directory, without a cluster. Exit code 3 when one fails. */
-export const testPolicies: RunCommand = async ({ terminal }, [operand = ''], options) => {
+export const testPolicies: RunCommand = async ({ terminal, now }, [operand = ''], options) => {
   const format = options.text('output') ?? 'text';
   if (format !== 'text' && format !== 'junit') {
     throw new UsageError(`invalid output ${quote(format)}, expected "text" or "junit"`);
@@ -56,7 +57,7 @@ export const testPolicies: RunCommand = async ({ terminal }, [operand = ''], opt
     if (!noted.has(line)) terminal.note(line);
     noted.add(line);
   };
-  for (const file of files) suites.push(...(await suitesOf(file, noteOnce)));
+  for (const file of files) suites.push(...(await suitesOf(file, noteOnce, now().getTime())));
   if (suites.length === 0) {
     throw new PluginError(
       `no policy tests found in ${quote(operand)} (${counted(files.length, 'YAML file')})`,
@@ -93,7 +94,7 @@ async function yamlFiles(path: string): Promise<readonly string[]> {
 }
 
 /** Runs the tests of a file. Documents of other kinds are ignored. */
-async function suitesOf(file: string, note: Terminal['note']): Promise<readonly TestSuite[]> {
+async function suitesOf(file: string, note: Terminal['note'], nowMs: number): Promise<readonly TestSuite[]> {
   const shown = relative(process.cwd(), file);
   let documents: readonly ResourceDocument[];
   try {
@@ -111,7 +112,7 @@ async function suitesOf(file: string, note: Terminal['note']): Promise<readonly 
     const name = textOf(metadata?.name) || shown;
     const run = async () => {
       const test = parseManifest({ ...document, file: shown }, parsePolicyTest);
-      return runPolicyTest(test, (await policyOfTest(file, test, note)).spec);
+      return runPolicyTest(test, await policyOfTest(file, test, note), nowMs);
     };
     const cases = await run().catch((error: unknown) => [notRun(error)]);
     suites.push({ name, file: shown, cases });
@@ -141,19 +142,39 @@ function notRun(error: unknown): PolicyTestCase {
   return { title: 'the test can be run', failure: lines.join('; ') };
 }
 
-async function policyOfTest(file: string, test: PolicyTest, note: Terminal['note']): Promise<WorkloadPolicy> {
-  const found = await policiesFromFile(resolve(dirname(file), test.policy), { note });
-  const policies = found.map(({ policy }) => policy);
-  const [first] = policies;
-  const { policyName } = test;
+/** In a file with both kinds, a cluster policy is tested only if `policyName` names it and no WorkloadPolicy. */
+async function policyOfTest(file: string, test: PolicyTest, note: Terminal['note']): Promise<TestedPolicy> {
+  const path = resolve(dirname(file), test.policy);
+  const manifests = (await readManifests([path])).filter(isMeantAsPolicy);
+  const named = manifests.filter(({ name }) => name === test.policyName);
+  const candidates = named.length > 0 ? named : manifests;
+  if (candidates.length > 0 && candidates.every(isClusterPolicy)) {
+    const policies = candidates.map((each) => parseManifest(each, readClusterPolicy));
+    return { kind: 'cluster', policy: choosePolicy(test, policies) };
+  }
+  const policies = (await policiesFromFile(path, { note })).map(({ policy }) => policy);
+  const { metadata, spec } = choosePolicy(test, policies);
+  if ([test, ...test.execs].some(({ namespace }) => namespace !== undefined)) {
+    throw new PluginError(
+      `policy test ${quote(test.name)}: the rules of WorkloadPolicy ${quote(metadata.name)} do not depend on a namespace`,
+      'remove the field namespace, or select a cluster policy with policyName',
+    );
+  }
+  return { kind: 'namespaced', spec };
+}
+
+function choosePolicy<Policy extends { readonly metadata: { readonly name: string } }>(
+  { name, policy, policyName }: PolicyTest,
+  policies: readonly Policy[],
+): Policy {
   const chosen =
     policyName === undefined && policies.length === 1
-      ? first
+      ? policies[0]
       : policies.find(({ metadata }) => metadata.name === policyName);
   if (chosen !== undefined) return chosen;
   const names = policies.map(({ metadata }) => metadata.name).join(', ');
   throw new PluginError(
-    `policy test ${quote(test.name)}: ${quote(test.policy)} contains the policies ${names}`,
+    `policy test ${quote(name)}: ${quote(policy)} contains the policies ${names}`,
     'select one with policyName',
   );
 }

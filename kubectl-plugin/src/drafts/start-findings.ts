@@ -8,7 +8,13 @@ import {
 import { GROUP } from '@runtime-enforcer/api/resources/api-names';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import type { EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import {
+  type EffectiveRules,
+  resolveRules,
+  type RuleSubject,
+} from '@runtime-enforcer/api/policy/effective-rules';
+import { listPeriods } from '@runtime-enforcer/api/policy/compared-scopes';
+import type { FileState } from '@runtime-enforcer/api/resources/file-state';
 import { toPolicyPath } from '../image/executables.ts';
 import { isAtOrBelow } from '../image/file-tree.ts';
 import { type Analysis, isClosed } from './container-draft.ts';
@@ -31,8 +37,7 @@ export interface CheckedPolicy {
 }
 
 /** A container, and the policies that apply to it. */
-export interface Subject {
-  readonly container: string;
+export interface Subject extends RuleSubject {
   readonly policies: readonly CheckedPolicy[];
   /** The values of `--ignore`. */
   readonly ignored: readonly string[];
@@ -76,23 +81,29 @@ export function checkStarts(
   return verdicts.map(({ status, ...rest }) => ({ check: 'start', status, container, ...rest }));
 }
 
-function judgeStart({ policies }: Subject, start: Start): Verdict {
+function judgeStart(subject: Subject, start: Start): Verdict {
+  const { policies } = subject;
   const { path, sources, isCertain, isInterpreter, mount, change } = start;
-  const objections = (fileState: NonNullable<AttemptFacts['fileState']>) =>
+  const factsOf = (fileState: FileState): AttemptFacts => ({
+    // No condition applies to this caller.
+    caller: FIRST_PROGRAM,
+    fileState,
+    loadedAs: isInterpreter ? 'Interpreter' : 'Program',
+    readOnlyVolume: mount?.isReadOnly === true,
+  });
+  const objections = (fileState: FileState) =>
     policies.flatMap(({ policy, rules }) => {
-      const facts: AttemptFacts = {
-        // No condition applies to this caller.
-        caller: FIRST_PROGRAM,
-        fileState,
-        loadedAs: isInterpreter ? 'Interpreter' : 'Program',
-        readOnlyVolume: mount?.isReadOnly === true,
-      };
-      const decision = decidePath(rules, path, facts);
+      const decision = decidePath(rules, path, factsOf(fileState));
       return decision.outcome === 'violation' ? [{ policy, reason: decision.reason }] : [];
     });
-  const found = objections(mount ? 'Volume' : (change?.fileState ?? 'Image'));
+  const state = mount ? 'Volume' : (change?.fileState ?? 'Image');
+  const found = objections(state);
   const from = `(${sources.join('; ')})`;
-  if (found.length === 0) return { path, status: 'ok', message: `is allowed ${from}` };
+  if (found.length === 0) {
+    const end = findEnd(subject, (rules) => decidePath(rules, path, factsOf(state)).outcome === 'violation');
+    const duration = end === undefined ? '' : ` until an exception ends at ${end}`;
+    return { path, status: 'ok', message: `is allowed${duration} ${from}` };
+  }
   // A command such as `chown` may not copy the file after all.
   const isOnlyChanged = change?.fileState === 'Modified' && objections('Image').length === 0;
   const problem = found.some(({ reason }) => reason === 'Denied') ? 'denied' : 'not allowed';
@@ -105,6 +116,16 @@ function judgeStart({ policies }: Subject, start: Start): Verdict {
     status: isCertain && !isOnlyChanged ? 'failed' : 'warning',
     message: `${isCertain ? `is started and ${problem}` : `may be started and is ${problem}`}${by} ${from}${because}`,
   };
+}
+
+/** The first end of an exception after which a policy objects. */
+function findEnd(subject: Subject, objects: (rules: EffectiveRules) => boolean): string | undefined {
+  const { policies } = subject;
+  const exceptions = policies.flatMap(({ rules }) => rules.exceptions);
+  const [, ...later] = listPeriods(exceptions, -Infinity);
+  return later.find(({ atMs }) =>
+    policies.some(({ policy }) => objects(resolveRules(policy.spec, subject, atMs))),
+  )?.from;
 }
 
 /** Undefined if the calls of a program meet the conditions of all policies. */

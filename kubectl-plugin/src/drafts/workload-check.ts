@@ -113,7 +113,7 @@ async function checkWorkload(
     let analysis: Analysis | undefined;
     try {
       analysis = await analyzeContainer(reader, source);
-      findings.push(...checkStarts({ container, policies, ignored }, analysis));
+      findings.push(...checkStarts({ ...subject, policies, ignored }, analysis));
       const ofCluster = policies.find(({ role }) => role === 'cluster');
       findings.push(...checkLinks(ofCluster?.rules.executables, container, analysis));
     } catch (error) {

@@ -128,12 +128,13 @@ function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | unde
 
 /** The workloads whose own policy replaces the default with less. */
 function weakerWorkloads(target: PreviewTarget): readonly string[] {
-  return listPreviewed(target).flatMap(({ title, pods, policies }) => {
+  return listPreviewed(target).flatMap(({ title, workload, pods, policies }) => {
     const losses = pods.flatMap((pod) =>
       describePodLosses(
         { labels: new Map(), policies },
         { labels: labelsOf(pod), policies },
-        containerNames(pod),
+        containerNames(pod).map((container) => ({ container, workload })),
+        Date.now(),
       ),
     );
     return [...new Set(losses)].map((loss) => `${title} names a policy that replaces the default; ${loss}`);

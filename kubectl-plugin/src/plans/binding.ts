@@ -4,6 +4,7 @@ import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -66,7 +67,10 @@ export async function planBinding(
       ? [`${keeper} owns this workload and may remove the label again; ${OTHER_WAYS}`]
       : []),
     ...(wanted ? describeMismatches(wanted, containers, policies) : []),
-    ...describeRebinding(policies, containers, [before, policy]).map((loss) => `${LOWERS} ${loss}`),
+    ...describeRebinding(policies, containers, [before, policy], {
+      kind: resource.kind,
+      name: object.metadata.name,
+    }).map((loss) => `${LOWERS} ${loss}`),
   ];
   const from = before === undefined ? '' : ` (currently bound to ${quote(before)})`;
   const [verb, done, what] =
@@ -87,12 +91,14 @@ export function describeRebinding(
   policies: readonly WorkloadPolicy[],
   containers: readonly string[],
   [before, after]: readonly [string | undefined, string | undefined],
+  workload?: WorkloadReference,
 ): readonly string[] {
   const labelled = (name: string | undefined) => ({
     labels: new Map(name === undefined ? [] : [[POLICY_LABEL, name]]),
     policies,
   });
-  return describePodLosses(labelled(before), labelled(after), containers);
+  const subjects = containers.map((container) => ({ container, workload }));
+  return describePodLosses(labelled(before), labelled(after), subjects, Date.now());
 }
 
 function describeMismatches(

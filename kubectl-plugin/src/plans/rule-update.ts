@@ -179,7 +179,7 @@ function* findWarnings(
   }
   const known = new Set(pathWarnings(before.spec));
   yield* pathWarnings(after.spec).filter((warning) => !known.has(warning));
-  yield* describePolicyLosses(before.spec, after.spec);
+  yield* describePolicyLosses(before.spec, after.spec, Date.now());
   for (const { settings } of changes.filter(({ verb }) => verb === 'allow')) {
     const {
       allowedPatterns = [],

@@ -192,7 +192,7 @@ function describeRisks(planned: readonly Row[]): readonly string[] {
     const relaxed = { ...own, spec: { ...own.spec, mode: 'monitor' } } as const;
     const containers = has(row, 'unbind') ? containerNames(object?.template) : [];
     const texts = [
-      ...(has(row, 'monitor') ? describePolicyLosses(own.spec, relaxed.spec) : []),
+      ...(has(row, 'monitor') ? describePolicyLosses(own.spec, relaxed.spec, Date.now()) : []),
       ...describeRebinding([relaxed, ...implicit], containers, [own.metadata.name, undefined]),
     ].map((loss) => `${LOWERS} ${loss}`);
     if (row.step.remarks.includes(NEVER_RAN))

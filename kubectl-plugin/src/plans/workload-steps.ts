@@ -200,7 +200,7 @@ function findBindStep(workload: WorkloadDetails, policy: WorkloadPolicy): Step {
   return manual(obstacle, isBindable ? commandFor(row, 'bind', name) : []);
 }
 
-function findBindObstacle({ object, implicit }: WorkloadDetails, policy: WorkloadPolicy) {
+function findBindObstacle({ row, object, implicit }: WorkloadDetails, policy: WorkloadPolicy) {
   if (object === undefined) return 'it is no Deployment, StatefulSet, DaemonSet or CronJob that exists';
   const { keeper, blocker, progress, template } = object;
   if (blocker !== undefined) return blocker;
@@ -216,7 +216,11 @@ function findBindObstacle({ object, implicit }: WorkloadDetails, policy: Workloa
       labels: new Map([...labels, [POLICY_LABEL, policy.metadata.name]]),
       policies: [policy, ...implicit],
     },
-    containerNames(template),
+    containerNames(template).map((container) => ({
+      container,
+      workload: { kind: row.kind, name: row.name },
+    })),
+    Date.now(),
   );
   return loss && `it would lose protection: ${loss}`;
 }

@@ -64,7 +64,15 @@ export function readRecording(
     const container =
       textOf(entry.containerId) || (entry.podName ? [entry.namespace, entry.podName, containerName] : place);
     const fileKey = JSON.stringify([container, executablePath]);
-    const exec = { containerName, executablePath, occurrences: isCount ? occurrences : 1, ...known };
+    const exec = {
+      containerName,
+      executablePath,
+      occurrences: isCount ? occurrences : 1,
+      ...known,
+      workloadKind: textOf(entry.workloadKind),
+      workloadName: textOf(entry.workloadName),
+      image: textOf(entry.image),
+    };
     // Only the agent's lines repeat a record; they are the ones with a container ID.
     const key = entry.containerId
       ? JSON.stringify([fileKey, policyName, entry.action, ...violationVariant(known)])

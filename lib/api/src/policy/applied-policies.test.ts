@@ -140,10 +140,12 @@ describe('losses', () => {
       defaultRules: { executables: { ...IMAGE_ONLY, denied: ['/d'] } },
     });
   const bind = (...policies: WorkloadPolicy[]) =>
-    describePodLosses({ labels: labelled(), policies }, { labels: labelled('own'), policies }, [
-      'app',
-      'side',
-    ]);
+    describePodLosses(
+      { labels: labelled(), policies },
+      { labels: labelled('own'), policies },
+      [{ container: 'app' }, { container: 'side' }],
+      0,
+    );
 
   it('names what binding takes away under a namespace default, and nothing under a policy for all pods', () => {
     const [line, ...others] = bind(named('own', { mode: 'monitor' }), images({ namespaceDefault: true }));
@@ -158,15 +160,15 @@ describe('losses', () => {
     const { spec } = images({ allPods: true });
     const withEntry = (app: object) => ({ ...spec, rulesByContainer: policyWith(app).spec.rulesByContainer });
     expect(
-      describePolicyLosses(spec, withEntry({ extendsDefault: true, executables: { allowed: ['/x'] } })),
+      describePolicyLosses(spec, withEntry({ extendsDefault: true, executables: { allowed: ['/x'] } }), 0),
     ).toEqual([]);
-    expect(describePolicyLosses(spec, withEntry({}))).toEqual([
+    expect(describePolicyLosses(spec, withEntry({}), 0)).toEqual([
       expect.stringMatching(/^container app: .*\(drift\)/),
     ]);
-    expect(describePolicyLosses(spec, { ...spec, mode: 'monitor' })).toEqual([
+    expect(describePolicyLosses(spec, { ...spec, mode: 'monitor' }, 0)).toEqual([
       'containers without an entry: violations are only reported, and no longer denied',
     ]);
-    expect(describePolicyLosses({ ...spec, mode: 'monitor' }, spec)).toEqual([]);
-    expect(describePolicyLosses(spec, images({}).spec)).toEqual([expect.stringContaining('all pods')]);
+    expect(describePolicyLosses({ ...spec, mode: 'monitor' }, spec, 0)).toEqual([]);
+    expect(describePolicyLosses(spec, images({}).spec, 0)).toEqual([expect.stringContaining('all pods')]);
   });
 });

@@ -340,7 +340,7 @@ it.each<[object, string | undefined]>([
   [{ allowedInScripts: [SHELL], allowed: ['/opt/scripts/a'] }, 'the application may start /opt/scripts/* ('],
   [{ unlistedCommands: 'Allow' }, 'kubectl exec may start every allowed program'],
 ])('names what the change %j takes away', (changes, loss) => {
-  expect(describePolicyLosses(specOf(), specOf(changes))).toEqual(
+  expect(describePolicyLosses(specOf(), specOf(changes), 0)).toEqual(
     loss === undefined ? [] : [expect.stringContaining(loss)],
   );
 });

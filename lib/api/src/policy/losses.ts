@@ -12,13 +12,27 @@ import {
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { selectAmong } from './applied-policies.ts';
 import { OTHER_CONTAINERS } from './rule-changes.ts';
-import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
+import { resolveRules, type EffectiveRules, type RuleSubject, type WrittenRules } from './effective-rules.ts';
+import {
+  describePodScope,
+  findChangedExceptions,
+  isOverriding,
+  listPeriods,
+  listScopes,
+  type PodScope,
+} from './compared-scopes.ts';
+import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
+import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
+import type { PolicyException } from '../resources/policy-exception.ts';
 
-/** A pod, and the policies of its namespace. */
+/** The labels of a pod, and the policies of its namespace. */
 export interface PodSituation {
   readonly labels: ReadonlyMap<string, string>;
   readonly policies: readonly WorkloadPolicy[];
 }
+
+/** A container of a pod, with what exceptions can name. */
+export type PodContainer = Omit<RuleSubject, 'labels'>;
 
 /** The rules of one policy for one container. */
 interface Guard {
@@ -29,6 +43,10 @@ interface Guard {
 const SHOWN_ENTRIES = 3;
 /** Further paths count as matched, so that a large policy cannot keep admission busy. */
 const MAX_PATTERN_SEARCHES = 16;
+/** For the same reason, a change is compared only for so many containers, scopes and periods together. */
+const MAX_COMPARISONS = 256;
+const MAX_NAMESPACES = 8;
+const NOT_COMPARED = 'it changes too many exceptions to name every loss';
 
 /**
  * What a change of a pod's labels, or of its namespace's policies, takes away: one line for each group of containers
@@ -37,21 +55,26 @@ const MAX_PATTERN_SEARCHES = 16;
 export function describePodLosses(
   before: PodSituation,
   after: PodSituation,
-  containers: readonly string[],
+  containers: readonly PodContainer[],
+  nowMs: number,
 ): string[] {
-  const guards = ({ labels, policies }: PodSituation, container: string): Guard[] =>
-    selectAmong({ container, labels }, policies).applied.flatMap(({ policy }) =>
-      guardsOf(policy.spec, container),
-    );
-  return describe(containers, (container) => findLosses(guards(before, container), guards(after, container)));
+  const finder = new LossFinder(nowMs);
+  const losses = new Map<string, readonly string[]>();
+  for (const subject of containers) {
+    const specsOf = ({ labels, policies }: PodSituation) =>
+      selectAmong({ ...subject, labels }, policies).applied.map(({ policy }) => policy.spec);
+    losses.set(subject.container, finder.find(specsOf(before), specsOf(after), subject));
+  }
+  return describe(losses, {});
 }
 
-/** What a change of one policy takes away from the pods that it applies to. */
-export function describePolicyLosses(before: WorkloadPolicySpec, after: WorkloadPolicySpec): string[] {
-  const named = new Set([...before.rulesByContainer.keys(), ...after.rulesByContainer.keys()]);
-  const lines = describe([...named, OTHER_CONTAINERS], (container) =>
-    findLosses(guardsOf(before, container), guardsOf(after, container)),
-  );
+/** What a change of one policy takes away from the pods that it applies to, now or when an exception ends. */
+export function describePolicyLosses(
+  before: WorkloadPolicySpec,
+  after: WorkloadPolicySpec,
+  nowMs: number,
+): string[] {
+  const lines = describeRuleLosses(before, after, new LossFinder(nowMs));
   if (before.binding.allPods === true && after.binding.allPods !== true)
     lines.unshift('the policy no longer applies to all pods of the namespace');
   if (
@@ -63,9 +86,115 @@ export function describePolicyLosses(before: WorkloadPolicySpec, after: Workload
   return lines;
 }
 
-function guardsOf(spec: WorkloadPolicySpec, container: string): Guard[] {
-  const { isRestricted, executables, mode } = resolveRules(spec, { container }, AFTER_ALL_ENDS);
-  return isRestricted ? [{ settings: executables, mode }] : [];
+export interface ClusterLoss {
+  /** Undefined if every namespace has the loss. */
+  readonly namespace: string | undefined;
+  readonly loss: string;
+}
+
+/** {@link describePolicyLosses} for the managed policies of a cluster policy. */
+export function describeClusterLosses(
+  before: ClusterWorkloadPolicy,
+  after: ClusterWorkloadPolicy,
+  nowMs: number,
+): ClusterLoss[] {
+  const finder = new LossFinder(nowMs);
+  const lossesIn = (namespace: string) =>
+    describeRuleLosses(
+      toManagedPolicy(before, namespace).spec,
+      toManagedPolicy(after, namespace).spec,
+      finder,
+    );
+  const general = lossesIn(WITHOUT_EXCEPTIONS);
+  const losses: ClusterLoss[] = general.map((loss) => ({ namespace: undefined, loss }));
+  const changed = findChangedExceptions(
+    before.spec.exceptions.filter(canChangeProtection),
+    after.spec.exceptions.filter(canChangeProtection),
+  );
+  const namespaces = [...new Set(changed.flatMap(({ namespace }) => namespace ?? []))];
+  for (const namespace of namespaces.slice(0, MAX_NAMESPACES)) {
+    for (const loss of lossesIn(namespace)) if (!general.includes(loss)) losses.push({ namespace, loss });
+  }
+  if (namespaces.length > MAX_NAMESPACES) losses.push({ namespace: undefined, loss: NOT_COMPARED });
+  return losses;
+}
+
+function describeRuleLosses(before: WrittenRules, after: WrittenRules, finder: LossFinder): string[] {
+  const earlier = (before.exceptions ?? []).filter(canChangeProtection);
+  const later = (after.exceptions ?? []).filter(canChangeProtection);
+  const changed = findChangedExceptions(earlier, later);
+  const containers = new Set([
+    ...before.rulesByContainer.keys(),
+    ...after.rulesByContainer.keys(),
+    ...changed.flatMap(({ container }) => container ?? []),
+    OTHER_CONTAINERS,
+  ]);
+  const general = new Map<string, readonly string[]>();
+  for (const container of containers) general.set(container, finder.find([before], [after], { container }));
+  const lines = describe(general, {});
+  for (const scope of listScopes(changed, [...earlier, ...later])) {
+    const own = new Map<string, readonly string[]>();
+    for (const [container, known] of general) {
+      const losses = finder.find([before], [after], { ...scope, container });
+      own.set(
+        container,
+        losses.filter((loss) => !known.includes(loss)),
+      );
+    }
+    lines.push(...describe(own, scope));
+    if (finder.isExhausted) break;
+  }
+  if (finder.isExhausted) lines.push(NOT_COMPARED);
+  return lines;
+}
+
+/** An exception that only lists more paths or commands causes no loss. */
+function canChangeProtection(exception: PolicyException): boolean {
+  const { executables } = exception;
+  return (
+    isOverriding(exception) || isEnabled(executables, 'denied') || isEnabled(executables, 'allowedInScripts')
+  );
+}
+
+/** Compares the rules of containers over time, up to {@link MAX_COMPARISONS} times. */
+class LossFinder {
+  /** Whether a comparison was left out. */
+  isExhausted = false;
+  private comparisons = 0;
+  private readonly nowMs: number;
+
+  constructor(nowMs: number) {
+    this.nowMs = nowMs;
+  }
+
+  /** The losses of one container under its policies. One that does not last names its end. */
+  find(before: readonly WrittenRules[], after: readonly WrittenRules[], subject: PodContainer): string[] {
+    if (!this.mayCompare()) return [];
+    const resolve = (specs: readonly WrittenRules[], atMs: number) =>
+      specs.map((spec) => resolveRules(spec, subject, atMs));
+    const exceptions = resolve([...before, ...after], this.nowMs).flatMap((rules) => rules.exceptions);
+    const ends = new Map<string, string | undefined>();
+    for (const [index, { atMs, until }] of listPeriods(
+      exceptions.filter(canChangeProtection),
+      this.nowMs,
+    ).entries()) {
+      if (index > 0 && !this.mayCompare()) break;
+      for (const loss of findLosses(toGuards(resolve(before, atMs)), toGuards(resolve(after, atMs))))
+        ends.set(loss, until);
+    }
+    return Array.from(ends, ([loss, until]) => (until === undefined ? loss : `${loss}, until ${until}`));
+  }
+
+  private mayCompare(): boolean {
+    this.isExhausted = ++this.comparisons > MAX_COMPARISONS;
+    return !this.isExhausted;
+  }
+}
+
+function toGuards(policies: readonly EffectiveRules[]): Guard[] {
+  return policies
+    .filter(({ isRestricted }) => isRestricted)
+    .map(({ executables, mode }) => ({ settings: executables, mode }));
 }
 
 function findLosses(before: readonly Guard[], after: readonly Guard[]): string[] {
@@ -129,17 +258,15 @@ function strength(guards: readonly Guard[], forbids: (settings: Settings | undef
   return modes.includes('protect') ? 2 : Math.min(modes.length, 1);
 }
 
-function describe(
-  containers: readonly string[],
-  lossesOf: (container: string) => readonly string[],
-): string[] {
-  const groups = Map.groupBy(containers, (container) => lossesOf(container).join('; '));
+/** One line for each group of containers with the same losses. */
+function describe(lossesByContainer: ReadonlyMap<string, readonly string[]>, scope: PodScope): string[] {
+  const groups = Map.groupBy(lossesByContainer.keys(), (name) => lossesByContainer.get(name)?.join('; '));
   groups.delete('');
   return Array.from(groups, ([losses, group]) => {
     const names = group.filter((name) => name !== OTHER_CONTAINERS);
     const subjects =
       names.length === 0 ? [] : [`container${names.length > 1 ? 's' : ''} ${names.join(', ')}`];
     if (names.length < group.length) subjects.push('containers without an entry');
-    return `${subjects.join(' and ')}: ${losses}`;
+    return `${subjects.join(' and ')}${describePodScope(scope)}: ${losses}`;
   });
 }

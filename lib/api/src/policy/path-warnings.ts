@@ -2,10 +2,17 @@ import { quote } from '../schema/field-error.ts';
 import { rulesOf } from './binding.ts';
 import { distinctNamespaces, toManagedPolicy, withTrialAdopted } from './cluster-policy.ts';
 import { conditionWarnings } from './condition-warnings.ts';
-import { writtenRules } from './rule-changes.ts';
+import { writtenRules, OTHER_CONTAINERS } from './rule-changes.ts';
 import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
 import type { ContainerRules } from '../resources/container-rules.ts';
-import { entriesOf, isEnabled, SWITCH_NAMES, SWITCHES, type ListEntry } from '../resources/rule-settings.ts';
+import {
+  entriesOf,
+  isEnabled,
+  SWITCH_NAMES,
+  SWITCHES,
+  type ListEntry,
+  type Settings,
+} from '../resources/rule-settings.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
 /** A variable of Helm, Jinja, envsubst, Kustomize, ERB or Windows. Inner delimiters end a match, which keeps it linear. */
@@ -25,11 +32,14 @@ const LIKELY_LINK =
 
 /** Yields a warning for each path that is valid but probably names no file, and for rules that do less than they seem to. */
 export function* pathWarnings(
-  spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules'>,
+  spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'exceptions'>,
 ): Generator<string, undefined> {
   for (const [container, entry] of writtenRules(spec)) {
     for (const warning of entryWarnings(entry, rulesOf(spec, container), spec.defaultRules))
       yield `container ${quote(container)}: ${warning}`;
+  }
+  for (const { container = OTHER_CONTAINERS, executables = {} } of spec.exceptions ?? []) {
+    for (const warning of findMistakes(executables)) yield `container ${quote(container)}: ${warning}`;
   }
 }
 
@@ -50,7 +60,7 @@ function* entryWarnings(
   merged: ContainerRules | undefined,
   defaults: ContainerRules | undefined,
 ): Generator<string> {
-  const { allowed, allowedPatterns = [], allowedInScripts = [], denied = [], drift } = entry.executables;
+  const { denied = [], drift } = entry.executables;
   const dropped = entry === defaults || entry.extendsDefault === true ? [] : findDropped(entry, defaults);
   if (dropped.length > 0)
     yield `its entry replaces defaultRules and drops ${dropped.join(', ')}; set extendsDefault: true to keep that`;
@@ -62,6 +72,11 @@ function* entryWarnings(
   if (link !== undefined)
     yield `denied sees resolved paths: if ${link} is a link, deny its target; it cannot pick applets of busybox`;
   yield* conditionWarnings(entry.executables, merged?.executables);
+  yield* findMistakes(entry.executables);
+}
+
+function* findMistakes(settings: Settings): Generator<string> {
+  const { allowed = [], allowedPatterns = [], allowedInScripts = [], denied = [] } = settings;
   for (const path of allowed) {
     const mistake = mistakeIn(path);
     if (mistake !== undefined) yield `${path} ${mistake}`;

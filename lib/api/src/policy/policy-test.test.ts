@@ -30,7 +30,7 @@ function run(more: object = {}, spec: object = {}) {
     },
   });
   if (!test.ok || !policy.ok) throw new Error(JSON.stringify([test, policy]));
-  return runPolicyTest(test.value, policy.value.spec);
+  return runPolicyTest(test.value, { kind: 'namespaced', spec: policy.value.spec }, 0);
 }
 
 describe('runPolicyTest', () => {

@@ -19,7 +19,13 @@ import {
   flag,
 } from '../schema/validators.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
+import { resolveRules, type EffectiveRules } from './effective-rules.ts';
+import { describePodScope } from './compared-scopes.ts';
+import { describeException } from './remedy.ts';
+import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
+import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
+import { timestamp } from '../schema/timestamp.ts';
+import { MAX_IMAGE_CHARACTERS } from '../resources/limits.ts';
 
 export const POLICY_TEST_KIND = 'PolicyTest';
 
@@ -28,8 +34,11 @@ export type ExpectedAnswer = 'allow' | 'deny';
 
 export type ExpectedExec = ValueOf<typeof expectedExec>;
 
+/** What exceptions depend on. A test sets it for all of its execs, and an exec for itself. */
+type Circumstances = ValueOf<typeof circumstances>;
+
 /** Execs and their expected decisions. */
-export interface PolicyTest {
+export interface PolicyTest extends Circumstances {
   readonly name: string;
   /** The file of the policy, relative to that of the test. */
   readonly policy: string;
@@ -40,10 +49,27 @@ export interface PolicyTest {
 }
 
 const MAX_EXECS = 10_000;
+const SHOWN_EXCEPTIONS = 3;
 /** Above the limits of `allowedCommands`, because further arguments may follow a listed command. */
 const MAX_ARGUMENTS = 256;
 const MAX_ARGUMENT_CHARACTERS = 16_384;
 const name = text({ max: 253 });
+
+const CIRCUMSTANCE_FIELDS = {
+  /** Only for a cluster policy. Absent: a namespace without exceptions. */
+  namespace: dnsLabel,
+  workload: object(
+    {
+      kind: text({ max: 317, pattern: /^[A-Z][-A-Za-z0-9.]*$/, expected: 'a kind such as Deployment' }),
+      name,
+    },
+    {},
+  ),
+  image: text({ max: MAX_IMAGE_CHARACTERS, pattern: /^\S+$/, expected: "an image as in a pod's spec" }),
+  /** RFC 3339. Absent: now. */
+  time: timestamp,
+};
+const circumstances = object({}, CIRCUMSTANCE_FIELDS);
 
 /** `foreignRoot`: the path names a host file. */
 const expectedExec = mapped(
@@ -52,6 +78,8 @@ const expectedExec = mapped(
     {
       mountNamespace: oneOf(['own', 'other']),
       foreignRoot: flag,
+      expectMode: oneOf(POLICY_MODES),
+      ...CIRCUMSTANCE_FIELDS,
       ...FILE_FACT_FIELDS,
       caller: execCaller,
       command: list(text({ max: MAX_ARGUMENT_CHARACTERS }), { max: MAX_ARGUMENTS }),
@@ -73,15 +101,9 @@ const policyTest: Check<PolicyTest> = mapped(
       policy: text({ max: 4096 }),
       execs: list(expectedExec, { max: MAX_EXECS }),
     },
-    { policyName: name, expectMode: oneOf(POLICY_MODES) },
+    { policyName: name, expectMode: oneOf(POLICY_MODES), ...CIRCUMSTANCE_FIELDS },
   ),
-  ({ metadata, policy, policyName, expectMode, execs }) => ({
-    name: metadata.name,
-    policy,
-    execs,
-    ...(policyName !== undefined && { policyName }),
-    ...(expectMode !== undefined && { expectMode }),
-  }),
+  ({ apiVersion: _apiVersion, kind: _kind, metadata, ...fields }) => ({ name: metadata.name, ...fields }),
 );
 
 /** Reads a PolicyTest from what YAML yields. Every unknown field is an error. */
@@ -95,41 +117,86 @@ export interface PolicyTestCase {
   readonly failure?: string;
 }
 
-/** Evaluates each exec of a test against a policy. */
-export function runPolicyTest(test: PolicyTest, policy: WorkloadPolicySpec): PolicyTestCase[] {
-  const cases = test.execs.map((exec, index): PolicyTestCase => {
-    const { container, path, expect, mountNamespace } = exec;
-    const resolved = resolveRules(policy, { container }, AFTER_ALL_ENDS);
-    const decision = decidePath(resolved, path, exec);
-    const owner = exec.foreignRoot === true ? ' of the host' : '';
-    const place = `${owner}${mountNamespace === 'other' ? ' from another mount namespace' : ''}`;
-    const facts = [exec.fileState, exec.readOnlyVolume === true && 'read-only', exec.loadedAs]
-      .filter(Boolean)
-      .join(', ');
-    const call =
-      (exec.command === undefined ? '' : ` as ${formatCommand({ command: exec.command })}`) +
-      (exec.caller === undefined ? '' : `, started by ${describeCaller(exec.caller)},`);
-    const title = `${container}: ${path}${facts && ` (${facts})`}${place}${call} is ${expect === 'allow' ? 'allowed' : 'denied'}`;
-    const answer: ExpectedAnswer = decision.outcome === 'violation' ? 'deny' : 'allow';
-    if (answer === expect) return { title };
-    const rules = resolved.executables;
-    const isExempt =
-      decision.outcome === 'allowed' && !isCovered(rules, path) && !isRestrictedPath(rules, path);
-    const why = isExempt
-      ? 'the rules allow such a file without listing its path'
-      : describe(decision, container);
-    return { title, failure: `${formatFieldPath(['execs', index])}: ${why}` };
-  });
+/** The policy of a test. */
+export type TestedPolicy =
+  | { readonly kind: 'namespaced'; readonly spec: WorkloadPolicySpec }
+  | { readonly kind: 'cluster'; readonly policy: ClusterWorkloadPolicy };
+
+/** Evaluates each exec of a test against a policy. `nowMs` is the time of the execs that name none. */
+export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: number): PolicyTestCase[] {
+  const specs = new Map<string, WorkloadPolicySpec>();
+  const specIn = (namespace = WITHOUT_EXCEPTIONS): WorkloadPolicySpec => {
+    if (policy.kind === 'namespaced') return policy.spec;
+    const spec = specs.get(namespace) ?? toManagedPolicy(policy.policy, namespace).spec;
+    specs.set(namespace, spec);
+    return spec;
+  };
+  const cases: PolicyTestCase[] = [];
+  const { mode: policyMode } = specIn(test.namespace);
+  let modeFailure = policyMode === test.expectMode ? undefined : `the mode is ${policyMode}`;
+  for (const [index, own] of test.execs.entries()) {
+    const exec = { ...test, ...own };
+    const { container, workload, image, time } = exec;
+    const atMs = time === undefined ? nowMs : Date.parse(time);
+    const rules = resolveRules(specIn(exec.namespace), { container, workload, image }, atMs);
+    const title = describeExpectation(own, exec);
+    const failure = findFailure(own, rules);
+    const place = formatFieldPath(['execs', index]);
+    cases.push(failure === undefined ? { title } : { title, failure: `${place}: ${failure}` });
+    // A cluster policy has no entries for containers, so only its exceptions set another mode.
+    const isModeExcepted =
+      policy.kind === 'cluster' || rules.exceptions.some(({ mode }) => mode !== undefined);
+    if (isModeExcepted && own.expectMode === undefined && rules.mode !== test.expectMode)
+      modeFailure ??= `an exception sets the mode ${rules.mode} for ${place}`;
+  }
   if (test.expectMode === undefined) return cases;
   const title = `the mode is ${test.expectMode}`;
-  const isRight = policy.mode === test.expectMode;
-  return [{ title, ...(!isRight && { failure: `the mode is ${policy.mode}` }) }, ...cases];
+  return [modeFailure === undefined ? { title } : { title, failure: modeFailure }, ...cases];
 }
 
-function describe(decision: Decision, container: string): string {
+function describeExpectation(
+  exec: ExpectedExec,
+  { namespace, workload, image, time }: Circumstances,
+): string {
+  const inNamespace = namespace === undefined ? '' : ` in namespace ${namespace}`;
+  const subject = `${exec.container}${describePodScope({ workload, image })}${inNamespace}`;
+  const owner = exec.foreignRoot === true ? ' of the host' : '';
+  const place = `${owner}${exec.mountNamespace === 'other' ? ' from another mount namespace' : ''}`;
+  const facts = [exec.fileState, exec.readOnlyVolume === true && 'read-only', exec.loadedAs]
+    .filter(Boolean)
+    .join(', ');
+  const call =
+    (exec.command === undefined ? '' : ` as ${formatCommand({ command: exec.command })}`) +
+    (exec.caller === undefined ? '' : `, started by ${describeCaller(exec.caller)},`);
+  const answer = exec.expect === 'allow' ? 'allowed' : 'denied';
+  const mode = exec.expectMode === undefined ? '' : ` in mode ${exec.expectMode}`;
+  const when = time === undefined ? '' : ` at ${time}`;
+  return `${subject}: ${exec.path}${facts && ` (${facts})`}${place}${call} is ${answer}${mode}${when}`;
+}
+
+/** The actual result, if it is not the expected one. */
+function findFailure(exec: ExpectedExec, rules: EffectiveRules): string | undefined {
+  const decision = decidePath(rules, exec.path, exec);
+  const answer: ExpectedAnswer = decision.outcome === 'violation' ? 'deny' : 'allow';
+  if (answer !== exec.expect) {
+    const exceptions = rules.exceptions.slice(0, SHOWN_EXCEPTIONS).map(describeException);
+    const notes = exceptions.map((text) => `an exception applies (${text})`);
+    return [describeDecision(decision, exec, rules), ...notes].join('; ');
+  }
+  const isModeRight = exec.expectMode === undefined || exec.expectMode === rules.mode;
+  return isModeRight ? undefined : `the mode is ${rules.mode}`;
+}
+
+function describeDecision(
+  decision: Decision,
+  { path }: ExpectedExec,
+  { container, executables }: EffectiveRules,
+): string {
   switch (decision.outcome) {
     case 'allowed':
-      return 'the path is on the allow-list';
+      return isCovered(executables, path) || isRestrictedPath(executables, path)
+        ? 'the path is on the allow-list'
+        : 'the rules allow such a file without listing its path';
     case 'unrestricted':
       return `the policy does not name container ${container} and does not restrict such containers`;
     case 'unchecked':

@@ -273,3 +273,19 @@ describe('links', () => {
     expect(judge({ path: '/s' }).sameName).toEqual([]);
   });
 });
+
+it('lets an exec run in a canary pod only during the monitor window', () => {
+  const canary = {
+    policy: policy({ allowPodMonitorUntil: TIME }),
+    labels: new Map([...LABELS, [MODE_LABEL, 'monitor']]),
+    path: '/opt/unlisted',
+  };
+  expect(judge({ ...canary, nowMs: Date.parse(TIME) - 1 })).toMatchObject({
+    answer: 'runs',
+    outcome: 'reported',
+  });
+  expect(judge({ ...canary, nowMs: Date.parse(TIME) })).toMatchObject({
+    answer: 'denied',
+    outcome: 'denied',
+  });
+});

@@ -9,6 +9,7 @@ import {
   mergeViolationLogs,
 } from './violation-status.ts';
 import { parseWorkloadPolicy } from '../resources/workload-policy.ts';
+import { policyWith } from '../testing/rules-example.ts';
 
 const at = (second: number): string => new Date(Date.UTC(2026, 0, 31, 12) + second * 1_000).toISOString();
 const record = (changed: Partial<ViolationRecord> = {}): ViolationRecord => ({ id: 0, ...reported(changed) });
@@ -170,4 +171,12 @@ describe('isAllowedNow', () => {
     const side = record({ containerName: 'side', reason: 'UnlistedContainer' });
     expect(isAllowedNow(side, { ...spec, unlistedContainers: 'allow' }, 0)).toBe(true);
   });
+});
+
+it('resolves a violation by an exception only until the exception ends', () => {
+  const until = '2026-01-31T12:00:00Z';
+  const { spec } = policyWith({}, { exceptions: [{ until, executables: { allowed: ['/bin/tool'] } }] });
+  const violation = { ...record({}), containerName: 'app', executablePath: '/bin/tool' };
+  const endMs = Date.parse(until);
+  expect([endMs - 1, endMs].map((nowMs) => isAllowedNow(violation, spec, nowMs))).toEqual([true, false]);
 });

@@ -1,0 +1,72 @@
+import { describe, expect, it } from 'vitest';
+import { API_VERSION, POLICY_LABEL } from '../resources/api-names.ts';
+import { policyWith } from '../testing/rules-example.ts';
+import { readClusterPolicy } from './cluster-policy.ts';
+import { describeClusterLosses, describePodLosses, describePolicyLosses } from './losses.ts';
+
+const [NOON, NIGHT] = ['2026-01-31T12:00:00Z', '2026-01-31T23:00:00Z'];
+const WEB = { kind: 'Deployment', name: 'web' };
+const OPEN = { mode: 'monitor' };
+const REPORTED = 'violations are only reported, and no longer denied';
+
+const withExceptions = (exceptions: object[]) =>
+  policyWith({ executables: { shells: 'Deny' } }, { exceptions });
+
+describe('a change of exceptions', () => {
+  it.each<[object[], object[], string[]]>([
+    [[], [OPEN], [`container app: ${REPORTED}`]],
+    [
+      [],
+      [{ ...OPEN, workload: WEB, until: NOON }],
+      [`container app of Deployment web: ${REPORTED}, until ${NOON}`],
+    ],
+    [[{ ...OPEN, until: NOON }], [{ ...OPEN, until: NIGHT }], [`container app: ${REPORTED}, until ${NIGHT}`]],
+    [[{ ...OPEN, until: NOON }], [OPEN], [`container app: ${REPORTED}`]],
+    [[OPEN, { mode: 'protect' }], [{ mode: 'protect' }, OPEN], [`container app: ${REPORTED}`]],
+    [
+      [],
+      [{ image: 'nginx', executables: { shells: 'Allow' } }],
+      ['container app with the image nginx: the application may start every shell (shells)'],
+    ],
+    [[{ executables: { denied: ['/a'] } }], [], ['container app: denied no longer has /a']],
+    [[], [{ executables: { allowed: ['/a'] } }], []],
+    [[], [{ ...OPEN, until: '1960-01-01T00:00:00Z' }], []],
+    [[OPEN], [], []],
+  ])('from %j to %j loses %j', (before, after, losses) => {
+    expect(describePolicyLosses(withExceptions(before).spec, withExceptions(after).spec, 0)).toEqual(losses);
+  });
+
+  it('is compared only up to a limit, which the result names', () => {
+    const many = Array.from({ length: 300 }, (_, index) => ({ ...OPEN, image: `image${index}` }));
+    const losses = describePolicyLosses(withExceptions([]).spec, withExceptions(many).spec, 0);
+    expect(losses.at(-1)).toBe('it changes too many exceptions to name every loss');
+  });
+
+  it('names the namespace in a cluster policy', () => {
+    const cluster = (...exceptions: object[]) => {
+      const spec = { mode: 'protect', executables: { imageFiles: 'All' }, exceptions };
+      const metadata = { name: 'base' };
+      const parsed = readClusterPolicy({
+        apiVersion: API_VERSION,
+        kind: 'ClusterWorkloadPolicy',
+        metadata,
+        spec,
+      });
+      return parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
+    };
+    const after = cluster({ ...OPEN, namespace: 'shop' }, { ...OPEN, image: 'nginx' });
+    expect(describeClusterLosses(cluster(), after, 0)).toEqual([
+      { namespace: undefined, loss: `containers without an entry with the image nginx: ${REPORTED}` },
+      { namespace: 'shop', loss: `containers without an entry: ${REPORTED}` },
+    ]);
+  });
+});
+
+it('names what a workload loses by an exception of the policy that it is bound to', () => {
+  const opened = withExceptions([{ ...OPEN, workload: WEB }]);
+  const strict = { metadata: { ...opened.metadata, name: 'strict' }, spec: withExceptions([]).spec };
+  const bound = (name: string) => ({ labels: new Map([[POLICY_LABEL, name]]), policies: [opened, strict] });
+  const lossesOf = (name: string) =>
+    describePodLosses(bound('strict'), bound('web'), [{ container: 'app', workload: { ...WEB, name } }], 0);
+  expect([lossesOf('web'), lossesOf('other')]).toEqual([[`container app: ${REPORTED}`], []]);
+});

@@ -1,0 +1,98 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { ContainerRules, RulesByContainer } from '../resources/container-rules.ts';
+import type { PolicyException } from '../resources/policy-exception.ts';
+import { findChangedExceptions, listPeriods, listScopes, type PodScope } from './compared-scopes.ts';
+import { AFTER_ALL_ENDS, resolveRules, type WrittenRules } from './effective-rules.ts';
+import { compareRules, OTHER_CONTAINERS, type RulesDifference } from './rule-changes.ts';
+
+/** A difference that exceptions cause holds only for their workload or image, and from or until their ends. */
+export interface PolicyDifference extends RulesDifference, PodScope {
+  readonly from?: string | undefined;
+  readonly until?: string | undefined;
+}
+
+/**
+ * How the rules of two policies differ from now on: first for all pods, then for each workload and image that has a
+ * difference of its own. The mode of a policy and its binding are not compared.
+ */
+export function comparePolicies(from: WrittenRules, to: WrittenRules, nowMs: number): PolicyDifference[] {
+  const [before, after] = [from.exceptions ?? [], to.exceptions ?? []];
+  const changed = findChangedExceptions(before, after);
+  const containers = changed.flatMap(({ container }) => container ?? []);
+  const compareAt = (scope: PodScope, atMs: number) =>
+    compareRules(resolveAll(from, containers, scope, atMs), resolveAll(to, containers, scope, atMs));
+
+  const differences: PolicyDifference[] = [];
+  const all = [...before, ...after];
+  const everyPod: PodScope = {};
+  for (const scope of [everyPod, ...listScopes(changed, all)]) {
+    const applying = [from, to].flatMap((spec) => exceptionsInScope(spec, containers, scope, nowMs));
+    const found: PolicyDifference[] = [];
+    for (const period of listPeriods(applying, nowMs)) {
+      const general = scope === everyPod ? [] : compareAt(everyPod, period.atMs);
+      for (const difference of compareAt(scope, period.atMs)) {
+        if (general.some((each) => isSameChange(each, difference))) continue;
+        const ongoing = found.findIndex(
+          (each) => each.until === period.from && isSameChange(each, difference),
+        );
+        const previous = found[ongoing];
+        if (previous === undefined)
+          found.push({ ...difference, ...scope, from: period.from, until: period.until });
+        else found[ongoing] = { ...previous, until: period.until };
+      }
+    }
+    differences.push(...found);
+  }
+  return differences.map(withoutUndefined);
+}
+
+/** How a proposal differs from the lasting rules that a policy has for the proposal's workload. */
+export function compareWithProposal(
+  spec: WrittenRules,
+  proposed: RulesByContainer,
+  workload: PodScope['workload'],
+): readonly RulesDifference[] {
+  return compareRules(resolveAll(spec, [], { workload }, AFTER_ALL_ENDS), proposed);
+}
+
+/** The rules of the containers that have an entry, of `more`, and of all others as {@link OTHER_CONTAINERS}. */
+function resolveAll(
+  spec: WrittenRules,
+  more: readonly string[],
+  scope: PodScope,
+  nowMs: number,
+): RulesByContainer {
+  const resolved = new Map<string, ContainerRules>();
+  for (const container of listContainers(spec, more)) {
+    const { executables, ownMode } = resolveRules(spec, { ...scope, container }, nowMs);
+    if (executables === undefined) continue;
+    resolved.set(container, ownMode === undefined ? { executables } : { executables, mode: ownMode });
+  }
+  return resolved;
+}
+
+function exceptionsInScope(
+  spec: WrittenRules,
+  more: readonly string[],
+  scope: PodScope,
+  nowMs: number,
+): PolicyException[] {
+  return [...listContainers(spec, more)].flatMap(
+    (container) => resolveRules(spec, { ...scope, container }, nowMs).exceptions,
+  );
+}
+
+function listContainers(spec: WrittenRules, more: readonly string[]): ReadonlySet<string> {
+  return new Set([...spec.rulesByContainer.keys(), ...more, OTHER_CONTAINERS]);
+}
+
+/** Whatever their scopes, their times and the number of paths that both sides have. */
+function isSameChange(one: PolicyDifference, other: PolicyDifference): boolean {
+  const ignored = { common: 0, workload: undefined, image: undefined, from: undefined, until: undefined };
+  return isDeepStrictEqual({ ...one, ...ignored }, { ...other, ...ignored });
+}
+
+function withoutUndefined(difference: PolicyDifference): PolicyDifference {
+  const fields = Object.entries(difference).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(fields) as unknown as PolicyDifference;
+}
