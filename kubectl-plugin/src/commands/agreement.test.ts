@@ -57,7 +57,10 @@ function valueOf<T>(parsed: Parsed<T>): T {
 
 /** The policy after every node has confirmed it. */
 function confirmed({ metadata, spec }: WorkloadPolicy): WorkloadPolicy {
-  const object = { ...workloadPolicyObject({ metadata, spec }), status: { phase: 'Ready', observedGeneration: 1 } };
+  const object = {
+    ...workloadPolicyObject({ metadata, spec }),
+    status: { phase: 'Ready', observedGeneration: 1 },
+  };
   return { ...valueOf(parseWorkloadPolicy(object)), metadata: { ...metadata, generation: 1 } };
 }
 
@@ -224,21 +227,24 @@ forAllScenes('a pod is protected exactly if explain denies a dropped program', (
   expect([state, answer]).toEqual(answer === 'denied' ? ['protected', 'denied'] : ['monitored', 'runs']);
 });
 
-forAllScenes('a remedy is offered only for a violation that explain finds, and resolves it', async (scene) => {
-  for (const policy of [scene.own, scene.managed]) {
-    const offered = FILES.filter((file) => allowCommand(policy, toRecord(scene, file)) !== undefined);
-    expect(offered.filter((file) => !violates(scene, file, policy))).toEqual([]);
-    expect(offered.includes(DROPPED)).toBe(violates(scene, DROPPED, policy));
-  }
-  const file = scene.draw.pick(FILES);
-  const command = allowCommand(scene.own, toRecord(scene, file));
-  if (command === undefined) return;
-  const cluster = createFakeCluster();
-  cluster.put(POLICIES, scene.written.own);
-  await cluster.run(command.replace('kubectl runtime-enforcer ', ''));
-  const changed = policyOf(cluster.get(POLICIES, 'web') ?? expect.fail('the policy is missing'));
-  expect(explainAlone(scene, file, changed).outcome, command).toBe('allowed');
-});
+forAllScenes(
+  'a remedy is offered only for a violation that explain finds, and resolves it',
+  async (scene) => {
+    for (const policy of [scene.own, scene.managed]) {
+      const offered = FILES.filter((file) => allowCommand(policy, toRecord(scene, file)) !== undefined);
+      expect(offered.filter((file) => !violates(scene, file, policy))).toEqual([]);
+      expect(offered.includes(DROPPED)).toBe(violates(scene, DROPPED, policy));
+    }
+    const file = scene.draw.pick(FILES);
+    const command = allowCommand(scene.own, toRecord(scene, file));
+    if (command === undefined) return;
+    const cluster = createFakeCluster();
+    cluster.put(POLICIES, scene.written.own);
+    await cluster.run(command.replace('kubectl runtime-enforcer ', ''));
+    const changed = policyOf(cluster.get(POLICIES, 'web') ?? expect.fail('the policy is missing'));
+    expect(explainAlone(scene, file, changed).outcome, command).toBe('allowed');
+  },
+);
 
 forAllScenes('a canary pod differs from the others only in the mode, and only during its window', (scene) => {
   const { own, subject } = scene;

@@ -18,6 +18,8 @@ import {
 } from '@runtime-enforcer/api/policy/policy-difference';
 import { describePodScope } from '@runtime-enforcer/api/policy/compared-scopes';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type { WrittenRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { readManifests } from '../base/manifest-files.ts';
@@ -57,7 +59,7 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
   const differences =
     given === undefined
       ? findProposedChanges(policy, await getProposal(connection, proposalName(other ?? name)))
-      : comparePolicies(policy.spec, given.policy.spec, context.now().getTime());
+      : comparePolicies(lastingRules(policy), lastingRules(given.policy), context.now().getTime());
   return printComparison(terminal, format, { from: `wp/${name}`, to, differences });
 };
 
@@ -71,6 +73,11 @@ export const diffProposal: RunCommand = async ({ terminal, connect }, [operand =
   const differences = findProposedChanges(await getPolicy(connection, policy), proposal);
   return printComparison(terminal, format, { from: `wp/${policy}`, to: `wpp/${name}`, differences });
 };
+
+/** Applying a file neither adds nor removes the exceptions that a command has granted for some time. */
+function lastingRules({ spec }: WorkloadPolicy): WrittenRules {
+  return { ...spec, exceptions: lastingExceptions(spec.exceptions) };
+}
 
 function findProposedChanges({ spec }: WorkloadPolicy, proposal: WorkloadPolicyProposal) {
   return compareWithProposal(spec, proposal.spec.rulesByContainer, proposalWorkload(proposal));

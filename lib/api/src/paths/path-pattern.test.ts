@@ -65,7 +65,11 @@ describe('a pattern', () => {
         const exec = { container: 'app', path, expect: 'allow', mountNamespace: 'own' } as const;
         const pod = { podName: 'web', labels: new Map([[POLICY_LABEL, 'web']]), node: undefined, nowMs: 0 };
         expect([
-          runPolicyTest({ name: '', policy: '', execs: [exec] }, policy.spec)[0]?.failure === undefined,
+          runPolicyTest(
+            { name: '', policy: '', execs: [exec] },
+            { kind: 'namespaced', spec: policy.spec },
+            0,
+          )[0]?.failure === undefined,
           simulate(policy.spec, [{ containerName: 'app', executablePath: path, occurrences: 1 }], 0).passing
             .execs === 1,
           judgeExec({ ...pod, ...exec, policies: [policy] }).outcome === 'allowed',

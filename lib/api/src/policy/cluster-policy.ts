@@ -10,6 +10,7 @@ import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '../resources/workload-policy.ts';
 import { fieldError, quote, type FieldError, type Parsed } from '../schema/field-error.ts';
 import { isTemporary, lastingExceptions } from '../resources/temporary-exceptions.ts';
+import { applyExceptions } from './exceptions.ts';
 
 /** The name of a managed policy, unless a user's policy has it. Only the label identifies a managed policy. */
 export const MANAGED_POLICY_NAME = 'cluster-policy';
@@ -57,8 +58,9 @@ function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSelector)
 }
 
 /**
- * The managed policy of a namespace. Its exceptions apply in their order, those for the whole namespace first: lists
- * are joined, and other settings replaced. Those that depend on the pod or on the time stay exceptions, and come last.
+ * The managed policy of a namespace. Exceptions apply in three groups, each in its written order. Those that name only
+ * the namespace become the mode and `defaultRules`. Those that also name a container become its entry. All others depend
+ * on the pod or on the time, so they stay exceptions, and `resolveRules` applies them last.
  */
 export function toManagedPolicy(
   { metadata, spec }: ClusterWorkloadPolicy,
@@ -68,20 +70,15 @@ export function toManagedPolicy(
     spec.exceptions.filter((each) => (each.namespace ?? namespace) === namespace),
     ({ workload, image, until }) => ((workload ?? image ?? until) === undefined ? 'exceptions' : 'kept'),
   );
-  let { mode } = spec;
-  let defaultRules = withExecutables(undefined, spec.executables);
-  for (const exception of exceptions.filter(({ container }) => container === undefined)) {
-    mode = exception.mode ?? mode;
-    defaultRules = extendRules(defaultRules, { executables: exception.executables ?? {} });
-  }
+  const byContainer = Map.groupBy(exceptions, ({ container }) => container);
+  const { mode = spec.mode, executables } = applyExceptions(
+    withExecutables(undefined, spec.executables),
+    byContainer.get(undefined) ?? [],
+  );
+  const defaultRules = { executables };
   const rulesByContainer = new Map<string, ContainerRules>();
-  for (const { container, executables = {}, ...exception } of exceptions) {
-    if (container !== undefined)
-      rulesByContainer.set(
-        container,
-        extendRules(rulesByContainer.get(container) ?? defaultRules, { ...exception, executables }),
-      );
-  }
+  for (const [container, own] of byContainer)
+    if (container !== undefined) rulesByContainer.set(container, applyExceptions(defaultRules, own));
   return {
     metadata: {
       name: MANAGED_POLICY_NAME,
