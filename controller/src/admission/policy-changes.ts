@@ -55,8 +55,9 @@ export function createPolicyChangeAdmission(policies: Pick<KnownPolicies, 'impli
 }
 
 function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefined): AdmissionVerdict {
-  const parse = ({ apiVersion, kind, spec }: KubeObject) =>
-    readClusterPolicy({ apiVersion, kind, metadata: { name: 'reviewed' }, spec });
+  // The metadata has the temporary exceptions.
+  const parse = ({ apiVersion, kind, metadata: { labels, annotations }, spec }: KubeObject) =>
+    readClusterPolicy({ apiVersion, kind, metadata: { name: 'reviewed', labels, annotations }, spec });
   const after = parse(object);
   if (!after.ok) {
     const [error] = after.errors;

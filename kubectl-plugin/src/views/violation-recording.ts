@@ -1,4 +1,4 @@
-import type { CountedExec } from '@runtime-enforcer/api/learning/simulation';
+import { type CountedExec, toPlace } from '@runtime-enforcer/api/learning/simulation';
 import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';
 import { recordedFacts, violationVariant, type Violation } from '@runtime-enforcer/api/resources/violation';
 import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
@@ -69,9 +69,12 @@ export function readRecording(
       executablePath,
       occurrences: isCount ? occurrences : 1,
       ...known,
-      workloadKind: textOf(entry.workloadKind),
-      workloadName: textOf(entry.workloadName),
-      image: textOf(entry.image),
+      ...toPlace({
+        podName: textOf(entry.podName),
+        workloadKind: textOf(entry.workloadKind),
+        workloadName: textOf(entry.workloadName),
+        image: textOf(entry.image),
+      }),
     };
     // Only the agent's lines repeat a record; they are the ones with a container ID.
     const key = entry.containerId

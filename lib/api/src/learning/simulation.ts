@@ -18,7 +18,7 @@ import {
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { rulesForRecord, type EffectiveRules, type WrittenRules } from '../policy/effective-rules.ts';
-import type { RecordedContainer } from '../policy/exceptions.ts';
+import { type RecordedContainer, subjectOf } from '../policy/exceptions.ts';
 
 /** Its workload and image select the exceptions. */
 export interface CountedExec extends RecordedExec, RecordedContainer {
@@ -45,14 +45,13 @@ export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, 
   const rulesBySubject = new Map<string, EffectiveRules>();
   const merged = new Map<string, SimulatedExec>();
   for (const { calls = [], ...counted } of recorded) {
-    const { containerName, workloadKind, workloadName, image } = counted;
-    const subject = JSON.stringify([containerName, workloadKind, workloadName, image]);
+    const subject = JSON.stringify(subjectOf(counted, nowMs));
     const rules = rulesBySubject.get(subject) ?? rulesForRecord(policy, counted, nowMs);
     rulesBySubject.set(subject, rules);
     const call = calls.find((each) => decideRecorded(rules, { ...counted, ...each }).outcome === 'violation');
     const exec = withDecidingFacts({ ...counted, ...(call ?? calls[0]) }, rules);
     const key = JSON.stringify([
-      [containerName, exec.workloadKind, exec.workloadName, exec.image],
+      [exec.containerName, exec.workloadKind, exec.workloadName, exec.image],
       exec.executablePath,
       exec.reason,
       exec.foreignRoot,
@@ -76,7 +75,7 @@ export function simulate(policy: WrittenRules, recorded: Iterable<CountedExec>, 
 
 /** Leaves out what the rules do not look at, so that execs which differ only in such facts are merged. */
 function withDecidingFacts(given: CountedExec, { executables, exceptions }: EffectiveRules): CountedExec {
-  const exec = { ...given };
+  const { podName: _podName, ...exec } = given;
   if (!hasConditions(executables)) {
     delete exec.caller;
     delete exec.callerChanged;
@@ -121,10 +120,16 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
 
 type Place = Omit<RecordedContainer, 'containerName'>;
 
-/** Copies the workload and the image, if they are known. */
-function toPlace({ workloadKind, workloadName, image }: Place): Place {
-  const workload = workloadKind && workloadName ? { workloadKind, workloadName } : {};
-  return image ? { ...workload, image } : workload;
+/** Copies what exceptions look at, if it is known. The pod's name gives the alias of its workload. */
+export function toPlace({ podName, workloadKind, workloadName, image }: Place): Place {
+  const place: { -readonly [Field in keyof Place]: Place[Field] } = {};
+  if (workloadKind && workloadName) {
+    place.workloadKind = workloadKind;
+    place.workloadName = workloadName;
+    if (podName) place.podName = podName;
+  }
+  if (image) place.image = image;
+  return place;
 }
 
 /** The execs of a proposal; a path without an observation counts once. `podSpec` has the commands of its probes. */

@@ -5,7 +5,7 @@
 import type { PolicyException } from '../resources/policy-exception.ts';
 import { SWITCH_NAMES } from '../resources/rule-settings.ts';
 import { exceptionKey, fingerprint } from './exceptions.ts';
-import type { WorkloadReference } from '../resources/workload.ts';
+import { type WorkloadReference, fromExceptedWorkload } from '../resources/workload.ts';
 
 /** The pods of a workload, the containers with an image, or those that are both. With neither: all others. */
 export interface PodScope {
@@ -53,9 +53,9 @@ export function* listScopes(
   all: readonly PolicyException[],
 ): Generator<PodScope> {
   const seen = new Set([fingerprint({})]);
-  for (const scope of listCandidates(changed, all.filter(isOverriding))) {
-    const key = fingerprint(scope);
-    if (!seen.has(key)) yield scope;
+  for (const { workload, image } of listCandidates(changed, all.filter(isOverriding))) {
+    const key = fingerprint({ workload, image });
+    if (!seen.has(key)) yield { workload: workload && fromExceptedWorkload(workload), image };
     seen.add(key);
   }
 }

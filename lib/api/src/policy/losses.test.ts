@@ -32,6 +32,11 @@ describe('a change of exceptions', () => {
     [[], [{ executables: { allowed: ['/a'] } }], []],
     [[], [{ ...OPEN, until: '1960-01-01T00:00:00Z' }], []],
     [[OPEN], [], []],
+    [
+      [],
+      [{ ...OPEN, workload: { kind: 'Pod', name: 'Rollout/web' } }],
+      [`container app of Rollout web: ${REPORTED}`],
+    ],
   ])('from %j to %j loses %j', (before, after, losses) => {
     expect(describePolicyLosses(withExceptions(before).spec, withExceptions(after).spec, 0)).toEqual(losses);
   });

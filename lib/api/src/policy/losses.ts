@@ -45,6 +45,8 @@ const SHOWN_ENTRIES = 3;
 const MAX_PATTERN_SEARCHES = 16;
 /** For the same reason, a change is compared only for so many containers, scopes and periods together. */
 const MAX_COMPARISONS = 256;
+/** So many exceptions of a container take as long as a further comparison. */
+const EXCEPTIONS_PER_COMPARISON = 50;
 const MAX_NAMESPACES = 8;
 const NOT_COMPARED = 'it changes too many exceptions to name every loss';
 
@@ -158,8 +160,6 @@ function canChangeProtection(exception: PolicyException): boolean {
 
 /** Compares the rules of containers over time, up to {@link MAX_COMPARISONS} times. */
 class LossFinder {
-  /** Whether a comparison was left out. */
-  isExhausted = false;
   private comparisons = 0;
   private readonly nowMs: number;
 
@@ -167,27 +167,24 @@ class LossFinder {
     this.nowMs = nowMs;
   }
 
+  /** Whether a comparison was left out. */
+  get isExhausted(): boolean {
+    return this.comparisons > MAX_COMPARISONS;
+  }
+
   /** The losses of one container under its policies. One that does not last names its end. */
   find(before: readonly WrittenRules[], after: readonly WrittenRules[], subject: PodContainer): string[] {
-    if (!this.mayCompare()) return [];
     const resolve = (specs: readonly WrittenRules[], atMs: number) =>
       specs.map((spec) => resolveRules(spec, subject, atMs));
     const exceptions = resolve([...before, ...after], this.nowMs).flatMap((rules) => rules.exceptions);
     const ends = new Map<string, string | undefined>();
-    for (const [index, { atMs, until }] of listPeriods(
-      exceptions.filter(canChangeProtection),
-      this.nowMs,
-    ).entries()) {
-      if (index > 0 && !this.mayCompare()) break;
+    for (const { atMs, until } of listPeriods(exceptions.filter(canChangeProtection), this.nowMs)) {
+      this.comparisons += 1 + exceptions.length / EXCEPTIONS_PER_COMPARISON;
+      if (this.isExhausted) break;
       for (const loss of findLosses(toGuards(resolve(before, atMs)), toGuards(resolve(after, atMs))))
         ends.set(loss, until);
     }
     return Array.from(ends, ([loss, until]) => (until === undefined ? loss : `${loss}, until ${until}`));
-  }
-
-  private mayCompare(): boolean {
-    this.isExhausted = ++this.comparisons > MAX_COMPARISONS;
-    return !this.isExhausted;
   }
 }
 

@@ -4,7 +4,7 @@ import { API_VERSION } from '../resources/api-names.ts';
 
 export const DRAWN_PATHS = ['/usr/bin/a', '/usr/bin/b', '/usr/bin/c', '/usr/bin/dash'] as const;
 export const DRAWN_CONTAINERS = ['app', 'side'] as const;
-export const DRAWN_NAMESPACES = ['shop', 'mail'] as const;
+const DRAWN_NAMESPACES = ['shop', 'mail'] as const;
 export const DRAWN_WORKLOADS = [
   { kind: 'Deployment', name: 'web' },
   { kind: 'StatefulSet', name: 'db' },
