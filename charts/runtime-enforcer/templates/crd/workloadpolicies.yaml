@@ -190,6 +190,54 @@ spec:
                   description: The generation of the policy that this status describes.
                   format: int64
                   minimum: 0
+                observedRules:
+                  type: object
+                  description: A summary of the rules that this status describes. With it, an edit of one exception leaves other workloads confirmed.
+                  x-kubernetes-map-type: atomic
+                  required:
+                    - generation
+                    - digest
+                    - exceptions
+                  properties:
+                    generation:
+                      type: integer
+                      format: int64
+                      minimum: 0
+                    digest:
+                      type: string
+                      description: Covers the spec without its exceptions.
+                      maxLength: 63
+                    exceptions:
+                      type: array
+                      description: The digest and the scope of each exception, in order.
+                      maxItems: 100
+                      x-kubernetes-list-type: atomic
+                      items:
+                        type: object
+                        required:
+                          - digest
+                        properties:
+                          digest:
+                            type: string
+                            maxLength: 63
+                          workload:
+                            type: object
+                            required:
+                              - kind
+                              - name
+                            properties:
+                              kind:
+                                type: string
+                                maxLength: 63
+                              name:
+                                type: string
+                                maxLength: 253
+                          image:
+                            type: string
+                            maxLength: 255
+                          container:
+                            type: string
+                            maxLength: 63
                 observedTemporaryExceptions:
                   type: string
                   description: The digest of the temporary exceptions that this status describes. They change no generation.

@@ -24,6 +24,7 @@ export type WorkloadPolicyStatus = ValueOf<typeof workloadPolicyStatus>;
 export type PolicyPhase = (typeof POLICY_PHASES)[number];
 export type NodeCode = (typeof NODE_CODES)[number];
 export type NodeReason = (typeof NODE_REASONS)[number];
+export type ObservedRules = ValueOf<typeof observedRules>;
 export type NodeIssue = ValueOf<typeof nodeIssue>;
 export type TransitioningNode = ValueOf<typeof transitioningNode>;
 export type AcknowledgedViolation = ValueOf<typeof acknowledgedViolation>;
@@ -62,6 +63,23 @@ export const usage = { pods: count, state: oneOf([...POLICY_PHASES, 'Unused']) }
 
 const nodeIssue = object({ code: oneOf(NODE_CODES) }, issue);
 const transitioningNode = object({ nodeName, code: oneOf(NODE_CODES) }, issue);
+
+export const MAX_OBSERVED_EXCEPTIONS = 100;
+const digest = text({ max: 63 });
+const observedException = object(
+  { digest },
+  {
+    workload: object({ kind: text({ max: 63 }), name: text({ max: 253 }) }, {}),
+    image: text({ max: 255 }),
+    container: text({ max: 63 }),
+  },
+);
+/** `digest` covers the spec without its exceptions. */
+const observedRules = object(
+  { generation: count, digest, exceptions: list(observedException, { max: MAX_OBSERVED_EXCEPTIONS }) },
+  {},
+);
+
 const acknowledgedViolation = object(
   {
     violation: violationRecord,
@@ -96,6 +114,8 @@ export const workloadPolicyStatus = withDefaults(
       observedGeneration: count,
       /** The digest of the temporary exceptions that the status describes. They change no generation. */
       observedTemporaryExceptions: text({ max: 63 }),
+      /** See status/observed-rules.ts. */
+      observedRules,
       phase: oneOf(POLICY_PHASES),
       ...usage,
       totalNodes: count,

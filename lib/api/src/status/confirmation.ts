@@ -2,12 +2,16 @@ import { MAX_STATUS_NODES } from '../resources/limits.ts';
 import { type NodeIssue, reasonOf } from '../resources/workload-policy-status.ts';
 import { workloadOfProposal } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import type { ExceptionSubject } from '../policy/exceptions.ts';
+import { isUntouchedByEdit } from './observed-rules.ts';
 import { MORE_NODES, type NodeVerdict } from './node-status.ts';
 
 /** What is known about the components that enforce the policies of a pod. */
 export interface EnforcementFacts {
   /** Undefined for a pod template, or a pod that is not scheduled. */
   readonly node: PodNode | undefined;
+  /** The containers in question. Without them, every edit of a policy counts. */
+  readonly subjects?: readonly ExceptionSubject[];
   /** Of the namespace's policies, those that {@link mayHaveApplied}. */
   readonly former?: readonly WorkloadPolicy[] | undefined;
   /** Why no status is current, such as a controller that is not running. */
@@ -38,13 +42,13 @@ export interface Doubt {
 
 /** Undefined if the node has confirmed each of the policies as it is now. Every statement about a pod rests on this. */
 export function findDoubt(
-  { node, outage }: EnforcementFacts,
+  { node, outage, subjects = [] }: EnforcementFacts,
   policies: readonly WorkloadPolicy[],
 ): Doubt | undefined {
   if (outage !== undefined) return notConfirmed(outage);
   if (node?.hasReadyAgent === false) return notConfirmed('no agent is ready on the node');
   const doubts = policies.flatMap((policy) => {
-    const doubt = doubtAbout(policy, node);
+    const doubt = doubtAbout(policy, node, subjects);
     if (doubt === undefined) return [];
     const isOwn = policies.length > 1 && !doubt.kind.startsWith('override');
     return [isOwn ? { ...doubt, note: `policy ${policy.metadata.name}: ${doubt.note}` } : doubt];
@@ -98,7 +102,11 @@ export function overrideOf(issue: NodeIssue): 'overrideOff' | 'overrideMonitor' 
   return reason === 'OverrideMonitor' ? 'overrideMonitor' : undefined;
 }
 
-function doubtAbout(policy: WorkloadPolicy, node: PodNode | undefined): Doubt | undefined {
+function doubtAbout(
+  policy: WorkloadPolicy,
+  node: PodNode | undefined,
+  subjects: readonly ExceptionSubject[],
+): Doubt | undefined {
   const issue = node?.verdictOf?.(policy) ?? issueOnNode(policy, node?.name);
   if (issue?.code === 'Ready' && node?.verdictOf) return undefined;
   const override = issue && overrideOf(issue);
@@ -111,7 +119,8 @@ function doubtAbout(policy: WorkloadPolicy, node: PodNode | undefined): Doubt | 
   if (node !== undefined && Math.max(failedNodes, transitioningNodes) >= MAX_STATUS_NODES)
     return notConfirmed('more nodes have an issue than its status can name');
   if (phase === undefined) return notConfirmed('no node has reported the policy yet');
-  return isReported(policy) ? undefined : notConfirmed('nodes have not reported the latest change');
+  if (isReported(policy) || isUntouchedByEdit(policy, subjects)) return undefined;
+  return notConfirmed('nodes have not reported the latest change');
 }
 
 function notConfirmed(note: string): Doubt {

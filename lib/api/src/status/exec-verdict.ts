@@ -75,9 +75,10 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   // A trial decides nothing, so it need not be confirmed.
   const used = applied.filter(({ role }) => role !== 'trial').map(({ policy }) => policy);
   const former = byPolicy === 'denied' ? [] : exec.policies.filter(mayHaveApplied);
+  const enforcement = { ...exec, subjects: [subject], former };
   const doubt = selection.isExempt
     ? undefined
-    : (findDoubt(exec, used) ?? findFormerDoubt({ ...exec, former }));
+    : (findDoubt(enforcement, used) ?? findFormerDoubt(enforcement));
   const isUnchecked = exec.unchecked !== undefined || doubt?.kind === 'overrideOff';
   const isLifted = isUnchecked || doubt?.kind === 'overrideMonitor';
   const violation = isUnchecked ? 'unenforced' : byPolicy === 'denied' && !isLifted ? 'denied' : 'reported';

@@ -1,6 +1,7 @@
 import { acknowledge, type AcknowledgementRequest } from './acknowledgement.ts';
 import { setCondition, type Condition } from '../resources/condition.ts';
 import { nodeStatus, type NamedVerdict, type NodeStatus } from './node-status.ts';
+import { toObservedRules } from './observed-rules.ts';
 import { statusMessage } from './status-message.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import {
@@ -66,7 +67,7 @@ export function policyStatus(input: StatusInput): StatusOutcome {
   );
   const acknowledged = acknowledge({ ...before, violations: active }, requests, now);
   const unbounded = {
-    ...withObservedExceptions(before, reading.ok ? temporaryDigestOf(reading.spec) : undefined),
+    ...withObservedVersion(input),
     ...nodes,
     phase,
     ...toUsage(phase, input.pods),
@@ -83,6 +84,15 @@ export function policyStatus(input: StatusInput): StatusOutcome {
     acknowledged: acknowledged.taken,
     unknownRequests: acknowledged.unknown,
   };
+}
+
+/** The previous status, with what identifies the rules that the next one describes. */
+function withObservedVersion({ reading, generation, before }: StatusInput): WorkloadPolicyStatus {
+  const { observedRules: _previous, ...others } = before;
+  if (!reading.ok) return withObservedExceptions(others, undefined);
+  const status = withObservedExceptions(others, temporaryDigestOf(reading.spec));
+  const observedRules = generation === undefined ? undefined : toObservedRules(reading.spec, generation);
+  return observedRules === undefined ? status : { ...status, observedRules };
 }
 
 type ConditionState = Pick<Condition, 'status' | 'reason' | 'message'>;

@@ -73,12 +73,12 @@ export function judgePod(
   named: WorkloadPolicy | undefined,
   others: NamespacePolicies,
 ): PodVerdict {
-  const select = (container: string) =>
-    selectPolicies(
-      { ...pod, container, image: pod.images?.find(([name]) => name === container)?.[1] },
-      named,
-      others,
-    );
+  const subjectOf = (container: string) => {
+    const image = pod.images?.find(([name]) => name === container)?.[1];
+    return { ...pod, container, image };
+  };
+  const select = (container: string) => selectPolicies(subjectOf(container), named, others);
+  const enforcement = { ...pod, subjects: pod.containers.map(subjectOf) };
   const all = pod.containers.map((container) => select(container).applied);
   // A trial decides nothing, so the state does not depend on it.
   const applied = all.map((each) => each.filter(({ role }) => role !== 'trial'));
@@ -103,7 +103,7 @@ export function judgePod(
   });
   // A former policy can only deny more.
   const unprotected = (state: PodState, note = ''): PodVerdict => {
-    const former = findFormerDoubt(pod);
+    const former = findFormerDoubt(enforcement);
     return former === undefined ? verdict(state, note) : doubted(former);
   };
   if (named === undefined && unresolved === undefined && policies.length === 0)
@@ -111,7 +111,7 @@ export function judgePod(
   if (pod.problem !== undefined) return verdict('notEnforceable', pod.problem);
   if (unresolved !== undefined) return verdict('notEnforceable', 'the policy does not exist');
   const used = new Set([...(named ? [named] : []), ...applied.flat().map(({ policy }) => policy)]);
-  const doubt = findDoubt(pod, [...used]);
+  const doubt = findDoubt(enforcement, [...used]);
   if (doubt !== undefined) return doubted(doubt);
   const free = pod.containers.filter((_, index) => applied[index]?.length === 0);
   if (free.length > 0) return unprotected('withoutPolicy', `unrestricted containers: ${free.join(', ')}`);
