@@ -2,10 +2,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterPolicyStatus } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
+import { createEventRecorder, type EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createMissingDriverReporter } from './certificates/missing-driver.ts';
 import { type ClusterPolicyLoop, createClusterPolicyLoop } from './cluster-policies/cluster-policy-loop.ts';
+import { createExceptionExpiry } from './exceptions/exception-expiry.ts';
 import type { LeaderTask } from './leadership/leadership.ts';
 import type { ControllerMetrics } from './metrics.ts';
 import { createPromotion, type Promotion } from './promotion/promotion-loop.ts';
@@ -51,6 +52,16 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
   let clusterPolicies: ClusterPolicyLoop | undefined;
   let taintRemover: StartupTaintRemover | undefined;
 
+  function createRecorder(client: ApiClient): EventRecorder {
+    return createEventRecorder({
+      client,
+      component: COMPONENT,
+      host,
+      onLost: ({ reason, subject }, err) =>
+        log.warn({ err, reason, subject }, 'an Event could not be written'),
+    });
+  }
+
   function createTaintTask(client: ApiClient, key: string, { agentOn }: StatusLoop): LeaderTask {
     const remover = createStartupTaintRemover({ client, key, agentOn, log });
     taintRemover = remover;
@@ -65,13 +76,8 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
 
   return {
     create(client) {
-      const events = createEventRecorder({
-        client,
-        component: COMPONENT,
-        host,
-        onLost: ({ reason, subject }, err) =>
-          log.warn({ err, reason, subject }, 'an Event could not be written'),
-      });
+      const events = createRecorder(client);
+      const exceptionEvents = createRecorder(client);
       const created = createPromotion({
         client,
         events,
@@ -92,6 +98,7 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
             await managing.stop();
           },
         },
+        createExceptionExpiry({ client, events: exceptionEvents, log }),
         ...(reportsMissingDriver
           ? [createMissingDriverReporter({ client, events, namespace, agentSelector, log })]
           : []),
@@ -108,8 +115,9 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
           start: () => undefined,
           async stop() {
             // Events that were just recorded should still be written.
-            await Promise.race([events.flush(), sleep(FLUSH_MS, undefined, { ref: false })]);
-            await events.stop();
+            const flushed = Promise.all([events.flush(), exceptionEvents.flush()]);
+            await Promise.race([flushed, sleep(FLUSH_MS, undefined, { ref: false })]);
+            await Promise.all([events.stop(), exceptionEvents.stop()]);
           },
         },
       ];

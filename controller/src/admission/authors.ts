@@ -10,14 +10,12 @@ import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/aut
 import { acknowledgementRequests, authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
 import { recordGrants } from '@runtime-enforcer/api/policy/exception-list';
 import {
-  clusterException,
   clusterExceptions,
-  policyException,
   policyExceptions,
   type PolicyException,
 } from '@runtime-enforcer/api/resources/policy-exception';
 import { isObject, parseWith } from '@runtime-enforcer/api/schema/validators';
-import { readTemporaryExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { readStoredExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';
 
@@ -57,18 +55,10 @@ export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now
 function exceptionsOf(object: KubeObject | undefined): readonly PolicyException[] {
   if (object === undefined || object.metadata.labels?.[CLUSTER_POLICY_LABEL] !== undefined) return [];
   const { spec, kind, metadata } = object;
-  const isOfCluster = kind === CLUSTER_WORKLOAD_POLICY_KIND;
-  const check = isOfCluster ? clusterExceptions : policyExceptions;
-  const temporary = readTemporaryExceptions(
-    {
-      labels: new Map(Object.entries(metadata.labels ?? {})),
-      annotations: new Map(Object.entries(metadata.annotations ?? {})),
-    },
-    isOfCluster ? clusterException : policyException,
-  );
+  const check = kind === CLUSTER_WORKLOAD_POLICY_KIND ? clusterExceptions : policyExceptions;
   const lasting = [spec, isObject(spec) ? spec['trial'] : undefined].flatMap((each) => {
     const parsed = parseWith(check, (isObject(each) ? each['exceptions'] : undefined) ?? []);
     return parsed.ok ? parsed.value : [];
   });
-  return [...lasting, ...temporary.exceptions];
+  return [...lasting, ...readStoredExceptions(metadata).exceptions];
 }

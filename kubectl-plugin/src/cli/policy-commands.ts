@@ -235,9 +235,21 @@ export const POLICY_COMMANDS: CommandSpec = {
       summary: 'Remove the paths that no image of the rollout history contains',
       details:
         'Reads the images of all pods and stored revisions. Lists the paths and asks for confirmation first.',
-      operands: [POLICY],
-      options: [YES, IGNORE, DRY_RUN, ...IMAGE_OPTIONS],
-      examples: [['policy prune deploy-web --dry-run', 'List the paths of images that are no longer used']],
+      operands: [{ ...POLICY, optional: true }],
+      options: [
+        {
+          flags: '--rollback-to <version>',
+          help: 'instead, remove from all policies the exceptions that this release cannot read',
+        },
+        YES,
+        IGNORE,
+        DRY_RUN,
+        ...IMAGE_OPTIONS,
+      ],
+      examples: [
+        ['policy prune deploy-web --dry-run', 'List the paths of images that are no longer used'],
+        ['policy prune --rollback-to 0.2.0', 'Keep a rollback from widening an exception'],
+      ],
       load: async () => (await import('../commands/policy-prune.ts')).prunePolicy,
     },
     {

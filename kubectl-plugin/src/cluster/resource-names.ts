@@ -6,6 +6,7 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { CommandOptions } from './command-context.ts';
 
 const POLICY_TYPES = new Set(['workloadpolicy', 'workloadpolicies', 'wp']);
+const CLUSTER_POLICY_TYPES = new Set(['clusterworkloadpolicy', 'clusterworkloadpolicies', 'cwp']);
 const PROPOSAL_TYPES = new Set(['workloadpolicyproposal', 'workloadpolicyproposals', 'wpp']);
 
 /** Parses `NAME` or `ns/NAME`. Throws a UsageError. */
@@ -15,9 +16,23 @@ export function namespaceName(operand: string): string {
   return name;
 }
 
-/** Parses `NAME` or `wp/NAME`. Throws a UsageError. */
+/** Parses `NAME`, `wp/NAME` or `cwp/NAME`. Throws a UsageError. */
 export function policyName(operand: string): string {
-  return nameOf(operand, POLICY_TYPES, 'policy');
+  return nameOf(operand, isClusterPolicyOperand(operand) ? CLUSTER_POLICY_TYPES : POLICY_TYPES, 'policy');
+}
+
+/** `cwp/NAME` names a cluster policy also where a WorkloadPolicy has the same name. */
+export function isClusterPolicyOperand(operand: string): boolean {
+  return CLUSTER_POLICY_TYPES.has(typeOf(operand));
+}
+
+/** Empty for a bare name. */
+function typeOf(operand: string): string {
+  const [type = ''] = operand
+    .slice(0, Math.max(operand.indexOf('/'), 0))
+    .toLowerCase()
+    .split('.');
+  return type;
 }
 
 /** Parses `NAME` or `wpp/NAME`. Throws a UsageError. */
@@ -29,8 +44,7 @@ function nameOf(operand: string, types: ReadonlySet<string>, what: string): stri
   if (operand === '') throw new UsageError(`a ${what} name is required`);
   const slash = operand.indexOf('/');
   const name = operand.slice(slash + 1);
-  const [type = ''] = operand.slice(0, Math.max(slash, 0)).toLowerCase().split('.');
-  if (slash >= 0 && !types.has(type)) {
+  if (slash >= 0 && !types.has(typeOf(operand))) {
     throw new UsageError(
       `${quote(operand)} is not a ${what}; expected NAME or ${[...types].at(-1) ?? ''}/NAME`,
     );

@@ -8,14 +8,22 @@ import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-obje
 import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { listAllPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
 import { findTool, withoutMarks } from '../cluster/git-managers.ts';
-import { listObjects, proposalOf, PROPOSALS } from '../cluster/objects.ts';
-import { policyName } from '../cluster/resource-names.ts';
+import {
+  CLUSTER_POLICIES,
+  findObject,
+  ignoreForbidden,
+  listObjects,
+  proposalOf,
+  PROPOSALS,
+} from '../cluster/objects.ts';
+import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { counted, named } from '../output/named.ts';
 
 /** `export [POLICY...]`: prints policies for a repository, or writes one file for each. */
@@ -33,11 +41,12 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   const existing = new Set(policies.map(objectKey));
   const promoted = proposals.flatMap((each) => toPromoted(terminal, each, existing) ?? []);
   const all = [...policies, ...promoted];
+  if (namespace !== undefined) await addClusterPolicies(client, all, operands);
   const missing = names.find((name) => !all.some(({ metadata }) => metadata.name === name));
   if (missing !== undefined) {
     throw new PluginError(
       `policy ${quote(missing)} not found`,
-      'a cluster policy needs -A, and a proposal --proposals; managed policies are not exported',
+      'a proposal needs --proposals; managed policies are not exported',
     );
   }
   const files = all
@@ -62,6 +71,22 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
   }
   terminal.write(`Wrote ${counted(files.length, 'file')} to ${quote(directory)}.\n`);
 };
+
+/** Adds the cluster policies that are named as such, or whose name no policy of the namespace has. */
+async function addClusterPolicies(
+  client: ApiClient,
+  all: KubeObject[],
+  operands: readonly string[],
+): Promise<void> {
+  for (const operand of operands) {
+    const name = policyName(operand);
+    const index = all.findIndex(({ metadata }) => metadata.name === name);
+    if (index >= 0 && !isClusterPolicyOperand(operand)) continue;
+    if (index >= 0) all.splice(index, 1);
+    const object = await findObject(client, CLUSTER_POLICIES, { name }).catch(ignoreForbidden);
+    if (object !== undefined) all.push({ ...object, kind: CLUSTER_POLICIES.kind });
+  }
+}
 
 /** Warns about a policy that a tool manages: with a second source, the two would undo each other. */
 function isUnmanaged({ note }: Terminal, object: KubeObject): boolean {

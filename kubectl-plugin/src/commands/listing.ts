@@ -33,6 +33,7 @@ import { summarizeProposal } from '../views/proposal-summary.ts';
 import { fetchPodCounts } from '../views/protection-facts.ts';
 import { listWorkloadObjects } from '../views/workload-pods.ts';
 import { workloadKeyOf } from '../views/workload-rows.ts';
+import { findPolicy } from '../cluster/policy-lookup.ts';
 
 interface Listing {
   readonly client: ApiClient;
@@ -54,9 +55,13 @@ function createListCommand(resource: NamedResource, columns: Columns): RunComman
     const { client, namespace } = await connect();
     const scope = everywhere ? undefined : namespace;
     const selector = options.text('selector');
+    const find = async (operand: string) =>
+      resource === POLICIES
+        ? await findPolicy({ client, namespace }, operand)
+        : await getObject(client, resource, { namespace, name: proposalName(operand) });
     const objects =
       names.length > 0
-        ? await Promise.all(names.map(async (name) => await getObject(client, resource, { namespace, name })))
+        ? await Promise.all(operands.map(find))
         : await listObjects(client, resource, scope, selector);
     const place: readonly Column<Stored>[] = everywhere
       ? [{ title: 'NAMESPACE', cell: (object) => object.metadata.namespace ?? '' }]

@@ -5,21 +5,33 @@ import type { RunCommand } from '../cluster/command-context.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { planCanary, planMode } from '../plans/policy-mode.ts';
+import { findPolicyName } from '../cluster/policy-lookup.ts';
 
 const MAX_WINDOW_MS = 365 * 86_400_000;
 
 /** `policy protect` or `policy monitor`. */
 export function createModeCommand(mode: PolicyMode): RunCommand {
   return createWriteCommand(EDITING, async ({ connect }, [operand = ''], options) => {
-    const name = policyName(operand);
-    return await planMode(await connect(), name, mode, options.text('container'));
+    policyName(operand);
+    const connection = await connect();
+    return await planMode(
+      connection,
+      await findPolicyName(connection, operand),
+      mode,
+      options.text('container'),
+    );
   });
 }
 
 export const canary = createWriteCommand(EDITING, async ({ connect, now }, [operand = ''], options) => {
-  const name = policyName(operand);
+  policyName(operand);
   const durationMs = parseDuration(options.text('for') ?? '1h', '--for');
   if (durationMs > MAX_WINDOW_MS) throw new UsageError('--for: expected at most 365d');
   const end = new Date(now().getTime() + durationMs).toISOString().replace(/\.\d+/, '');
-  return await planCanary(await connect(), name, durationMs === 0 ? undefined : end);
+  const connection = await connect();
+  return await planCanary(
+    connection,
+    await findPolicyName(connection, operand),
+    durationMs === 0 ? undefined : end,
+  );
 });

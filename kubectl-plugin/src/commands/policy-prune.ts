@@ -4,7 +4,7 @@ import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseIgnored } from '../base/executable-argument.ts';
-import { PluginError } from '../base/plugin-error.ts';
+import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { objectAt, POLICIES, policyOf } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { createContainerView, isOnVolume } from '../drafts/exec-analysis/container-view.ts';
@@ -16,27 +16,34 @@ import { parseImageOptions } from '../image/image-options.ts';
 import { type ImageReader, withImageReader } from '../image/image-reader.ts';
 import { counted } from '../output/named.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
-import { reporting, saying } from '../plans/plan.ts';
+import { PLUGIN, reporting, saying } from '../plans/plan.ts';
 import { editPolicy, type RuleChange, toRemoval } from '../rules/rule-edits.ts';
+import { findPolicyName } from '../cluster/policy-lookup.ts';
+import { planRollback } from '../plans/rollback.ts';
 
 /** Where programs unpack or download other programs. */
 const RUN_TIME_DIRECTORIES = ['/tmp', '/var/tmp', '/var/cache', '/run', '/home', '/root'];
 
-/** `policy prune NAME`: removes the paths that no image of the rollout history contains. */
+/** `policy prune NAME`: removes the paths that no image of the rollout history contains. Or prepares a rollback. */
 export const prunePolicy = createWriteCommand(
   ROLLING,
   async ({ terminal, connect }, [operand = ''], options) => {
-    const name = policyName(operand);
+    const version = options.text('rollback-to');
+    if (version !== undefined) {
+      if (operand !== '') throw new UsageError('--rollback-to covers all policies; remove the name');
+      return await planRollback(await connect(), version, terminal);
+    }
+    policyName(operand);
     const ignored = parseIgnored(options.texts('ignore'));
     const imageOptions = parseImageOptions(options, { sources: ['registry'] });
     const connection = await connect();
-    const { title, get, update } = objectAt(connection, POLICIES, name);
+    const { title, get, update } = objectAt(connection, POLICIES, await findPolicyName(connection, operand));
     const policy = policyOf(await get());
     const manager = managerOf(policy);
     if (manager !== undefined)
       throw new PluginError(
         `${title} is managed by ClusterWorkloadPolicy ${manager}`,
-        'edit the exceptions of that policy',
+        `list its exceptions with: ${PLUGIN} policy exceptions -A; withdraw one with policy deny`,
       );
     const history = await listRolloutHistory(connection, policy);
     let summary = '';

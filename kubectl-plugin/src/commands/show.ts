@@ -32,12 +32,13 @@ import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { fetchPodCounts, findAgents } from '../views/protection-facts.ts';
 import { remedyNotes } from '../views/violation-remedies.ts';
 import { formatViolations } from '../views/violation-table.ts';
+import { findPolicy } from '../cluster/policy-lookup.ts';
 
 export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operand = ''], options) => {
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'name', 'jsonpath']);
-  const name = policyName(operand);
+  policyName(operand);
   const { client, namespace } = await connect();
-  const object = await getObject(client, POLICIES, { namespace, name });
+  const object = await findPolicy({ client, namespace }, operand);
   if (format.kind === 'table') {
     const policy = policyOf(object);
     const { outage } = await findAgents(client);

@@ -12,12 +12,13 @@ import {
 } from '@runtime-enforcer/api/resources/violation';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { storedExceptionsOf } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
-import { labelsOf, recordOf } from '../base/kube-types.ts';
+import { labelsOf, listOf, recordOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import { counted } from '../output/named.ts';
-import { listObjects } from '../cluster/objects.ts';
+import { counted, shortList } from '../output/named.ts';
+import { CLUSTER_POLICIES, listObjects, POLICIES } from '../cluster/objects.ts';
 import type { Finding } from './facts.ts';
 import { ignoreMissingKind } from './gather-facts.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
@@ -54,12 +55,78 @@ export async function checkRollback(
     // A managed policy is deleted with its cluster policy.
     return objects
       .filter((object) => !labelsOf(object).has(CLUSTER_POLICY_LABEL))
-      .flatMap((object) => findNewFields(object, ofKind) ?? []);
+      .flatMap(
+        (object) =>
+          findNewFields(
+            object,
+            ofKind.filter((field) => !isOfException(field)),
+          ) ?? [],
+      );
   });
+  const exceptions = Promise.all(
+    [CLUSTER_POLICIES, POLICIES].map(async (resource) => {
+      const objects = await listObjects(client, resource, undefined, `!${CLUSTER_POLICY_LABEL}`).catch(
+        ignoreMissingKind,
+      );
+      return objects.map((object) => ({ ...object, kind: resource.kind }));
+    }),
+  ).then((lists) => findChangingExceptions(lists.flat(), version, fields) ?? []);
   const losses = listObjects(client, WORKLOAD_POLICIES, undefined)
     .catch(ignoreMissingKind)
     .then((policies) => policies.flatMap((policy) => findStatusLoss(policy, version) ?? []));
-  return (await Promise.all([...kinds, losses])).flat();
+  return (await Promise.all([exceptions, ...kinds, losses])).flat();
+}
+
+const EXCEPTIONS_PATH = 'spec.exceptions';
+const TEMPORARY_SINCE = '0.4.0';
+
+function isOfException({ path }: NewField): boolean {
+  return path.startsWith(EXCEPTIONS_PATH);
+}
+
+/** Such a release ignores the annotation, so its exceptions end with the rollback. */
+export function lacksTemporaryExceptions(version: string): boolean {
+  const { versions } = FIELD_VERSIONS;
+  return versions.indexOf(version.replace(/^v/, '')) < versions.indexOf(TEMPORARY_SINCE);
+}
+
+/** The positions in `spec.exceptions` of the entries that use one of the fields. */
+export function findNewExceptions(policy: KubeObject, fields: readonly NewField[]): ReadonlySet<number> {
+  const ofKind = fields.filter((field) => field.kind === policy.kind && isOfException(field));
+  const entries = listOf(uncheckedPolicy(policy).spec?.exceptions);
+  const isNew = (entry: unknown) =>
+    findNewFields({ ...policy, spec: { exceptions: [entry] } }, ofKind) !== undefined;
+  return new Set(entries.flatMap((entry, index) => (isNew(entry) ? [index] : [])));
+}
+
+/** One finding for all policies, because one command repairs them. */
+function findChangingExceptions(
+  policies: readonly KubeObject[],
+  version: string,
+  fields: readonly NewField[],
+): Finding | undefined {
+  const titleOf = (policy: KubeObject) => `${policy.kind ?? ''} ${objectKey(policy)}`;
+  const changing = policies.filter((each) => findNewExceptions(each, fields).size > 0);
+  const ending = policies.filter(
+    (each) => lacksTemporaryExceptions(version) && storedExceptionsOf(each.metadata),
+  );
+  const effects: string[] = [];
+  if (changing.length > 0) {
+    const titles = shortList(changing.map(titleOf));
+    effects.push(
+      `${version} does not know all fields of the exceptions of ${titles}. An exception that loses a field can cover more`,
+    );
+  }
+  if (ending.length > 0)
+    effects.push(`${version} ignores the temporary exceptions of ${shortList(ending.map(titleOf))}`);
+  if (effects.length === 0) return undefined;
+  return {
+    check: 'rollback',
+    severity: changing.length > 0 ? 'error' : 'warning',
+    subject: 'Exceptions',
+    message: effects.join('. '),
+    repair: `kubectl runtime-enforcer policy prune --rollback-to ${version}`,
+  };
 }
 
 /** What the controller of each release reads: its last reason, and whether callers separate its records. */

@@ -5,6 +5,10 @@ import {
   PROMOTE_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
 import { AGENT_COMPONENT, CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
+import {
+  toStoredExceptions,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { leaseRecordOf } from '@runtime-enforcer/kube/lease-record';
 import { LEASES } from '@runtime-enforcer/kube/resource-path';
@@ -262,6 +266,34 @@ async function isManaged(): Promise<boolean> {
   return isCreated && (await succeeds(async () => !(await hasCopy())));
 }
 
+/** Whether the controller removes an ended opening from a cluster policy. */
+async function isExpired(): Promise<boolean> {
+  const name = fresh();
+  const clusterPolicies = `/apis/${API_VERSION}/clusterworkloadpolicies`;
+  const opening = {
+    namespace: name,
+    mode: 'monitor',
+    until: '2020-01-01T00:00:00Z',
+    temporary: true,
+  } as const;
+  await send('POST', clusterPolicies, {
+    apiVersion: API_VERSION,
+    kind: 'ClusterWorkloadPolicy',
+    metadata: { name, ...withStoredExceptions({}, toStoredExceptions([opening])) },
+    spec: {
+      mode: 'monitor',
+      namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': name } },
+      executables: {},
+    },
+  });
+  const isGone = await succeeds(async () => {
+    const { status, body } = await send('GET', `${clusterPolicies}/${name}`);
+    return status === 200 && !JSON.stringify(body).includes(opening.until);
+  });
+  await send('DELETE', `${clusterPolicies}/${name}`);
+  return isGone;
+}
+
 let next = 0;
 const fresh = () => `deploy-${++next}`;
 let ending = 0;
@@ -394,6 +426,7 @@ const FUNCTIONS: readonly VisibleFunction[] = [
   ['another controller finds the lease free', 'get leases', isElected],
   ['another controller acquires a free lease', 'update leases', isElected],
   ['metrics can be read', 'create tokenreviews', async () => (await metricsOf(controller)).status === 200],
+  ['an ended opening is removed', 'patch clusterworkloadpolicies', isExpired],
   // Last, because they remove the webhooks.
   ['a new controller watches cluster policies', 'list,watch clusterworkloadpolicies', isManaged],
   ['a new controller watches namespaces', 'list,watch namespaces', isManaged],

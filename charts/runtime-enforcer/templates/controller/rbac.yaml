@@ -43,6 +43,10 @@ rules:
   - apiGroups: ['']
     resources: [namespaces]
     verbs: [list, watch]
+  # Remove the temporary exceptions that have ended.
+  - apiGroups: [runtimeenforcer.kubewarden.io]
+    resources: [clusterworkloadpolicies]
+    verbs: [patch]
   # Discover agents, and validate that each reports only pods of its own node.
   - apiGroups: ['']
     resources: [pods]

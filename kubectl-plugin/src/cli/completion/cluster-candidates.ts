@@ -8,12 +8,11 @@ import {
   getObject,
   listObjects,
   type NamedResource,
-  objectAt,
   PODS,
   POLICIES,
   PROPOSALS,
 } from '../../cluster/objects.ts';
-import { policyName } from '../../cluster/resource-names.ts';
+import { findPolicy } from '../../cluster/policy-lookup.ts';
 import { containerNames, templatePolicy, WORKLOADS } from '../../cluster/workloads.ts';
 import type { Candidate, Completable } from './command-line.ts';
 
@@ -32,7 +31,7 @@ export async function clusterCandidates(
       .map((object) => candidate(object.metadata.name, describe(object)));
   const [first = '', container = '', ...typed] = operands;
   const fromPolicy = async (read: (policy: Unchecked<WorkloadPolicy>) => readonly Candidate[]) => {
-    const policy = await objectAt(connection, POLICIES, policyName(first)).get();
+    const policy = await findPolicy(connection, first);
     return read(uncheckedPolicy(policy)).filter(({ word }) => !typed.includes(word));
   };
   switch (source) {

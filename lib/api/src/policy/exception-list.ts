@@ -25,7 +25,7 @@ export function listExceptions(
   nowMs: number,
 ): ListedException[] {
   const { metadata, spec } = policy;
-  const grants = readGrants(metadata.annotations.get(GRANTED_BY_ANNOTATION));
+  const grants = readGrantors(metadata.annotations.get(GRANTED_BY_ANNOTATION));
   const namespace = 'namespace' in metadata ? { namespace: metadata.namespace } : undefined;
   const ofTrial = new Set('trial' in spec ? spec.trial.exceptions : []);
   return [...(spec.exceptions ?? []), ...ofTrial].map((exception) => {
@@ -51,7 +51,7 @@ export function recordGrants(
   after: readonly PolicyException[],
   user: string,
 ): string | undefined {
-  const grants = readGrants(before.annotation);
+  const grants = readGrantors(before.annotation);
   const previous = new Set(before.exceptions.map(exceptionKey));
   const byUser = Map.groupBy(new Set(after.map(exceptionKey)), (key) =>
     previous.has(key) ? grants.get(key) : user,
@@ -60,8 +60,8 @@ export function recordGrants(
   return byUser.size === 0 ? undefined : JSON.stringify(Object.fromEntries(byUser));
 }
 
-/** The user of each fingerprint. */
-function readGrants(annotation = ''): ReadonlyMap<unknown, string> {
+/** The user who granted each exception, by {@link exceptionKey}. */
+export function readGrantors(annotation = ''): ReadonlyMap<unknown, string> {
   try {
     const byUser: unknown = JSON.parse(annotation);
     return new Map(

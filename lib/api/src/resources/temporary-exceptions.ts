@@ -8,7 +8,12 @@ import { timestamp } from '../schema/timestamp.ts';
 import { list, object, parseWith, tolerant, type Check } from '../schema/validators.ts';
 import { TEMPORARY_EXCEPTIONS_KEY } from './api-names.ts';
 import type { ObjectMeta } from './object-meta.ts';
-import { MAX_EXCEPTIONS, type PolicyException } from './policy-exception.ts';
+import {
+  clusterException,
+  MAX_EXCEPTIONS,
+  policyException,
+  type PolicyException,
+} from './policy-exception.ts';
 
 /** Half of the API server's limit for all annotations of an object. */
 export const MAX_TEMPORARY_BYTES = 128 * 1024;
@@ -83,6 +88,18 @@ export function readTemporaryExceptions(
   const parsed = parseWith(list(asTemporary(entry), { max: MAX_EXCEPTIONS }), json);
   if (parsed.ok) return { exceptions: parsed.value };
   return ignored(parsed.errors.slice(0, 1).map(formatFieldError).join());
+}
+
+/** Like {@link readTemporaryExceptions}, for a stored policy of either kind. Only a cluster policy has no namespace. */
+export function readStoredExceptions(
+  metadata: StoredMetadata & { readonly namespace?: string | undefined },
+): TemporaryReading {
+  const labels = new Map(Object.entries(metadata.labels ?? {}));
+  const annotations = new Map(Object.entries(metadata.annotations ?? {}));
+  return readTemporaryExceptions(
+    { labels, annotations },
+    metadata.namespace ? policyException : clusterException,
+  );
 }
 
 function ignored(cause: string): TemporaryReading {

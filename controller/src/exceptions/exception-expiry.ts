@@ -1,0 +1,201 @@
+// Removes the temporary exceptions that have ended, and records each one that goes in an Event and in the log. Nodes end
+// an exception by themselves, so nothing here decides about an exec.
+import { readGrantors } from '@runtime-enforcer/api/policy/exception-list';
+import { hasNoSettings, isSameScope, splitSettings } from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope, exceptionKey, hasEnded, nextEnd } from '@runtime-enforcer/api/policy/exceptions';
+import { describeException } from '@runtime-enforcer/api/policy/remedy';
+import {
+  API_VERSION,
+  CLUSTER_POLICY_LABEL,
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  GRANTED_BY_ANNOTATION,
+  TEMPORARY_EXCEPTIONS_KEY,
+  TEMPORARY_EXCEPTIONS_MANAGER,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_WORKLOAD_POLICIES, WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import {
+  readStoredExceptions,
+  toStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { isNotFound } from '@runtime-enforcer/kube/api-error';
+import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
+import type { EventSubject } from '@runtime-enforcer/kube/event-series';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { createObjectStore, type StoreChange } from '@runtime-enforcer/kube/object-store';
+import { createReflector } from '@runtime-enforcer/kube/reflector';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { LeaderTask } from '../leadership/leadership.ts';
+
+/** Limits the effect of a step of the clock, and keeps a timer within its range. */
+const MAX_DELAY_MS = 60_000;
+const POINTER = TEMPORARY_EXCEPTIONS_KEY.replace('/', '~1');
+
+export interface ExpiryOptions {
+  /** Writes only while this process leads. */
+  readonly client: ApiClient;
+  /** Not that of violations: the Events of one object share a rate limit. */
+  readonly events: Pick<EventRecorder, 'record'>;
+  readonly log: Logger;
+}
+
+/** What the cache keeps of a policy or a cluster policy with temporary exceptions. */
+interface Holder {
+  readonly subject: EventSubject;
+  readonly digest: string | undefined;
+  readonly exceptions: readonly PolicyException[];
+  readonly problem: string | undefined;
+  readonly grantedBy: string | undefined;
+}
+
+export function createExceptionExpiry({ client, events, log }: ExpiryOptions): LeaderTask {
+  const policies = createObjectStore({ transform: toHolder });
+  const clusterPolicies = createObjectStore({ transform: toHolder });
+
+  const queue = createWorkQueue({
+    maxFailures: Infinity,
+    async process(key, signal) {
+      // Only the key of a WorkloadPolicy has a namespace.
+      const holder = policies.get(key) ?? clusterPolicies.get(key);
+      if (holder === undefined) return undefined;
+      const nowMs = Date.now();
+      const current = holder.exceptions.filter((each) => !hasEnded(each, nowMs));
+      if (current.length < holder.exceptions.length) await replaceExceptions(client, holder, current, signal);
+      return current.length === 0 ? undefined : Math.min(nextEnd(current, nowMs) - nowMs, MAX_DELAY_MS);
+    },
+    onFailure: (policy, err, retryMs) =>
+      log.warn({ err, policy, retryMs }, 'removing ended exceptions failed; will retry'),
+  });
+
+  function onChange(change: StoreChange<Holder>): void {
+    const { key, value } = change;
+    if (change.type === 'deleted') return recordRemoved(value, []);
+    const previous = change.type === 'updated' ? change.previous : undefined;
+    // Most updates are those of the status.
+    if (previous?.digest === value.digest && previous?.problem === value.problem) return;
+    if (previous !== undefined) recordRemoved(previous, value.exceptions);
+    if (value.problem !== undefined) {
+      const message = escapeUnprintable(value.problem);
+      events.record({ subject: value.subject, type: 'Warning', reason: 'InvalidExceptions', message });
+    }
+    queue.add(key);
+  }
+
+  function recordRemoved(holder: Holder, remaining: readonly PolicyException[]): void {
+    const { subject } = holder;
+    const grantors = readGrantors(holder.grantedBy);
+    for (const exception of holder.exceptions) {
+      if (remaining.some((each) => continues(each, exception))) continue;
+      const user = grantors.get(exceptionKey(exception));
+      const isEnded = hasEnded(exception, Date.now());
+      const { namespace = subject.namespace } = exception;
+      const placed = namespace === undefined ? exception : { ...exception, namespace };
+      const message = describeRemoval(placed, { user, isEnded });
+      events.record({
+        subject,
+        type: 'Normal',
+        reason: isEnded ? 'ExceptionEnded' : 'ExceptionWithdrawn',
+        message,
+      });
+      log.info({ subject, exception, user }, isEnded ? 'exception ended' : 'exception withdrawn');
+    }
+  }
+
+  const common = {
+    client,
+    onChange,
+    // A managed policy only has a copy.
+    labelSelector: `${TEMPORARY_EXCEPTIONS_KEY},!${CLUSTER_POLICY_LABEL}`,
+    onError: (err: unknown, waitMs: number) =>
+      log.warn({ err, waitMs }, 'watching temporary exceptions failed; will retry'),
+  };
+  const parts = [
+    createReflector({ ...common, resource: WORKLOAD_POLICIES, store: policies }),
+    createReflector({
+      ...common,
+      resource: CLUSTER_WORKLOAD_POLICIES,
+      labelSelector: TEMPORARY_EXCEPTIONS_KEY,
+      store: clusterPolicies,
+    }),
+    queue,
+  ];
+  return {
+    name: 'exception expiry',
+    start() {
+      for (const part of parts) part.start();
+    },
+    async stop() {
+      await Promise.all(parts.map((part) => part.stop()));
+    },
+  };
+}
+
+function toHolder({ metadata }: KubeObject): Holder {
+  const { name, namespace, uid = '', labels, annotations } = metadata;
+  const { exceptions, problem } = readStoredExceptions(metadata);
+  const named = { apiVersion: API_VERSION, name, uid };
+  return {
+    subject:
+      namespace === undefined
+        ? { ...named, kind: CLUSTER_WORKLOAD_POLICY_KIND }
+        : { ...named, kind: WORKLOAD_POLICY_KIND, namespace },
+    digest: labels?.[TEMPORARY_EXCEPTIONS_KEY],
+    exceptions,
+    problem,
+    grantedBy: annotations?.[GRANTED_BY_ANNOTATION],
+  };
+}
+
+/** Whether an exception is the previous one, possibly with more settings. */
+function continues(next: PolicyException, previous: PolicyException): boolean {
+  if (next.until !== previous.until || next.mode !== previous.mode || !isSameScope(next, previous))
+    return false;
+  return hasNoSettings(splitSettings(previous.executables, next.executables).rest);
+}
+
+/** The reason and the settings come last, because the message of an Event is truncated. */
+function describeRemoval(
+  { until, since, reason, ...exception }: PolicyException,
+  { user, isEnded }: { readonly user: string | undefined; readonly isEnded: boolean },
+): string {
+  const end = isEnded ? `ended at ${until}` : `was withdrawn or replaced before its end at ${until}`;
+  const grant = `granted by ${user ?? 'a user who was not recorded'}${since === undefined ? '' : ` at ${since}`}`;
+  const parts = [`the exception for ${describeScope(exception)} ${end}`, grant];
+  return escapeUnprintable(
+    [...parts, `reason: ${reason ?? 'none given'}`, describeException(exception)].join('; '),
+  );
+}
+
+/** Unlike an update, a patch does not conflict with writes of the status. It fails if the exceptions have changed. */
+async function replaceExceptions(
+  client: ApiClient,
+  { subject, digest }: Holder,
+  exceptions: readonly PolicyException[],
+  signal: AbortSignal,
+): Promise<void> {
+  const { namespace, name } = subject;
+  const resource = namespace === undefined ? CLUSTER_WORKLOAD_POLICIES : WORKLOAD_POLICIES;
+  const stored = toStoredExceptions(exceptions);
+  const op = stored === undefined ? 'remove' : 'replace';
+  try {
+    await client.request({
+      method: 'PATCH',
+      path: objectPath({ resource, namespace, name }),
+      query: { fieldManager: TEMPORARY_EXCEPTIONS_MANAGER },
+      patchType: 'application/json-patch+json',
+      body: [
+        { op: 'test', path: `/metadata/labels/${POINTER}`, value: digest },
+        { op, path: `/metadata/labels/${POINTER}`, value: stored?.digest },
+        { op, path: `/metadata/annotations/${POINTER}`, value: stored?.text },
+      ],
+      signal,
+    });
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+  }
+}

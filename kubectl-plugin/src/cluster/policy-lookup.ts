@@ -1,0 +1,68 @@
+import { API_VERSION, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { MAX_LABEL_CHARACTERS } from '@runtime-enforcer/api/schema/kubernetes-name';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { uncheckedPolicy } from '../base/kube-types.ts';
+import { PluginError } from '../base/plugin-error.ts';
+import { shortList } from '../output/named.ts';
+import type { Connection } from './connection.ts';
+import { findObject, ignoreForbidden, listObjects, notFound, POLICIES } from './objects.ts';
+import { isClusterPolicyOperand, policyName } from './resource-names.ts';
+
+type Place = Pick<Connection, 'client' | 'namespace'>;
+
+/**
+ * The policies of a namespace that an operand names. That is the WorkloadPolicy with this name, or else the managed
+ * policies of the cluster policy with this name: the enforced one, and then that of its trial.
+ *
+ * @throws PluginError if there is none
+ */
+export async function findPolicies(
+  place: Place,
+  operand: string,
+): Promise<readonly [KubeObject, ...KubeObject[]]> {
+  const { client, namespace } = place;
+  const name = policyName(operand);
+  const own = isClusterPolicyOperand(operand)
+    ? undefined
+    : await findObject(client, POLICIES, { namespace, name });
+  if (own !== undefined) return [own];
+  const [enforced, ...others] = await listManagedPolicies(client, name, namespace);
+  if (enforced !== undefined) return [enforced, ...others];
+  const elsewhere = await listManagedPolicies(client, name, undefined);
+  if (elsewhere.length === 0) throw notFound(POLICIES, { namespace, name });
+  const namespaces = new Set(elsewhere.map(({ metadata }) => metadata.namespace ?? ''));
+  throw new PluginError(
+    `ClusterWorkloadPolicy ${quote(name)} does not apply in namespace ${quote(namespace)}`,
+    `choose one of its namespaces with -n: ${shortList([...namespaces])}`,
+  );
+}
+
+/** The first of {@link findPolicies}. */
+export async function findPolicy(place: Place, operand: string): Promise<KubeObject> {
+  const [policy] = await findPolicies(place, operand);
+  return policy;
+}
+
+/** The name of the WorkloadPolicy that an operand stands for. Throws a PluginError if there is none. */
+export async function findPolicyName(place: Place, operand: string): Promise<string> {
+  return (await findPolicy(place, operand)).metadata.name;
+}
+
+/** The managed policies of a cluster policy in one namespace or in all, those of its trial last. Empty if forbidden. */
+export async function listManagedPolicies(
+  client: Place['client'],
+  clusterPolicy: string,
+  namespace: string | undefined,
+): Promise<readonly KubeObject[]> {
+  if (clusterPolicy.length > MAX_LABEL_CHARACTERS) return [];
+  const selector = `${CLUSTER_POLICY_LABEL}=${clusterPolicy}`;
+  const managed = (await listObjects(client, POLICIES, namespace, selector).catch(ignoreForbidden)) ?? [];
+  return managed
+    .map((object) => ({ apiVersion: API_VERSION, kind: POLICIES.kind, ...object }))
+    .toSorted((one, other) => Number(isOnTrial(one)) - Number(isOnTrial(other)));
+}
+
+function isOnTrial(policy: KubeObject): boolean {
+  return uncheckedPolicy(policy).spec?.binding?.trial === true;
+}
