@@ -18,6 +18,7 @@ import { recordAuthors } from './admission/authors.ts';
 import { createSessionAdmission } from './admission/exec-sessions.ts';
 import { createKnownPolicies, type KnownPolicies } from './admission/known-policies.ts';
 import { describeDeniedHandlers } from './admission/denied-handlers.ts';
+import { createExceptionAdmission } from './admission/exceptions.ts';
 import { createManagedPolicyAdmission } from './admission/managed-policy.ts';
 import { createNamespaceDefaultAdmission } from './admission/namespace-default.ts';
 import { createOwnerReferenceAdmission } from './admission/owner-reference.ts';
@@ -272,7 +273,7 @@ function createWebhooks(options: {
     ['/mutate-managed-policy', createManagedPolicyAdmission({ client, policies, exemptNamespaces })],
     ['/mutate-authors', (request) => Promise.resolve(recordAuthors(request, new Date()))],
     ['/validate-session', createSessionAdmission(client, options.sessions)],
-    ['/validate-allow-lists', createPolicyChangeAdmission(policies)],
+    ['/validate-allow-lists', createExceptionAdmission(createPolicyChangeAdmission(policies))],
     [
       '/validate-policy-label',
       createPolicyLabelAdmission({

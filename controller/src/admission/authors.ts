@@ -3,21 +3,15 @@ import {
   ACKNOWLEDGED_BY_ANNOTATION_PREFIX,
   CHANGED_BY_ANNOTATION,
   CLUSTER_POLICY_LABEL,
-  CLUSTER_WORKLOAD_POLICY_KIND,
   GRANTED_BY_ANNOTATION,
 } from '@runtime-enforcer/api/resources/api-names';
 import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/authors';
 import { acknowledgementRequests, authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
 import { recordGrants } from '@runtime-enforcer/api/policy/exception-list';
-import {
-  clusterExceptions,
-  policyExceptions,
-  type PolicyException,
-} from '@runtime-enforcer/api/resources/policy-exception';
-import { isObject, parseWith } from '@runtime-enforcer/api/schema/validators';
-import { readStoredExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';
+import { exceptionsOf } from './exceptions.ts';
 
 /**
  * Records in annotations who changes the spec of a policy, who grants each exception, and who asks for each acknowledgement. Values that the
@@ -43,8 +37,8 @@ export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now
     CHANGED_BY_ANNOTATION,
     isChanged ? JSON.stringify(change) : previous[CHANGED_BY_ANNOTATION],
   );
-  const before = { exceptions: exceptionsOf(oldObject), annotation: previous[GRANTED_BY_ANNOTATION] };
-  annotations.set(GRANTED_BY_ANNOTATION, recordGrants(before, exceptionsOf(object), name));
+  const before = { exceptions: grantedIn(oldObject), annotation: previous[GRANTED_BY_ANNOTATION] };
+  annotations.set(GRANTED_BY_ANNOTATION, recordGrants(before, grantedIn(object), name));
   return {
     allowed: true,
     patch: [{ op: 'add', path: '/metadata/annotations', value: Object.fromEntries(annotations) }],
@@ -52,13 +46,6 @@ export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now
 }
 
 /** Invalid ones are refused later. The exceptions of a managed policy have their users in the cluster policy. */
-function exceptionsOf(object: KubeObject | undefined): readonly PolicyException[] {
-  if (object === undefined || object.metadata.labels?.[CLUSTER_POLICY_LABEL] !== undefined) return [];
-  const { spec, kind, metadata } = object;
-  const check = kind === CLUSTER_WORKLOAD_POLICY_KIND ? clusterExceptions : policyExceptions;
-  const lasting = [spec, isObject(spec) ? spec['trial'] : undefined].flatMap((each) => {
-    const parsed = parseWith(check, (isObject(each) ? each['exceptions'] : undefined) ?? []);
-    return parsed.ok ? parsed.value : [];
-  });
-  return [...lasting, ...readStoredExceptions(metadata).exceptions];
+function grantedIn(object: KubeObject | undefined): readonly PolicyException[] {
+  return object?.metadata.labels?.[CLUSTER_POLICY_LABEL] === undefined ? exceptionsOf(object) : [];
 }

@@ -74,7 +74,10 @@ export function createExceptionExpiry({ client, events, log }: ExpiryOptions): L
 
   function onChange(change: StoreChange<Holder>): void {
     const { key, value } = change;
-    if (change.type === 'deleted') return recordRemoved(value, []);
+    if (change.type === 'deleted') {
+      recordRemoved(value, []);
+      return;
+    }
     const previous = change.type === 'updated' ? change.previous : undefined;
     // Most updates are those of the status.
     if (previous?.digest === value.digest && previous?.problem === value.problem) return;

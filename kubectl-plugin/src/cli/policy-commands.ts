@@ -38,12 +38,16 @@ const IMAGE: OptionSpec = {
   flags: '--image <image>',
   help: 'write an exception that covers only this repository',
 };
+const EVERYWHERE: OptionSpec = {
+  ...ALL_NAMESPACES,
+  help: 'for a cluster policy, with --image or --workload: in all namespaces',
+};
 const ADDITIONS: readonly OptionSpec[] = [
   { flags: '--add-container', help: 'add the container to the policy if it is missing' },
   { flags: '--workload <kind/name>', help: 'write an exception that covers only this workload' },
-  { flags: '--for <time>', help: 'write an exception that ends after this time' },
+  { flags: '--for <time>', help: 'write an exception that ends after this time; 0 withdraws it' },
   { flags: '--reason <text>', help: 'the reason of the exception' },
-  { ...ALL_NAMESPACES, help: 'for a cluster policy, with --image or --workload: in all namespaces' },
+  EVERYWHERE,
 ];
 
 export const POLICY_COMMANDS: CommandSpec = {
@@ -112,7 +116,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'allow',
       summary: 'Add executables to the allow-list of a container',
       details:
-        'Paths must be absolute, with all symbolic links resolved. Existing entries are kept. The container "*" stands for defaultRules. For a managed policy, it adds an exception to the cluster policy; from violations, one for their workload.',
+        'Paths must be absolute, with all symbolic links resolved. Existing entries are kept. The container "*" stands for defaultRules. For a managed policy, it adds an exception to the cluster policy; from violations, one for their workload, or for the image of an injected sidecar or a generated Deployment. The last --for that was given counts.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowablePaths' }],
       options: [
         {
@@ -126,7 +130,7 @@ export const POLICY_COMMANDS: CommandSpec = {
         repeatable('--id <id>', 'with --from-violations: only this violation'),
         {
           flags: '--image <image>',
-          help: `${IMAGE.help}; with --from-violations: only the violations of this image`,
+          help: `${IMAGE.help}; with --from-violations: only the violations of this repository, or of this tag`,
         },
         PATTERN,
         LIBRARY,
@@ -149,14 +153,20 @@ export const POLICY_COMMANDS: CommandSpec = {
     {
       name: 'deny',
       summary: 'Remove executables from the allow-list of a container',
+      details:
+        'It also withdraws them from the exceptions for that container. With --workload or --image, only from those exceptions.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowedPaths' }],
       options: [
         PATTERN,
         LIBRARY,
         { flags: '--foreign-root', help: 'stop allowing host files' },
+        { flags: '--workload <kind/name>', help: 'withdraw only from the exceptions for this workload' },
+        { flags: '--image <image>', help: 'withdraw only from the exceptions for this repository' },
+        EVERYWHERE,
         DRY_RUN,
         ...WAIT,
       ],
+      examples: [['policy deny only-images app /data/tool --workload deploy/web', 'Withdraw an exception']],
       load: async () => (await import('../commands/entries.ts')).deny,
     },
     {

@@ -49,6 +49,16 @@ export async function findPolicyName(place: Place, operand: string): Promise<str
   return (await findPolicy(place, operand)).metadata.name;
 }
 
+/** For a command about all namespaces: moves to a namespace of the named cluster policy, unless it is in one. */
+export async function inNamespaceOf(connection: Connection, operand: string): Promise<Connection> {
+  const copies = await listManagedPolicies(connection.client, policyName(operand), undefined);
+  const namespaces = copies.flatMap(({ metadata }) => metadata.namespace ?? []);
+  const [first] = namespaces;
+  return first === undefined || namespaces.includes(connection.namespace)
+    ? connection
+    : { ...connection, namespace: first };
+}
+
 /** The managed policies of a cluster policy in one namespace or in all, those of its trial last. Empty if forbidden. */
 export async function listManagedPolicies(
   client: Place['client'],
@@ -63,6 +73,6 @@ export async function listManagedPolicies(
     .toSorted((one, other) => Number(isOnTrial(one)) - Number(isOnTrial(other)));
 }
 
-function isOnTrial(policy: KubeObject): boolean {
+export function isOnTrial(policy: KubeObject): boolean {
   return uncheckedPolicy(policy).spec?.binding?.trial === true;
 }

@@ -1,6 +1,6 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { UsageError } from '../base/plugin-error.ts';
-import { getObject, listObjects, POLICIES } from '../cluster/objects.ts';
+import { listObjects, POLICIES } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { formatTable } from '../output/table.ts';
 import { planAcknowledgements, selectViolations } from '../plans/acknowledgement.ts';
@@ -8,6 +8,7 @@ import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { CONTINUE } from '../plans/plan.ts';
 import { readViolationFilter } from '../views/violation-filter.ts';
 import { violationColumns } from '../views/violation-table.ts';
+import { findPolicies } from '../cluster/policy-lookup.ts';
 
 /** `policy ack`: without ids, it lists the violations that it has selected, and asks. */
 export const acknowledge = createWriteCommand(EDITING, async (context, [operand, ...idTexts], options) => {
@@ -24,10 +25,12 @@ export const acknowledge = createWriteCommand(EDITING, async (context, [operand,
   const connection = await context.connect();
   const { client, namespace } = connection;
   const objects =
-    name === undefined
+    operand === undefined
       ? await listObjects(client, POLICIES, isEverywhere ? undefined : namespace)
-      : [await getObject(client, POLICIES, { namespace, name })];
-  const targets = objects
+      : await findPolicies(connection, operand);
+  // A trial has its own IDs.
+  const chosen = ids.length > 0 ? objects.slice(0, 1) : objects;
+  const targets = chosen
     .map((object) => selectViolations(object, ids.length > 0 ? ids : (filter ?? (() => true))))
     .filter(({ records }) => records.length > 0);
   if (targets.length === 0) return { notes: ['No violations found.'] };

@@ -1,9 +1,12 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { toExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
+import { policyStatusOf } from '../cluster/objects.ts';
+import { findPolicies, inNamespaceOf } from '../cluster/policy-lookup.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { requestAddition, requestChanges, requestRemedies } from '../plans/policy-entries.ts';
@@ -11,7 +14,7 @@ import { parseEntries, planProposalEdit, planPruning } from '../plans/proposal-e
 import { planRuleUpdate, type RuleUpdate } from '../plans/rule-update.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
-import { parseEnd } from '../base/duration.ts';
+import { parseEnd, toTimestamp } from '../base/duration.ts';
 import { resolveWorkloadOption } from '../views/workload-names.ts';
 
 /** `policy allow`: appends entries to the allow-list of a container, or applies the remedies of violations. */
@@ -29,9 +32,9 @@ export const allow = createRuleCommand('allow', ([container, ...paths], options,
   return requestRemedies({ container, paths, ids, image: options.text('image'), workload, scope, consents });
 });
 
-/** `policy deny`: removes entries from the allow-list of a container. */
-export const deny = createRuleCommand('deny', ([container, ...paths], options) =>
-  requestChanges([readEntries('deny', container, paths, options)]),
+/** `policy deny`: removes entries from the allow-list of a container, and from its exceptions. */
+export const deny = createRuleCommand('deny', ([container, ...paths], options, scope) =>
+  requestChanges([{ ...readEntries('deny', container, paths, options), scope }]),
 );
 
 /** `policy set`: changes any setting of a container. */
@@ -73,18 +76,43 @@ function createRuleCommand(
     EDITING,
     async ({ terminal, connect, now }, [operand = '', ...others], options) => {
       const scope = await readScope({ connect }, options);
-      const update = { verb, request: read(others, options, scope), name: policyName(operand) };
-      const [reason, time] = [options.text('reason'), options.text('for')];
-      const until = time === undefined ? undefined : parseEnd(time, now());
-      if (time !== undefined && until === undefined) throw new UsageError('--for must be longer than 0');
+      const request = read(others, options, scope);
+      policyName(operand);
       const isEverywhere = options.flag('all-namespaces');
       if (isEverywhere && scope === undefined)
         throw new UsageError('--all-namespaces requires --image or --workload');
-      const exception = { ...(reason !== undefined && { reason }), ...(until !== undefined && { until }) };
-      const additions = { addsContainer: options.flag('add-container'), exception, isEverywhere };
-      return await planRuleUpdate(await connect(), { ...update, ...additions }, terminal);
+      const addsContainer = options.flag('add-container');
+      const update = { verb, request, addsContainer, isEverywhere, ...readPeriod(options, now()) };
+      const given = await connect();
+      const connection = isEverywhere ? await inNamespaceOf(given, operand) : given;
+      const planFor = async (name: string) => await planRuleUpdate(connection, { ...update, name }, terminal);
+      if (!options.flag('from-violations') || options.texts('id').length > 0) return await planFor(operand);
+      // The name of a cluster policy stands for the violations of its trial too.
+      const [enforced, trial] = await findPolicies(connection, operand);
+      const isViolated = (policy: KubeObject) => policyStatusOf(policy).violations.length > 0;
+      if (trial === undefined || !isViolated(trial)) return await planFor(operand);
+      if (!isViolated(enforced)) return await planFor(trial.metadata.name);
+      return {
+        parts: [enforced, trial].map(
+          ({ metadata }) =>
+            async () =>
+              await planFor(metadata.name),
+        ),
+      };
     },
   );
+}
+
+/** Reads `--for` and `--reason`. */
+function readPeriod(options: CommandOptions, now: Date): Pick<RuleUpdate, 'exception' | 'withdraws'> {
+  const [reason, time] = [options.text('reason'), options.text('for')];
+  const exception = reason === undefined ? {} : { reason };
+  if (time === undefined) return { exception };
+  const until = parseEnd(time, now);
+  if (until !== undefined) return { exception: { ...exception, until, since: toTimestamp(now) } };
+  if (options.flag('from-violations'))
+    throw new UsageError('--for 0 withdraws the named executables; remove --from-violations');
+  return { withdraws: true };
 }
 
 async function readScope(

@@ -61,14 +61,14 @@ it('tries a denied path, and drops the trial', async () => {
 });
 
 it("writes a sidecar's exception once for all namespaces, and lists it with its end", async () => {
-  const { run, spec } = await protectedCluster();
+  const { run } = await protectedCluster();
   const printed = await run(
     'policy allow cluster-policy * /vault/agent --image hashicorp/vault:1.2 -A --for 1h --reason t7',
   );
   const covers = 'every container with the image hashicorp/vault in all namespaces';
   expect(printed).toContain(`The exception covers ${covers}, until 20`);
   expect(await run('policy exceptions')).toMatch(
-    new RegExp(`${covers} +not recorded +${spec().exceptions[0]?.until} +t7`),
+    new RegExp(`${covers} +not recorded +in 60 minutes +t7 .* none\n`),
   );
 });
 

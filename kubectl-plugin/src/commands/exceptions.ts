@@ -2,6 +2,8 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
 import { describeException } from '@runtime-enforcer/api/policy/remedy';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { formatRelative } from '../base/duration.ts';
 import { reportError } from '../base/error-text.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { listClusterPolicies } from '../cluster/exported-policies.ts';
@@ -9,15 +11,31 @@ import { clusterPolicyOf, ignoreForbidden, listObjects, policyOf, POLICIES } fro
 import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
 import type { Column } from '../output/table.ts';
+import { fetchCheckedContainers, findCovered } from '../views/exception-coverage.ts';
 import { isParsed, orError } from '../views/protection-facts.ts';
 
-const COLUMNS: readonly Column<ListedException>[] = [
+interface ExceptionRow extends ListedException {
+  /** How many containers it covers now. Absent if the user may not list pods. */
+  readonly containers?: number;
+}
+
+function describeEnd({ until, hasEnded }: ListedException, nowMs: number): string {
+  if (until === undefined) return 'never';
+  return `${hasEnded ? 'ended ' : ''}${formatRelative(until, nowMs)}`;
+}
+
+function describeCount({ containers }: ExceptionRow): string {
+  return containers === 0 ? 'none' : String(containers ?? 'unknown');
+}
+
+const createColumns = (nowMs: number): readonly Column<ExceptionRow>[] => [
   { title: 'POLICY', cell: ({ policy, trial }) => (trial ? `${policy} (trial)` : policy) },
   { title: 'COVERS', cell: describeScope },
   { title: 'GRANTED BY', cell: ({ grantedBy = 'not recorded' }) => grantedBy },
-  { title: 'ENDS', cell: ({ until = 'never', hasEnded }) => (hasEnded ? `ended ${until}` : until) },
+  { title: 'ENDS', cell: (row) => describeEnd(row, nowMs) },
   { title: 'REASON', cell: ({ reason = '' }) => reason },
   { title: 'CHANGE', cell: ({ until: _shown, ...exception }) => describeException(exception) },
+  { title: 'CONTAINERS', cell: describeCount },
 ];
 
 /** `policy exceptions`: lists the exceptions of cluster policies and of the other policies. */
@@ -25,9 +43,10 @@ export const exceptions: RunCommand = async ({ terminal, connect, now }, _operan
   const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
   const { client, namespace: own } = await connect();
   const namespace = options.flag('all-namespaces') ? undefined : own;
-  const [ofCluster, objects] = await Promise.all([
+  const [ofCluster, objects, containers] = await Promise.all([
     listClusterPolicies(client).catch(ignoreForbidden),
     listObjects(client, POLICIES, namespace),
+    fetchCheckedContainers(client, namespace),
   ]);
   const [sources, policies] = [
     (ofCluster ?? []).map(orError(clusterPolicyOf)),
@@ -40,14 +59,27 @@ export const exceptions: RunCommand = async ({ terminal, connect, now }, _operan
       'warning: you may not list cluster policies, so only their exceptions with a workload, an image or an end are shown',
     );
   const managers = new Set(policies.filter(isParsed).map(managerOf));
-  const rows = [
+  const holders = [
     ...sources
       .filter(isParsed)
       .filter(({ metadata }) => namespace === undefined || managers.has(metadata.name)),
     ...policies.filter(isParsed).filter((each) => ofCluster === undefined || managerOf(each) === undefined),
-  ]
+  ];
+  for (const { metadata, exceptionProblem } of holders) {
+    if (exceptionProblem !== undefined)
+      terminal.note(escapeUnprintable(`warning: policy ${metadata.name}: ${exceptionProblem}`));
+  }
+  const rows = holders
     .flatMap((policy) => listExceptions(policy, now().getTime()))
-    .filter((each) => namespace === undefined || (each.namespace ?? namespace) === namespace);
+    .filter((each) => namespace === undefined || (each.namespace ?? namespace) === namespace)
+    .map((each): ExceptionRow =>
+      containers ? { ...each, containers: findCovered(containers, each, each).length } : each,
+    );
   const empty = `No exceptions found${inNamespace(namespace)}.`;
-  printRows(terminal, format, { rows, columns: COLUMNS, headers: !options.flag('no-headers'), empty });
+  printRows(terminal, format, {
+    rows,
+    columns: createColumns(now().getTime()),
+    headers: !options.flag('no-headers'),
+    empty,
+  });
 };

@@ -33,6 +33,7 @@ import { findAgents, findContainerEvents, parsePolicies } from '../views/protect
 import { allowCommand, describeDebugAccess, rulesFor } from '../views/violation-remedies.ts';
 import { findWorkloadPod } from '../views/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
+import { withImageReasons } from '../views/lasting-scope.ts';
 
 /** Files that a violation names, and no list can. */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
@@ -92,7 +93,8 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const { file, objecting } = basis;
   const isViolation = verdict.outcome === 'denied' || verdict.outcome === 'reported';
   const { workload: { kind: workloadKind = '', name: workloadName = '' } = {}, image = '' } = basis.subject;
-  const placed = { ...file, podName, workloadKind, workloadName, image };
+  const exec = { ...file, podName, workloadKind, workloadName, image };
+  const [placed = exec] = isViolation ? await withImageReasons(client, namespace, [exec]) : [];
   // An exception of the cluster policy reaches its trial too.
   const isOfCluster = objecting.some((each) => managerOf(each) !== undefined && !isTrial(each));
   const remedies = (isViolation ? objecting : [])

@@ -330,10 +330,11 @@ describe('protect cluster', () => {
       POLICIES,
       workloadPolicyObject(toManagedPolicy({ ...stored, spec: { ...stored.spec, exceptions } }, 'shop')),
     );
+    putPod(cluster, 'web');
     const { code, stderr } = await cluster.run('policy set cluster-policy * denied+=/usr/bin/apt');
     expect([code, stderr]).toEqual([
       0,
-      'The exception covers every container in namespace shop; --workload or --image narrows it.\n',
+      'The exception covers every container in namespace shop: 1 container now; --workload or --image narrows it.\n',
     ]);
   });
 

@@ -1,23 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { reportError } from '../base/error-text.ts';
 import { EXIT_ERROR, EXIT_OK } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
-import {
-  getObject,
-  ignoreForbidden,
-  isMissingKind,
-  listObjects,
-  POLICIES,
-  policyStatusOf,
-} from '../cluster/objects.ts';
+import { ignoreForbidden, isMissingKind, listObjects, POLICIES, policyStatusOf } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { findBuiltInWorkload } from '../cluster/workloads.ts';
 import { inNamespace } from '../output/named.ts';
@@ -29,12 +23,14 @@ import { findAgents, parsePolicies } from '../views/protection-facts.ts';
 import { readViolationFilter, type ViolationFilter } from '../views/violation-filter.ts';
 import { isIntendedDenial, remedyNotes } from '../views/violation-remedies.ts';
 import { violationColumns, type ViolationRow } from '../views/violation-table.ts';
+import { findPolicies, listManagedPolicies } from '../cluster/policy-lookup.ts';
 
 /** Those with the newest violations. */
 const MAX_ADVISED_POLICIES = 5;
 
 interface Wanted {
-  readonly policy: string | undefined;
+  /** Select the named policies in a watch. */
+  readonly selectors: { readonly fieldSelector?: string; readonly labelSelector?: string };
   /** Undefined: all namespaces. */
   readonly namespace: string | undefined;
   readonly filter: ViolationFilter | undefined;
@@ -48,26 +44,29 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   const named = options.text('policy') ?? operand;
   const policy = named === undefined ? undefined : policyName(named);
   const everywhere = options.flag('all-namespaces');
-  if (everywhere && policy !== undefined)
-    throw new UsageError('--policy cannot be combined with --all-namespaces');
   const filter = await readViolationFilter(context, options);
   const watching = options.flag('watch');
   if (watching && format.kind !== 'table') throw new UsageError('--watch supports only table output');
   const connection = await context.connect();
   const namespace = everywhere ? undefined : connection.namespace;
-  const wanted: Wanted = { policy, namespace, filter, acknowledged: options.flag('acknowledged') };
   const [objects, neighbours, { outage }] = await Promise.all([
-    policy === undefined
-      ? listObjects(connection.client, POLICIES, namespace)
-      : getObject(connection.client, POLICIES, { namespace, name: policy }).then((object) => [object]),
+    listNamedPolicies(connection, namespace, named),
     policy === undefined ? [] : listObjects(connection.client, POLICIES, namespace).catch(ignoreForbidden),
     findAgents(connection.client),
   ]);
+  const isOfCluster = policy !== undefined && objects.some((each) => each.metadata.name !== policy);
+  const wanted: Wanted = {
+    selectors: toSelectors(policy, isOfCluster ? 'clusterPolicy' : 'policy'),
+    namespace,
+    filter,
+    acknowledged: options.flag('acknowledged'),
+  };
   if (outage !== undefined) terminal.note(`warning: ${outage}`);
   const read = objects.map((object) => rowsOf(object, wanted, terminal.note));
   const exitCode = read.includes(undefined) ? EXIT_ERROR : EXIT_OK;
+  const listed = new Set(objects.map(objectKey));
   const others = (neighbours ?? [])
-    .filter(({ metadata }) => metadata.name !== policy)
+    .filter((object) => !listed.has(objectKey(object)))
     .flatMap((object) => rowsOf(object, { ...wanted, filter: undefined }, () => undefined) ?? []);
   const rows = withDenials(read.flatMap((each) => each ?? []).sort(newestFirst), others);
   if (isDataFormat(format)) {
@@ -97,6 +96,26 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
   if (watching) await watchViolations(context, connection, { ...wanted, printed: rows }, options);
   return exitCode;
 };
+
+/** @param namespace undefined for all, where only a cluster policy can be named */
+async function listNamedPolicies(
+  { client }: Connection,
+  namespace: string | undefined,
+  operand: string | undefined,
+): Promise<readonly KubeObject[]> {
+  if (operand === undefined) return await listObjects(client, POLICIES, namespace);
+  if (namespace !== undefined) return await findPolicies({ client, namespace }, operand);
+  const managed = await listManagedPolicies(client, policyName(operand), undefined);
+  if (managed.length > 0) return managed;
+  throw new UsageError('--policy cannot be combined with --all-namespaces, unless it names a cluster policy');
+}
+
+function toSelectors(name: string | undefined, kind: 'policy' | 'clusterPolicy'): Wanted['selectors'] {
+  if (name === undefined) return {};
+  return kind === 'policy'
+    ? { fieldSelector: `metadata.name=${name}` }
+    : { labelSelector: `${CLUSTER_POLICY_LABEL}=${name}` };
+}
 
 /** Marks the rows whose exec a policy denied that is not listed. */
 function withDenials(
@@ -194,7 +213,6 @@ async function watchViolations(
 ): Promise<void> {
   const seen = new Map(wanted.printed.map((row) => [rowKey(row), row]));
   const shown = { places: true, namespaces: wanted.namespace === undefined, reasons: wanted.acknowledged };
-  const { policy } = wanted;
   const printChanges = (object: KubeObject): void => {
     const changed = (rowsOf(object, wanted, terminal.note) ?? []).filter(
       (row) => seen.get(rowKey(row))?.record.occurrences !== row.record.occurrences,
@@ -214,7 +232,7 @@ async function watchViolations(
     resource: POLICIES,
     store: createObjectStore<KubeObject>({ transform: (object) => object }),
     ...(wanted.namespace !== undefined && { namespace: wanted.namespace }),
-    ...(policy !== undefined && { fieldSelector: `metadata.name=${policy}` }),
+    ...wanted.selectors,
     onChange: (change) => {
       if (change.type !== 'deleted') printChanges(change.value);
     },

@@ -1,16 +1,23 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
 import { formatCsv } from '../output/csv.ts';
 import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
-import { CSV_COLUMNS, STATES, WORKLOAD_COLUMNS, type WorkloadState } from '../output/workload-row.ts';
+import {
+  createOpeningColumn,
+  CSV_COLUMNS,
+  STATES,
+  WORKLOAD_COLUMNS,
+  type WorkloadState,
+} from '../output/workload-row.ts';
 import { listWorkloadSteps } from '../plans/workload-steps.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 
 /** `workloads`: lists every workload, the least protected first. */
-export const workloads: RunCommand = async ({ terminal, connect }, _operands, options) => {
+export const workloads: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
   const output = options.text('output');
   const format =
     output === 'csv'
@@ -27,12 +34,14 @@ export const workloads: RunCommand = async ({ terminal, connect }, _operands, op
   if (forbidden.length > 0)
     terminal.note(`warning: you may not list ${forbidden.join(', ')}, so this list is incomplete`);
   const found = namespaces
-    .flatMap((facts) => listWorkloadSteps(facts, selector))
-    .filter(
-      (row) =>
-        (policy === undefined || row.policies.some(({ name }) => name === policy)) &&
-        (!options.flag('with-violations') || row.violations !== 0),
-    );
+    .flatMap((facts) => {
+      const managed = facts.policies.filter((each) => managerOf(each) === policy);
+      const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
+      return listWorkloadSteps(facts, selector).filter(
+        (row) => policy === undefined || row.policies.some(({ name }) => names.includes(name)),
+      );
+    })
+    .filter((row) => !options.flag('with-violations') || row.violations !== 0);
   const states = STATES.filter((state) => wanted.length === 0 || wanted.includes(state));
   const rows = states.flatMap((state) => found.filter((row) => row.state === state));
   const headers = !options.flag('no-headers');
@@ -40,11 +49,14 @@ export const workloads: RunCommand = async ({ terminal, connect }, _operands, op
   else {
     // Otherwise the state says the same.
     const hasSharedPolicy = rows.some(({ policies }) => policies.some(({ role }) => role !== 'named'));
+    const columns = WORKLOAD_COLUMNS.slice(namespace === undefined ? 0 : 1).filter(
+      ({ title }) => hasSharedPolicy || title !== 'OWN ALLOW-LIST',
+    );
+    if (rows.some(({ openUntil }) => openUntil !== undefined))
+      columns.push(createOpeningColumn(now().getTime()));
     printRows(terminal, format, {
       rows,
-      columns: WORKLOAD_COLUMNS.slice(namespace === undefined ? 0 : 1).filter(
-        ({ title }) => hasSharedPolicy || title !== 'OWN ALLOW-LIST',
-      ),
+      columns,
       headers,
       empty: `No workloads found${inNamespace(namespace)}.`,
     });

@@ -94,6 +94,7 @@ it('reports many workloads that are not enforced for one cause once', async () =
 it('names the exceptions that end within a day', async () => {
   const exceptions = ['05-31T23', '06-01T23', '06-02T01'].map((hour) => ({
     image: 'mesh/proxy',
+    executables: { memoryFiles: 'Allow' },
     until: `2026-${hour}:00:00Z`,
     reason: 'ticket 7',
   }));
@@ -103,7 +104,8 @@ it('names the exceptions that end within a day', async () => {
     {
       severity: 'warning',
       message:
-        'its exception for every container with the image mesh/proxy in all namespaces ends at 2026-06-01T23:00:00Z (ticket 7)',
+        'its exception for every container with the image mesh/proxy in all namespaces ends at 2026-06-01T23:00:00Z (in 23 hours): ticket 7',
     },
+    { check: 'unused-exceptions', severity: 'note' },
   ]);
 });

@@ -7,9 +7,7 @@ import {
   pluginRequirement,
   REQUIRED_PLUGINS_ANNOTATION,
 } from '@runtime-enforcer/api/platform/required-plugins';
-import { isImplicit, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { ENDING_SOON_MS, listExceptions } from '@runtime-enforcer/api/policy/exception-list';
-import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
@@ -29,9 +27,8 @@ import {
 import type { JudgedPod } from '../views/pod-protection.ts';
 import { groupsOf } from '../base/groups.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
-import { clusterPolicyOf } from '../cluster/objects.ts';
-import { isParsed, orError } from '../views/protection-facts.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
+import { checkExceptions } from './exception-checks.ts';
 
 /** More workloads with one cause are one finding. */
 const MAX_LISTED_WORKLOADS = 5;
@@ -172,23 +169,6 @@ function checkPolicies({ policies, pods, workloads }: ClusterFacts): readonly Fi
     }
     return findings;
   });
-}
-
-/** Names the exceptions that end soon. A managed policy shows those of a cluster policy that the user may not read. */
-function checkExceptions({ clusterPolicies, policies, nowMs }: ClusterFacts): readonly Finding[] {
-  return [
-    ...itemsOf(clusterPolicies).map(orError(clusterPolicyOf)).filter(isParsed),
-    ...itemsOf(policies).filter((each) => !clusterPolicies.ok || managerOf(each) === undefined),
-  ]
-    .flatMap((policy) => listExceptions(policy, nowMs))
-    .filter((each) => !each.hasEnded && hasEnded(each, nowMs + ENDING_SOON_MS))
-    .map(({ kind, policy, until = '', reason, ...scope }) => ({
-      check: 'exceptions',
-      severity: 'warning',
-      subject: `${kind} ${kind === 'WorkloadPolicy' ? `${scope.namespace ?? ''}/` : ''}${policy}`,
-      message: `its exception for ${describeScope(scope)} ends at ${until}${reason ? ` (${reason})` : ''}`,
-      repair: `kubectl runtime-enforcer policy exceptions ${scope.namespace ? `-n ${scope.namespace}` : '-A'}`,
-    }));
 }
 
 /** Binds the policy's workload if that exists and names no other policy. Only a policy without a workload is deleted. */

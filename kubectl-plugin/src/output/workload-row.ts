@@ -1,4 +1,5 @@
 import type { PodPolicy, PodShell, PodState } from '@runtime-enforcer/api/status/workload-state';
+import { formatRelative } from '../base/duration.ts';
 import type { Column } from './table.ts';
 
 /** `learning`: without a policy, and with a proposal. */
@@ -37,6 +38,8 @@ export interface WorkloadRow {
   readonly allowList: 'none' | 'learning' | 'unbound' | WorkloadPolicyUse['mode'];
   /** Whether its application can start a shell. */
   readonly shell: PodShell;
+  /** When its opening ends (RFC 3339). Absent if it has none. */
+  readonly openUntil?: string;
 }
 
 export interface ListedWorkload extends WorkloadRow {
@@ -63,6 +66,13 @@ export const WORKLOAD_COLUMNS: readonly Column<ListedWorkload>[] = [
   { title: 'OWN ALLOW-LIST', cell: ({ allowList }) => allowList },
   { title: 'SHELL', cell: ({ shell }) => describeShell(shell) },
 ];
+
+export function createOpeningColumn(nowMs: number): Column<ListedWorkload> {
+  return {
+    title: 'OPENING',
+    cell: ({ openUntil }) => (openUntil === undefined ? '' : `ends ${formatRelative(openUntil, nowMs)}`),
+  };
+}
 
 /** Programs read these, so `unknown` keeps its released name. */
 export const CSV_COLUMNS = WORKLOAD_COLUMNS.map((column): Column<ListedWorkload> => ({

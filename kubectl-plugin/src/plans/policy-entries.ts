@@ -1,24 +1,37 @@
 import { generatedPattern } from '@runtime-enforcer/api/paths/generated-name';
 import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { followLink } from '@runtime-enforcer/api/policy/links';
-import { decidePath } from '@runtime-enforcer/api/policy/matcher';
+import { decidePath, isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
 import { listablePath, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { describeRemedy, findRemedy } from '@runtime-enforcer/api/policy/remedy';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { isSameImage } from '@runtime-enforcer/api/schema/image-reference';
+import { isOfImage, repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { isSameWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import {
+  fromExceptedWorkload,
+  isSameWorkload,
+  type WorkloadReference,
+} from '@runtime-enforcer/api/resources/workload';
 import { resolveRules, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import { isWorldWritable } from '@runtime-enforcer/api/learning/proposal-review';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../base/plugin-error.ts';
-import { policyStatusOf } from '../cluster/objects.ts';
+import { policyOf, policyStatusOf } from '../cluster/objects.ts';
+import { isOnTrial, listManagedPolicies } from '../cluster/policy-lookup.ts';
+import { shellWord } from '../output/shell-word.ts';
+import { type PlacedContainer, workloadOperand } from '../rules/policy-exceptions.ts';
+import { IMAGE_REASONS, withImageReasons } from '../views/lasting-scope.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
 import { planRemedies, remedyCommand, rulesFor } from '../views/violation-remedies.ts';
-import { toWarnings } from './plan.ts';
-import type { RuleUpdate } from './rule-update.ts';
+import { PLUGIN, toWarnings } from './plan.ts';
+import type { RequestContext, RuleUpdate } from './rule-update.ts';
 
 /** Which active violations to resolve. An empty list selects all. */
 export interface ViolationChoice {
@@ -43,34 +56,99 @@ export function requestRemedies({
   scope,
   consents,
 }: ViolationChoice): RuleUpdate['request'] {
-  return (policy, object) => {
+  return async (context) => {
+    const { connection, policy } = context;
     const targets = paths.map(
       (path) =>
         followLink(path, [policy], { container: container === OTHER_CONTAINERS ? undefined : container })
           .target ?? path,
     );
-    const active = policyStatusOf(object).violations.filter(
-      ({ id, containerName, executablePath, ...record }) =>
-        (workload === undefined ||
-          isSameWorkload(workload, workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName })) &&
-        (ids.length === 0 || ids.includes(id)) &&
-        [undefined, OTHER_CONTAINERS, containerName].includes(container) &&
-        (paths.length === 0 || targets.includes(executablePath)),
-    );
-    if (active.length === 0) return { changes: [], unchanged: 'no active violation matches' };
-    const { changes, unresolved, advice } = planRemedies(policy, ofImage(active, image), container, consents);
+    const isChosen = ({ id, containerName, executablePath, ...record }: ViolationRecord) =>
+      (workload === undefined || isOfWorkload(record, workload)) &&
+      (ids.length === 0 || ids.includes(id)) &&
+      [undefined, OTHER_CONTAINERS, containerName].includes(container) &&
+      (paths.length === 0 || targets.includes(executablePath));
+    // Each policy has its own IDs.
+    const reached = ids.length > 0 ? [context.object] : await listReachedPolicies(context);
+    const active = reached.map((object) => ({
+      object,
+      records: policyStatusOf(object).violations.filter(isChosen),
+    }));
+    if (active.every(({ records }) => records.length === 0))
+      return { changes: [], unchanged: 'no active violation matches' };
+    if (image !== undefined)
+      checkImage(
+        active.flatMap(({ records }) => records),
+        image,
+      );
+
+    const changes: RuleChange[] = [];
+    const notes: string[] = [];
+    let isUnresolved = false;
+    for (const { object, records } of active) {
+      const chosen = records.filter((each) => image === undefined || isOfImage(image, each.image ?? ''));
+      const isScopeGiven = (scope ?? workload) !== undefined;
+      const { namespace = '' } = object.metadata;
+      const execs = isScopeGiven ? chosen : await withImageReasons(connection.client, namespace, chosen);
+      const plan = planRemedies(policyOf(object), execs, container, consents);
+      changes.push(...plan.changes.map((each) => (scope === undefined ? each : { ...each, scope })));
+      notes.push(...plan.advice, ...describeImageScopes(execs, plan.changes), ...toWarnings(plan.unresolved));
+      isUnresolved ||= plan.unresolved.length > 0;
+    }
     return {
-      changes: scope === undefined ? changes : changes.map((each) => ({ ...each, scope })),
+      changes,
       listsEntries: true,
-      notes: [...advice, ...toWarnings(unresolved)],
-      ...(unresolved.length > 0 && { unchanged: 'no violation was resolved' }),
+      notes: [...new Set(notes)],
+      ...(isUnresolved && { unchanged: 'no violation was resolved' }),
     };
   };
 }
 
+function isOfWorkload(
+  record: Pick<ViolationRecord, 'podName' | 'workloadKind' | 'workloadName'>,
+  workload: WorkloadReference,
+): boolean {
+  return isSameWorkload(workload, workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName });
+}
+
+/** The policy, and for an exception in all namespaces its copies there. */
+async function listReachedPolicies({
+  connection,
+  policy,
+  object,
+  isEverywhere,
+}: RequestContext): Promise<readonly KubeObject[]> {
+  const manager = managerOf(policy);
+  if (!isEverywhere || manager === undefined) return [object];
+  const copies = await listManagedPolicies(connection.client, manager, undefined);
+  if (copies.length === 0) return [object];
+  return copies.filter((each) => isOnTrial(each) === isTrial(policy));
+}
+
+/** Says why an exception names the image of a container that has a workload. */
+function describeImageScopes(
+  execs: readonly (ViolationRecord & PlacedContainer)[],
+  changes: readonly RuleChange[],
+): string[] {
+  return execs.flatMap(({ containerName, imageReason, image = '' }) => {
+    const isUsed = changes.some(
+      (each) => each.container === containerName && each.scope?.image === repositoryOf(image),
+    );
+    if (imageReason === undefined || !isUsed) return [];
+    return [`The exception for container ${containerName} names its image: ${IMAGE_REASONS[imageReason]}.`];
+  });
+}
+
 /** Adds the entries that the user has named. */
 export function requestAddition(change: RuleChange): RuleUpdate['request'] {
-  return (before) => ({ changes: [change], review: (after) => reviewAllowed(before, after, change) });
+  return async (context) => {
+    const { workload, image } = change.scope ?? {};
+    const violations = (await listReachedPolicies(context))
+      .flatMap((object) => policyOf(object).status?.violations ?? [])
+      .filter((record) => workload === undefined || isOfWorkload(record, workload))
+      .filter((record) => image === undefined || isOfImage(image, record.image ?? ''));
+    return { changes: [change], review: (after) => reviewAllowed(context.policy, after, change, violations) };
+  };
 }
 
 /** Removing a path does not deny it if it was not listed, or if another rule allows it. That takes `denied`. */
@@ -81,14 +159,14 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
       const paths = allowed.filter(
         (path) => runs === (decidePath(rulesInScope(policy, container, scope), path).outcome !== 'violation'),
       );
-      const command = remedyCommand(policy, container, { denied: paths });
+      const command = remedyCommand(policy, container, { denied: paths }, scope);
       return verb === 'deny' && paths.length > 0
         ? `this only removes entries from allowed. To deny ${paths.join(', ')}: ${command}`
         : [];
     });
-  return (before) => ({
+  return ({ policy }) => ({
     changes,
-    notes: advise(before, false),
+    notes: advise(policy, false),
     review: (after) => advise(after, true),
   });
 }
@@ -97,14 +175,16 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
 function reviewAllowed(
   before: WorkloadPolicy,
   after: WorkloadPolicy,
-  { container, scope, settings }: RuleChange,
+  change: RuleChange,
+  violations: readonly ViolationRecord[],
 ): readonly string[] {
+  const { container, scope, settings } = change;
   const { allowed = [], allowedPatterns = [] } = settings;
   const { rulesByContainer } = before.spec;
   const isReached = (name: string) =>
     !rulesByContainer.has(name) || rulesByContainer.get(name)?.extendsDefault === true;
   // The container can have a file of its own at the path of another mount namespace's file.
-  const own = (before.status?.violations ?? []).filter(
+  const own = violations.filter(
     ({ containerName, reason }) =>
       (containerName === container || (container === OTHER_CONTAINERS && isReached(containerName))) &&
       reason !== 'ForeignMount' &&
@@ -116,7 +196,7 @@ function reviewAllowed(
       if (decision.outcome === 'violation' && (decision.reason === 'Denied' || decision.reason === 'Caller'))
         return decision.reason === 'Denied'
           ? whyFutile(after, [{ containerName: container, executablePath: path }])
-          : whyRestricted(container, path);
+          : whyRestricted(after, change, path);
       return whyFutile(
         after,
         own.filter((each) => listablePath(each) === path),
@@ -133,8 +213,11 @@ function reviewAllowed(
   const [first] = problems;
   if (first !== undefined && problems.length === futile.length && settings.foreignRoot === undefined) {
     const remedy = findRemedy(rulesFor(before, first.exec), first.exec);
-    const command =
-      remedy.kind === 'change' ? remedyCommand(before, first.exec.containerName, remedy.settings) : undefined;
+    const ofRemedy =
+      remedy.kind === 'change'
+        ? remedyCommand(before, first.exec.containerName, remedy.settings, scope)
+        : undefined;
+    const command = first.remedy ?? ofRemedy;
     throw new PluginError(escapeUnprintable(first.why), command && escapeUnprintable(command));
   }
   const generated = allowed.flatMap((path) => {
@@ -143,21 +226,56 @@ function reviewAllowed(
       ? []
       : [`the name ${path} looks generated; the pattern ${pattern} would match the next one too`];
   });
-  return [...problems.map(({ why }) => why), ...generated];
+  const deniesDrift = isEnabled(rulesInScope(after, container, scope).executables, 'drift');
+  const dropped = allowed
+    .filter(
+      (path) => deniesDrift && isWorldWritable(path) && !own.some((each) => listablePath(each) === path),
+    )
+    .map(
+      (path) =>
+        `${path} stays denied if the container creates it outside a volume: drift: Deny overrides allowed`,
+    );
+  return [...problems.map(({ why }) => why), ...generated, ...dropped];
+}
+
+/** Why an entry cannot help. */
+interface Futility {
+  readonly why: string;
+  readonly exec: RecordedExec;
+  readonly remedy?: string;
 }
 
 /** The rules that a policy has now for the containers that a change reaches. */
 function rulesInScope({ spec }: WorkloadPolicy, container: string, scope: NarrowScope = {}): EffectiveRules {
-  return resolveRules(spec, { container, workload: scope.workload, image: scope.image }, Date.now());
+  const workload = scope.workload && fromExceptedWorkload(scope.workload);
+  return resolveRules(spec, { container, workload, image: scope.image }, Date.now());
 }
 
-function whyRestricted(containerName: string, executablePath: string) {
-  const why = `listing ${executablePath} does not allow it: allowedInScripts overrides allowed; to let every program start it, first run: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
-  return { why, exec: { containerName, executablePath } };
+/** For a path that only some programs may start. */
+function whyRestricted(
+  policy: WorkloadPolicy,
+  { container, scope }: RuleChange,
+  path: ExecutablePath,
+): Futility {
+  const exec = { containerName: container, executablePath: path };
+  const start = `listing ${path} does not allow it`;
+  if (isRestrictedPath(rulesInScope(policy, container, scope).executables, path)) {
+    const why = `${start}: allowedInScripts overrides allowed; to let every program start it, first run: policy set POLICY CONTAINER allowedInScripts-=ENTRY`;
+    return { why, exec };
+  }
+  const { name, namespace } = policy.metadata;
+  const words = [name, container, path, '--from-violations', '-n', namespace];
+  if (scope?.workload) words.push('--workload', workloadOperand(scope.workload));
+  if (scope?.image !== undefined) words.push('--image', scope.image);
+  return {
+    why: `${start}: under shells: Deny, an application starts a shell only with a listed command, or as a listed caller`,
+    exec,
+    remedy: `to allow what its violations have recorded: ${PLUGIN} policy allow ${words.map(shellWord).join(' ')}`,
+  };
 }
 
 /** Undefined unless there are execs, and all of them stay violations. */
-function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]) {
+function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]): Futility | undefined {
   const [exec] = execs;
   const remedies = execs.map((each) => findRemedy(rulesFor(after, each), each));
   if (exec === undefined || remedies.some(({ kind }) => kind === 'allowed')) return undefined;
@@ -166,13 +284,8 @@ function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]) {
 }
 
 /** Throws a PluginError if only other images have violations, because the name may be mistyped. */
-function ofImage(
-  violations: readonly ViolationRecord[],
-  wanted: string | undefined,
-): readonly ViolationRecord[] {
-  if (wanted === undefined || violations.length === 0) return violations;
-  const matching = violations.filter(({ image = '' }) => isSameImage(wanted, image));
-  if (matching.length > 0) return matching;
+function checkImage(violations: readonly ViolationRecord[], wanted: string): void {
+  if (violations.some(({ image = '' }) => isOfImage(wanted, image))) return;
   const images = new Set(violations.map(({ image = 'unknown' }) => escapeUnprintable(image)));
   throw new PluginError(
     `no active violation is from image ${quote(wanted)}`,

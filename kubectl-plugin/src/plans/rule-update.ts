@@ -1,26 +1,36 @@
-import { isDeepStrictEqual } from 'node:util';
-import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import {
+  hasNoSettings,
+  isSameScope,
+  splitSettings,
+  withdrawSettings,
+} from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
 import { describeLink, followLink } from '@runtime-enforcer/api/policy/links';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { describeOpenings, formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import { allRules, HOST_FILES, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
-import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { PluginError, validValue } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { CLUSTER_POLICIES, ignoreForbidden, objectAt, POLICIES, policyOf } from '../cluster/objects.ts';
-import { adding, editClusterExceptions, editExceptions, toExceptions } from '../rules/policy-exceptions.ts';
+import { type Change, ignoreForbidden } from '../cluster/objects.ts';
+import { findPolicy } from '../cluster/policy-lookup.ts';
+import { adding, type ExceptionEdit, toExceptionChange, toExceptions } from '../rules/policy-exceptions.ts';
 import { changeWarnings, editPolicy, type RuleChange } from '../rules/rule-edits.ts';
 import { followsDefault, remedyCommand } from '../views/violation-remedies.ts';
-import { type Plan, saying, toWarnings } from './plan.ts';
-import { awaitPolicy } from './waits.ts';
+import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
+import { awaitEdit } from './exception-waits.ts';
+import { type Plan, PLUGIN, saying, toWarnings } from './plan.ts';
+import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
+import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 
 export interface RuleRequest {
   readonly changes: readonly RuleChange[];
@@ -33,131 +43,286 @@ export interface RuleRequest {
   readonly listsEntries?: boolean;
 }
 
+export interface RequestContext {
+  readonly connection: Connection;
+  readonly policy: WorkloadPolicy;
+  readonly object: KubeObject;
+  readonly isEverywhere: boolean;
+}
+
 export interface RuleUpdate {
+  /** The operand that names the policy or its cluster policy. */
   readonly name: string;
   /** As in "Would allow executables". */
   readonly verb: string;
   readonly addsContainer?: boolean;
   /** For the exceptions that it writes. With an end, every change is one. */
-  readonly exception?: Pick<PolicyException, 'reason' | 'until'>;
+  readonly exception?: Pick<PolicyException, 'reason' | 'since' | 'until'>;
+  /** `--for 0`: takes back the exceptions that the request would write. */
+  readonly withdraws?: boolean;
   /** The exceptions of a cluster policy apply in all namespaces. */
   readonly isEverywhere?: boolean;
   /** Runs once, so that a retry after a conflict never allows a path that is not printed. */
-  readonly request: (policy: WorkloadPolicy, object: KubeObject) => RuleRequest;
+  readonly request: (context: RequestContext) => RuleRequest | Promise<RuleRequest>;
 }
 
-/** Changes the rules of a policy, and says what that opens. A managed policy changes through its cluster policy. */
+/** The changes of a request, by how they are written. */
+interface RuleEdit {
+  /** Of the policy's own rules. */
+  readonly plain: readonly RuleChange[];
+  /** Those that become exceptions. */
+  readonly excepted: readonly RuleChange[];
+  readonly granted: readonly PolicyException[];
+  readonly withdrawals: readonly Withdrawal[];
+}
+
+/** Changes the rules or the exceptions of a policy, and says what that opens. */
 export async function planRuleUpdate(
   connection: Connection,
   update: RuleUpdate,
   terminal: Terminal,
 ): Promise<Plan> {
-  const target = objectAt(connection, POLICIES, update.name);
-  const { title } = target;
-  const current = await target.get();
-  const before = policyOf(current);
-  const manager = managerOf(before);
-  const request = update.request(before, current);
-  const { addsContainer = false, isEverywhere = false, exception = {} } = update;
-  const changes = request.changes.map((each) => ({ ...each, addsContainer }));
-  const { kept = [], plain = [] } = Object.groupBy(changes, ({ scope }) =>
-    (scope ?? exception.until) ? 'kept' : 'plain',
-  );
-  refuseException(update, manager, manager === undefined ? kept : changes);
-  const toOwnExceptions = (some: readonly RuleChange[]) =>
-    toExceptions(some, { namespace: target.namespace, ...exception });
-  /** A managed policy looks like this once the controller has copied the exceptions. */
-  const change = (object: KubeObject) => {
-    const edited = editPolicy(object, plain);
-    const excepted =
-      kept.length > 0 ? editExceptions(edited.object, adding(toOwnExceptions(kept))) : edited.object;
-    const isSame = isDeepStrictEqual(policyOf(excepted).spec.exceptions, policyOf(object).spec.exceptions);
-    return edited.changed.size === 0 && isSame ? undefined : excepted;
-  };
-  // An exception for the whole namespace also reaches the containers that have entries of their own.
-  const spread = changes
-    .filter(
-      ({ verb, container }) => manager !== undefined && verb === 'allow' && container === OTHER_CONTAINERS,
-    )
-    .flatMap((each) =>
-      Array.from(before.spec.rulesByContainer.keys(), (container) => ({ ...each, container })),
-    );
-
-  const { changed } = editPolicy(current, changes);
-  const after = validValue(
-    parseWorkloadPolicy({ ...editPolicy(current, [...changes, ...spread]).object, status: undefined }),
-    (problems) => new PluginError(`${title}: ${problems}`),
-  );
-  const warnings = [...(request.review?.(after) ?? []), ...findWarnings(before, after, changes)];
-  const notes = [...(request.notes ?? []), ...toWarnings(warnings)];
-  const wait = awaitPolicy(target, { change });
-  if (changed.size === 0 || (!isEverywhere && change(current) === undefined)) {
-    const cause = request.unchanged === undefined ? '' : `: ${request.unchanged}`;
-    const line =
-      cause === '' && !notes.some((each) => each.startsWith('warning'))
-        ? `No changes required for ${title}.`
-        : `${title} is unchanged${cause}.`;
-    return { notes, steps: [saying(line), wait] };
-  }
-  let write = async (): Promise<unknown> => await target.update(change);
-  let what = `executables for ${title}`;
-  const written = toExceptions(
-    manager === undefined ? kept : [...plain.filter(({ container }) => changed.has(container)), ...kept],
-    {
-      ...(!isEverywhere && { namespace: target.namespace }),
-      ...exception,
-    },
-  );
-  notes.push(...written.map(describeCoverage));
-  if (manager !== undefined) {
-    const part = isTrial(before) ? 'trial' : 'enforced';
-    what += `, by an exception in ${part === 'trial' ? 'the trial of ' : ''}ClusterWorkloadPolicy ${quote(manager)}`;
-    write = async () =>
-      await objectAt(connection, CLUSTER_POLICIES, manager)
-        .update((object) => editClusterExceptions(object, part, adding(written)))
-        .catch((error: unknown) => {
-          ignoreForbidden(error);
-          terminal.write(
-            yamlText(part === 'trial' ? { trial: { exceptions: written } } : { exceptions: written }),
-          );
-          throw new PluginError(
-            `ClusterWorkloadPolicy ${quote(manager)} manages ${title}, and you may not change it`,
-            'ask an administrator to add the exceptions above to its spec',
-          );
-        });
-  }
-  const rules = allRules(after.spec);
-  const added = Array.from(changed, ([container, entries]) => `${container}: added ${entries.join(', ')}`);
-  const result = Array.from(
-    changed.keys(),
-    (each) => `${each}: ${formatEntries(rules.get(each)?.executables)}`,
-  );
-  const done = [`Successfully updated ${what}.`, ...(request.listsEntries === true ? added : [])];
-  return { notes, steps: [{ write, done, would: [`Would ${update.verb} ${what}.`, ...result] }, wait] };
-}
-
-/** @param excepted the changes that are to become exceptions */
-function refuseException(
-  { isEverywhere, name }: RuleUpdate,
-  manager: string | undefined,
-  excepted: readonly RuleChange[],
-): void {
-  if (isEverywhere === true && manager === undefined)
+  const { addsContainer = false, isEverywhere = false } = update;
+  const stored = await findPolicy(connection, update.name);
+  const source = await readRuleSource(connection, stored);
+  const { target, handle, policy } = source;
+  if (isEverywhere && handle === target)
     throw new PluginError(
-      `WorkloadPolicy ${quote(name)} applies in one namespace; --all-namespaces needs a cluster policy`,
+      `WorkloadPolicy ${quote(target.name)} applies in one namespace; --all-namespaces needs a cluster policy`,
     );
-  if (excepted.every(({ verb }) => verb === 'allow')) return;
-  if (manager === undefined) throw new PluginError('an exception can only add to the rules');
-  throw new PluginError(
-    `ClusterWorkloadPolicy ${quote(manager)} manages this policy, and an exception can only add to its rules`,
-    `kubectl edit clusterworkloadpolicy ${manager}`,
+  const request = await update.request({ connection, policy, object: stored, isEverywhere });
+  const changes = request.changes.map((each) => ({ ...each, addsContainer }));
+  const edit = toRuleEdit(source, stored, update, changes);
+  const change = toChange(source, edit);
+  const edited = change(source.object);
+
+  const reach = isEverywhere ? 'all' : 'namespace';
+  const result = toChangedPolicy(source, edited ?? source.object, reach);
+  const withdrawn = describeWithdrawn(
+    toChangedPolicy(source, source.object, reach).exceptions,
+    edit.withdrawals,
+  );
+  if (edited === undefined && edit.plain.length === 0)
+    refuseFutileWithdrawal(source, result, edit.withdrawals);
+  const asWritten = changes.filter((each) => edit.plain.includes(each) || isGrant(each, update));
+  const after = withChanges(source, stored, asWritten);
+  const warnings = [
+    ...(update.withdraws === true
+      ? []
+      : (request.review?.(edit.withdrawals.length > 0 ? result.policy : after) ?? [])),
+    ...findWarnings(policy, after, asWritten),
+    ...checkEnds(result, edit.granted),
+    ...describeRemaining(result, edit),
+  ];
+  const notes = [...(withdrawn.length > 0 ? [] : (request.notes ?? [])), ...toWarnings(warnings)];
+  // A user who may not read the cluster policy can only wait for the managed one.
+  const awaited = source.object === stored ? target : handle;
+  const wait = awaitEdit({ policy: target, source: awaited, change });
+  if (edited === undefined)
+    return { notes, steps: [saying(describeUnchanged(target.title, request, notes)), wait] };
+
+  notes.push(...(await describeCoverage(connection.client, source.holder, edit.granted)));
+  const where = source.part === 'trial' ? `the trial of ${handle.title}` : handle.title;
+  const what = `executables for ${target.title}${handle === target ? '' : `, by an exception in ${where}`}`;
+  const entries = describeEntries(stored, after, edit);
+  const done = [
+    `Successfully updated ${what}.`,
+    ...(request.listsEntries === true ? entries.added : []),
+    ...withdrawn.map((each) => `Withdrew ${each}.`),
+  ];
+  const would = [
+    `Would ${update.verb} ${what}.`,
+    ...entries.result,
+    ...withdrawn.map((each) => `Would withdraw ${each}.`),
+  ];
+  const write = async () => await writeSource(source, change, edit.granted, terminal);
+  return { notes, steps: [{ write, done, would }, wait] };
+}
+
+function isGrant({ verb }: RuleChange, { withdraws }: RuleUpdate): boolean {
+  return verb === 'allow' && withdraws !== true;
+}
+
+/** Throws a PluginError for a change that no exception can make. */
+function toRuleEdit(
+  source: RuleSource,
+  stored: KubeObject,
+  update: RuleUpdate,
+  changes: readonly RuleChange[],
+): RuleEdit {
+  const { exception = {}, isEverywhere = false, withdraws = false } = update;
+  const isManaged = managerOf(source.policy) !== undefined;
+  const hasEnd = exception.until !== undefined;
+  const isPlain = ({ scope }: RuleChange) => !isManaged && !hasEnd && !withdraws && scope === undefined;
+  const isPossible = ({ verb }: RuleChange) => verb === 'allow' || (verb === 'deny' && !hasEnd);
+  if (!changes.every((each) => isPlain(each) || isPossible(each))) throw onlyAdds(source);
+
+  const place = isEverywhere ? {} : { namespace: source.target.namespace };
+  const grants = changes.filter((each) => isGrant(each, update) && !isPlain(each));
+  // What the rules have in this namespace can be missing in others, and needs no exception without an end.
+  const { changed } = editPolicy(stored, grants);
+  const excepted = grants.filter(
+    ({ container }) => hasEnd || isEverywhere || changed.has(container) || isOverridden(source, container),
+  );
+  const { since, ...lasting } = exception;
+  // A trial denies nothing, and is one value of the spec.
+  const common =
+    since !== undefined && source.part === 'enforced' ? { ...exception, temporary: true as const } : lasting;
+  const removals = changes.filter(({ verb }) => withdraws || verb === 'deny');
+  return {
+    plain: changes.filter(isPlain),
+    excepted,
+    granted: toExceptions(excepted, { ...place, ...common }),
+    withdrawals: toExceptions(removals, place).map((wanted) => ({
+      wanted,
+      reach: withdraws ? 'same' : 'within',
+    })),
+  };
+}
+
+/** Whether an exception can have set a switch of the container to another value than its rules. */
+function isOverridden({ policy }: RuleSource, container: string): boolean {
+  return (policy.spec.exceptions ?? []).some(({ container: own = OTHER_CONTAINERS, executables }) => {
+    const switches = Object.values(splitSettings(executables).rest).filter(
+      (each) => typeof each === 'string',
+    );
+    return own === container && switches.length > 0;
+  });
+}
+
+function onlyAdds({ handle, target }: RuleSource): PluginError {
+  if (handle === target) return new PluginError('an exception can only add to the rules');
+  return new PluginError(
+    `${handle.title} manages this policy, and an exception can only add to its rules`,
+    `kubectl edit clusterworkloadpolicy ${handle.name}`,
   );
 }
 
-function describeCoverage(exception: PolicyException): string {
-  const { workload, image, until } = exception;
-  const narrower = (workload ?? image) === undefined ? '; --workload or --image narrows it' : '';
-  return `The exception covers ${describeScope(exception)}${until === undefined ? '' : `, until ${until}`}${narrower}.`;
+function toChange({ part, target }: RuleSource, { plain, granted, withdrawals }: RuleEdit): Change {
+  const lasting = toExceptions(
+    plain.filter(({ verb }) => verb === 'allow'),
+    { namespace: target.namespace },
+  );
+  const editExceptions: ExceptionEdit = (exceptions) => {
+    let result = adding(granted)(withdrawing(withdrawals)(exceptions));
+    // What the rules get for good no longer ends.
+    for (const { executables = {}, ...scope } of lasting)
+      result = withdrawSettings(result, executables, (each) => isTemporary(each) && isSameScope(each, scope));
+    return result;
+  };
+  return (object) => {
+    const ofRules = plain.length === 0 ? undefined : editPolicy(object, plain);
+    const edited = ofRules !== undefined && ofRules.changed.size > 0 ? ofRules.object : undefined;
+    return toExceptionChange(editExceptions, part)(edited ?? object) ?? edited;
+  };
+}
+
+/** The policy with the changes in its rules, as if they were for all containers of their names. */
+function withChanges(
+  { policy, target }: RuleSource,
+  stored: KubeObject,
+  changes: readonly RuleChange[],
+): WorkloadPolicy {
+  // An exception for the whole namespace also reaches the containers that have entries of their own.
+  const forAll =
+    managerOf(policy) === undefined ? [] : changes.filter(({ container }) => container === OTHER_CONTAINERS);
+  const spread = forAll.flatMap((each) =>
+    Array.from(policy.spec.rulesByContainer.keys(), (container) => ({ ...each, container })),
+  );
+  return validValue(
+    parseWorkloadPolicy({ ...editPolicy(stored, [...changes, ...spread]).object, status: undefined }),
+    (problems) => new PluginError(`${target.title}: ${problems}`),
+  );
+}
+
+/** A withdrawal that changes nothing has a wrong scope, or is meant to deny what the rules allow. */
+function refuseFutileWithdrawal(
+  source: RuleSource,
+  result: ChangedPolicy,
+  withdrawals: readonly Withdrawal[],
+): void {
+  const [first] = withdrawals;
+  if (first === undefined) return;
+  const { executables = {}, container = OTHER_CONTAINERS, ...scope } = first.wanted;
+  const missing = `no exception for ${describeScope(first.wanted)} has ${formatSettings(executables)}`;
+  const [other] = findOtherGrants(result, first.wanted, Date.now());
+  if (other !== undefined)
+    throw new PluginError(`${missing}, but ${other.text}`, `to withdraw that: ${other.command}`);
+  if (!hasNoSettings(settingsInForce(result, first.wanted, Date.now())) && source.handle !== source.target)
+    throw onlyAdds(source);
+  const { allowed } = executables;
+  const list = `list the exceptions with: ${PLUGIN} policy exceptions -n ${source.target.namespace}`;
+  if (allowed === undefined || first.reach === 'same') throw new PluginError(missing, list);
+  const denial = remedyCommand(source.policy, container, { denied: allowed }, scope);
+  throw new PluginError(missing, `${list}. To deny ${allowed.join(', ')}: ${denial}`);
+}
+
+/** Warns of what stays in force after the end of an exception. Throws a PluginError if no end would change anything. */
+function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): string[] {
+  const futile: PluginError[] = [];
+  const warnings: string[] = [];
+  for (const exception of granted) {
+    if (exception.until === undefined) continue;
+    const endMs = Date.parse(exception.until);
+    const staying = settingsInForce(result, exception, endMs);
+    if (hasNoSettings(staying)) continue;
+    const [other] = findOtherGrants(result, { ...exception, executables: staying }, endMs);
+    const problem = `--for does not end ${formatSettings(staying)}: ${other?.text ?? 'the rules of the policy have that'}`;
+    const remedy =
+      other === undefined ? 'first remove it from them' : `first withdraw that: ${other.command}`;
+    warnings.push(`${problem}; ${remedy}`);
+    if (hasNoSettings(splitSettings(exception.executables, staying).rest))
+      futile.push(new PluginError(problem, remedy));
+  }
+  if (futile[0] !== undefined && futile.length === granted.length) throw futile[0];
+  return warnings;
+}
+
+/** The exceptions that still have what was to be removed. */
+function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): string[] {
+  return withdrawals
+    .flatMap(({ wanted }) => findOtherGrants(result, wanted, Date.now()))
+    .map(({ text, command }) => `${text} too. To withdraw that: ${command}`);
+}
+
+function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: readonly string[]): string {
+  if (unchanged !== undefined) return `${title} is unchanged: ${unchanged}.`;
+  return notes.some((each) => each.startsWith('warning'))
+    ? `${title} is unchanged.`
+    : `No changes required for ${title}.`;
+}
+
+/** By container: the entries that are added, and for a dry run its resulting rules or the entries of its exception. */
+function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, excepted }: RuleEdit) {
+  const rules = allRules(after.spec);
+  const listAdded = (changes: readonly RuleChange[]) =>
+    Array.from(
+      editPolicy(stored, changes).changed,
+      ([container, entries]) => `${container}: added ${entries.join(', ')}`,
+    );
+  const ofRules = Array.from(
+    editPolicy(stored, plain).changed.keys(),
+    (container) => `${container}: ${formatEntries(rules.get(container)?.executables)}`,
+  );
+  const ofExceptions = excepted.map(({ container, settings }) => `${container}: ${formatEntries(settings)}`);
+  return { added: listAdded([...plain, ...excepted]), result: [...ofRules, ...new Set(ofExceptions)] };
+}
+
+/** A user who may not change the cluster policy gets the exceptions for its administrator. */
+async function writeSource(
+  { handle, target, part }: RuleSource,
+  change: Change,
+  granted: readonly PolicyException[],
+  terminal: Terminal,
+): Promise<KubeObject> {
+  if (handle === target) return await handle.update(change);
+  const written = await handle.update(change).catch(ignoreForbidden);
+  if (written !== undefined) return written;
+  const problem = `${handle.title} manages ${target.title}, and you may not change it`;
+  if (granted.length === 0) throw new PluginError(problem, 'ask an administrator to run the same command');
+  const exceptions = granted.map(({ temporary: _stored, since: _since, ...exception }) => exception);
+  terminal.write(yamlText(part === 'trial' ? { trial: { exceptions } } : { exceptions }));
+  throw new PluginError(problem, 'ask an administrator to add the exceptions above to its spec');
 }
 
 function* findWarnings(

@@ -29,18 +29,27 @@ import type { NarrowScope, RuleChange } from './rule-edits.ts';
 /** The kinds whose names change with each run: those of Kubernetes, Argo Workflows, Tekton and GitHub's runners. */
 const PER_RUN_KINDS: ReadonlySet<string> = new Set(['Job', 'Pod', 'Workflow', 'TaskRun', 'EphemeralRunner']);
 
-export type PlacedContainer = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'image'>;
+export type PlacedContainer = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'image'> & {
+  /** Set if an exception for its workload would not cover the next pod that needs one. */
+  readonly imageReason?: ImageReason | undefined;
+};
+
+/** `generated`: another object controls the Deployment. `injected`: the pod template lacks the container. */
+export type ImageReason = 'generated' | 'injected';
 
 /** The narrowest scope that also covers the next pod: its workload, or else its image. Undefined if neither is known. */
 export function narrowestScope({
   workloadKind: kind = '',
   workloadName: name,
   image = '',
+  imageReason,
 }: PlacedContainer): NarrowScope | undefined {
+  // An image without a name is reported by its ID.
+  const ofImage = /^(?:(?:sha256:)?[0-9a-f]{64})?$/.test(image) ? undefined : { image: repositoryOf(image) };
+  if (imageReason !== undefined && ofImage !== undefined) return ofImage;
   if (name && KIND_NAME.test(kind) && !PER_RUN_KINDS.has(kind))
     return { workload: toExceptedWorkload({ kind, name }) };
-  // An image without a name is reported by its ID.
-  return /^(?:(?:sha256:)?[0-9a-f]{64})?$/.test(image) ? undefined : { image: repositoryOf(image) };
+  return ofImage;
 }
 
 /** The value of `--workload` for the workload of an exception. */

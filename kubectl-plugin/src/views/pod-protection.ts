@@ -13,6 +13,7 @@ import {
 import { mayHaveApplied } from '@runtime-enforcer/api/status/confirmation';
 import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { findOpeningEnd } from '@runtime-enforcer/api/policy/opening-end';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 import { findWorkloadOf, type PodOwners } from '../cluster/pod-owners.ts';
@@ -30,6 +31,8 @@ export interface JudgedPod extends PodVerdict {
   readonly enforcement: Enforcement;
   /** It names a policy, or one applies to it. */
   readonly isBound: boolean;
+  /** When its opening ends (RFC 3339). */
+  readonly openUntil?: string | undefined;
 }
 
 /**
@@ -106,6 +109,13 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
       judged.state === 'unknown' && judged.policies.some((each) => statusErrorOf(each.policy));
     const verdict = isUnreadable ? { ...judged, note: 'the status of its policy cannot be read' } : judged;
     const policy = labelled === undefined ? verdict.policies[0]?.policy : named;
+    const images = new Map(imagesOf(pod));
+    const subjects = containers.active.map((container) => ({
+      container,
+      workload,
+      image: images.get(container),
+    }));
+    const applied = verdict.policies.map((use) => use.policy);
     return {
       namespace,
       podName,
@@ -118,6 +128,7 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
       mode: verdict.mode ?? named?.spec.mode,
       isBound: verdict.state !== 'exempt' && (verdict.state !== 'withoutPolicy' || policy !== undefined),
       enforcement: enforcementOf(pod, verdict),
+      openUntil: findOpeningEnd(applied, subjects, nowMs),
     };
   });
 }

@@ -116,6 +116,7 @@ export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetail
     const isUnbound = state === 'withoutPolicy' && note === '';
     const partial = policies.length > 0 ? 'some pods have no policy' : '';
     const gap = unboundPolicy === undefined ? partial : 'not bound to its policy';
+    const [openUntil] = judged.flatMap((pod) => pod.openUntil ?? []).sort(byTime);
     const row: WorkloadRow = {
       namespace: facts.name,
       kind,
@@ -130,6 +131,7 @@ export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetail
         policies.find((use) => use.role === 'named' && explicit(use.name))?.mode ??
         (explicit(candidate) ? 'unbound' : proposal ? 'learning' : 'none'),
       shell: leastClosed(judged.map(({ shell }) => shell)),
+      ...(openUntil !== undefined && { openUntil }),
     };
     const named = group ? namedPolicies(group) : [];
     const own = explicit(named[0]);
@@ -151,6 +153,10 @@ export function describeWorkloads(facts: WorkloadFacts): readonly WorkloadDetail
   const existing = new Set(facts.workloads.map(({ key }) => key));
   const keys = new Set([...groups.keys(), ...proposals.keys().filter((key) => !existing.has(key))]);
   return Array.from(keys, toDetails).sort((one, other) => compareText(one.row.name, other.row.name));
+}
+
+function byTime(one: string, other: string): number {
+  return Date.parse(one) - Date.parse(other);
 }
 
 /** That of the template comes first. */

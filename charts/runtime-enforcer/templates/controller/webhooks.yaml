@@ -174,7 +174,7 @@ webhooks:
           object.spec.rulesByContainer[c].?executables[?f].hasValue()
           && (oldObject == null || object.spec.rulesByContainer[c].executables[f]
           != oldObject.spec.?rulesByContainer[?c].?executables[?f].orValue([]))))
-  # Warns about paths that probably name no file, and about changes that lower protection.
+  # Warns about paths that probably name no file, about impossible workload names, and about changes that lower protection.
   - name: validate-paths.runtimeenforcer.kubewarden.io
     admissionReviewVersions: [v1]
     sideEffects: None
@@ -188,8 +188,11 @@ webhooks:
         resources: [workloadpolicies, clusterworkloadpolicies]
     {{- include "runtime-enforcer.unmanagedPolicies" . | nindent 4 }}
     matchConditions:
-      - name: spec-changed
-        expression: oldObject == null || object.spec != oldObject.spec
+      - name: spec-or-exceptions-changed
+        expression: >-
+          oldObject == null || object.spec != oldObject.spec
+          || object.metadata.?labels[?'runtimeenforcer.kubewarden.io/temporary-exceptions']
+          != oldObject.metadata.?labels[?'runtimeenforcer.kubewarden.io/temporary-exceptions']
   {{- if .Values.admission.recordSessions }}
   # Records who starts a session, and never refuses it.
   - name: record-sessions.runtimeenforcer.kubewarden.io

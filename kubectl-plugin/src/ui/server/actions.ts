@@ -55,6 +55,11 @@ const CHECKS = {
   editProposal: object({ ...entry, verb: oneOf(['allow', 'deny']), isPattern: flag }, {}),
   allow: object({ namespace: dnsLabel, container: dnsLabel, executable: argument, policies: allowing }, {}),
   removeEntry: object({ ...entry, container: rulesName, list: oneOf(LIST_NAMES) }, {}),
+  /** Without a namespace, `name` is that of a cluster policy. */
+  withdrawException: object(
+    { name: objectName(), key: text({ max: 64 }) },
+    { namespace: dnsLabel, trial: flag },
+  ),
   promote: object({ ...place, mode }, { restrict: flag }),
   protectWorkloads: object({ workloads, mode }, {}),
   setMode: object({ ...place, mode }, {}),

@@ -3,9 +3,13 @@ import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
 import {
   CLUSTER_WORKLOAD_POLICY_KIND,
   PROMOTE_LABEL,
+  TEMPORARY_EXCEPTIONS_KEY,
   WORKLOAD_POLICY_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
-import { clusterWorkloadPolicyObject } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import {
+  type ClusterWorkloadPolicy,
+  clusterWorkloadPolicyObject,
+} from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { decidePromotion } from '@runtime-enforcer/api/learning/promotion';
 import {
   workloadPolicyObject,
@@ -13,6 +17,8 @@ import {
 } from '@runtime-enforcer/api/resources/plain-object';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { diffArrays } from 'diff';
 import { PluginError } from '../../base/plugin-error.ts';
@@ -110,14 +116,25 @@ function annotationLines(before: unknown, after: unknown): string[] {
 /** The YAML of a policy's name and spec. */
 function policyLines({ metadata, spec }: WorkloadPolicy): string[] {
   const { name, namespace } = metadata;
-  return toLines({ ...workloadPolicyObject({ metadata, spec }), metadata: { name, namespace } });
+  const object = { ...workloadPolicyObject({ metadata, spec }), metadata: { name, namespace } };
+  return [...toLines(object), ...temporaryLines(spec.exceptions)];
+}
+
+function clusterPolicyLines(policy: ClusterWorkloadPolicy): string[] {
+  const object = { ...clusterWorkloadPolicyObject(policy), metadata: { name: policy.metadata.name } };
+  return [...toLines(object), ...temporaryLines(policy.spec.exceptions)];
+}
+
+/** The annotation is one line of JSON, which no diff can show well. */
+function temporaryLines(exceptions: readonly PolicyException[] = []): string[] {
+  const entries = exceptions.filter(isTemporary).map(({ temporary: _mark, ...entry }) => entry);
+  return entries.length === 0 ? [] : toLines({ [TEMPORARY_EXCEPTIONS_KEY]: entries });
 }
 
 function objectLines(json: unknown): string[] {
   if (!isKubeObject(json)) return [];
   if (json.kind === WORKLOAD_POLICY_KIND) return policyLines(policyOf(json));
-  if (json.kind === CLUSTER_WORKLOAD_POLICY_KIND)
-    return toLines(clusterWorkloadPolicyObject(clusterPolicyOf(json)));
+  if (json.kind === CLUSTER_WORKLOAD_POLICY_KIND) return clusterPolicyLines(clusterPolicyOf(json));
   return toLines({ spec: workloadPolicyProposalObject(proposalOf(json))['spec'] });
 }
 

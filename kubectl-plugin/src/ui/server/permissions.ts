@@ -63,6 +63,14 @@ function writesOf(action: Action): readonly Write[] {
     case 'removeEntry':
     case 'setMode':
       return [{ verb: 'update', resource: POLICIES, name: action.name }];
+    case 'withdrawException':
+      return [
+        {
+          verb: 'update',
+          resource: action.namespace === undefined ? CLUSTER_POLICIES : POLICIES,
+          name: action.name,
+        },
+      ];
     case 'bind':
       return [{ verb: 'patch', ...parseWorkload(action.workload) }];
     case 'protectNamespace':

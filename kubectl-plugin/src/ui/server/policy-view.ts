@@ -15,6 +15,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
+import { formatRelative } from '../../base/duration.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
 import { type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
@@ -60,7 +61,10 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
     unbound: rows.filter(({ unboundPolicy }) => unboundPolicy === metadata.name),
     denied: deniedExecs({ ...policy, spec: { ...spec, mode: 'protect' } }),
     acknowledged: status?.acknowledgedViolations ?? [],
-    exceptions: listExceptions(policy, Date.now()).map((each) => toExceptionRow(each, true)),
+    exceptions: listExceptions(policy, Date.now()).map((each) => ({
+      ...toExceptionRow(each, true),
+      isCopy: managerOf(policy) !== undefined,
+    })),
   };
 }
 
@@ -195,5 +199,7 @@ function toExceptionRow({ executables, mode, ...target }: ListedException, hasEf
     ...lists.flatMap(({ list, entries }) => entries.map((entry) => `${list}: ${entry}`)),
     ...commands.map((command) => `allowedCommands: ${formatCommand(command)}`),
   ];
-  return { ...target, changes, hasEffect };
+  const ends = target.until === undefined ? undefined : formatRelative(target.until, Date.now());
+  // The copy in a managed policy is withdrawn in its cluster policy.
+  return { ...target, changes, hasEffect, ends, isCopy: false };
 }

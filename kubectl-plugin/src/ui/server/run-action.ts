@@ -26,6 +26,7 @@ import {
   RESULTS,
 } from '../../plans/workload-plan.ts';
 import { findStep } from '../../plans/workload-steps.ts';
+import { planExceptionRemoval } from '../../plans/withdrawal.ts';
 import { parseChange } from '../../rules/setting-text.ts';
 import { type Action, type Outcome, parseAction, type Progress, type WorkloadPlace } from './actions.ts';
 import { guardWrites, type Step } from './confirmed-writes.ts';
@@ -125,6 +126,8 @@ async function makePlan(
       const request = requestChanges([parseChange(action.container, `${action.list}-=${action.executable}`)]);
       return await planRuleUpdate(connection, { name: action.name, verb: 'change', request }, terminal);
     }
+    case 'withdrawException':
+      return await planExceptionRemoval(connection, action);
     case 'editProposal': {
       const entries = parseEntries([action.executable], action.isPattern ? 'patterns' : 'paths');
       return await planProposalEdit(connection, { ...action, entries });

@@ -7,7 +7,7 @@ import { type AllowedCommand, commandKey } from '../resources/allowed-command.ts
 import { MAX_EXCEPTIONS, type PolicyException } from '../resources/policy-exception.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
 import { isTemporary, MAX_TEMPORARY_BYTES, toStoredExceptions } from '../resources/temporary-exceptions.ts';
-import { isSameWorkload } from '../resources/workload.ts';
+import { fromExceptedWorkload, isSameWorkload } from '../resources/workload.ts';
 import { repositoryOf } from '../schema/image-reference.ts';
 import { type ExceptionScope, hasEnded } from './exceptions.ts';
 
@@ -17,7 +17,8 @@ type Exceptions = readonly PolicyException[];
 export function containsScope(outer: ExceptionScope, inner: ExceptionScope): boolean {
   if (outer.namespace !== undefined && outer.namespace !== inner.namespace) return false;
   if (outer.container !== undefined && outer.container !== inner.container) return false;
-  if (outer.workload && !(inner.workload && isSameWorkload(outer.workload, inner.workload))) return false;
+  const workload = inner.workload && fromExceptedWorkload(inner.workload);
+  if (outer.workload && !(workload && isSameWorkload(outer.workload, workload))) return false;
   if (outer.image === undefined) return true;
   return inner.image !== undefined && repositoryOf(outer.image) === repositoryOf(inner.image);
 }

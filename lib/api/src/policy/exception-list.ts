@@ -6,9 +6,6 @@ import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { isObject } from '../schema/validators.ts';
 import { exceptionKey, hasEnded } from './exceptions.ts';
 
-/** An exception that ends within this time is named by `doctor` and by an alert. */
-export const ENDING_SOON_MS = 24 * 3_600_000;
-
 /** An exception with its origin. That of a WorkloadPolicy has the namespace of the policy. */
 export interface ListedException extends PolicyException {
   readonly kind: 'ClusterWorkloadPolicy' | 'WorkloadPolicy';
@@ -18,6 +15,8 @@ export interface ListedException extends PolicyException {
   /** Absent if admission has not recorded it. */
   readonly grantedBy?: string;
   readonly hasEnded: boolean;
+  /** Identifies it in its policy. */
+  readonly key: string;
 }
 
 export function listExceptions(
@@ -29,7 +28,8 @@ export function listExceptions(
   const namespace = 'namespace' in metadata ? { namespace: metadata.namespace } : undefined;
   const ofTrial = new Set('trial' in spec ? spec.trial.exceptions : []);
   return [...(spec.exceptions ?? []), ...ofTrial].map((exception) => {
-    const grantedBy = grants.get(exceptionKey(exception));
+    const key = exceptionKey(exception);
+    const grantedBy = grants.get(key);
     return {
       kind: namespace ? 'WorkloadPolicy' : 'ClusterWorkloadPolicy',
       policy: metadata.name,
@@ -38,6 +38,7 @@ export function listExceptions(
       ...(ofTrial.has(exception) && { trial: true }),
       ...(grantedBy !== undefined && { grantedBy }),
       hasEnded: hasEnded(exception, nowMs),
+      key,
     };
   });
 }

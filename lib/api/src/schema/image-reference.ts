@@ -5,6 +5,12 @@ export function isSameImage(wanted: string, reported: string): boolean {
   return one.digest === undefined ? one.tag === other.tag : one.digest === other.digest;
 }
 
+/** Like {@link isSameImage}, but a repository without tag and digest stands for all its images. */
+export function isOfImage(wanted: string, reported: string): boolean {
+  const isRepository = !/[:@][^/]*$/.test(wanted);
+  return isRepository ? repositoryOf(wanted) === repositoryOf(reported) : isSameImage(wanted, reported);
+}
+
 /** An image without tag and digest. Docker Hub's default registry and project are left out, as runtimes differ in them. */
 export function repositoryOf(image: string): string {
   return parseReference(image).repository;

@@ -235,15 +235,31 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
               ))}
             </div>
           ),
-          Reason: ({ reason, grantedBy, until, hasEnded }) => (
+          Reason: ({ reason, grantedBy, until, ends, hasEnded }) => (
             <>
               {reason ?? <span class="muted">None given</span>}
               {grantedBy !== undefined && <small>{`Granted by ${grantedBy}`}</small>}
-              {until !== undefined && <small>{`${hasEnded ? 'Ended' : 'Ends'} ${until}`}</small>}
+              {ends !== undefined && !hasEnded && <small title={until}>{`Ends ${ends}`}</small>}
+              {ends !== undefined && hasEnded && <Badge tone="amber">{`Ended ${ends}`}</Badge>}
             </>
           ),
+          Action: (row) => !row.isCopy && <WithdrawButton row={row} />,
         }}
       />
     </Card>
+  );
+}
+
+function WithdrawButton({ row }: { row: ExceptionRow }) {
+  const { kind, policy: name, namespace, key, trial = false } = row;
+  const place = kind === 'WorkloadPolicy' && namespace !== undefined ? { name, namespace } : { name };
+  return (
+    <ActionButton
+      look="quiet"
+      label="Withdraw"
+      subject={`the exception ${row.changes.join(', ')}`}
+      action={{ kind: 'withdrawException', ...place, key, trial }}
+      explanation="Its containers get the rules of the policy again. Programs that already run are not stopped."
+    />
   );
 }

@@ -1,0 +1,98 @@
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { findTemporaryProblem } from '@runtime-enforcer/api/policy/cluster-policy';
+import { END_NOTICE_MS, isEndAnnounced } from '@runtime-enforcer/api/policy/exception-ends';
+import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { describeEnd } from '../base/duration.ts';
+import { clusterPolicyOf } from '../cluster/objects.ts';
+import { counted, shortList } from '../output/named.ts';
+import { findCovered, listCheckedContainers } from '../views/exception-coverage.ts';
+import { isParsed, orError } from '../views/protection-facts.ts';
+import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
+
+type Policy = ClusterWorkloadPolicy | WorkloadPolicy;
+
+/** These have no pod between their runs. */
+const INTERMITTENT_KINDS: readonly (string | undefined)[] = ['CronJob', 'Job'];
+
+/** A managed policy shows the exceptions of a cluster policy that the user may not read. */
+export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
+  const { clusterPolicies, policies, boundPods, owners, nowMs } = facts;
+  const holders: readonly Policy[] = [
+    ...itemsOf(clusterPolicies).map(orError(clusterPolicyOf)).filter(isParsed),
+    ...itemsOf(policies).filter((each) => !clusterPolicies.ok || managerOf(each) === undefined),
+  ];
+  const hasExceptions = holders.some(({ spec }) => (spec.exceptions ?? []).length > 0);
+  const containers =
+    hasExceptions && boundPods.ok && policies.ok
+      ? listCheckedContainers({ pods: boundPods.value, policies: policies.value, owners })
+      : undefined;
+  const findings: Finding[] = [];
+  for (const policy of holders) {
+    const current = listExceptions(policy, nowMs).filter((each) => !each.hasEnded && each.trial !== true);
+    findings.push(...checkStored(policy), ...current.flatMap((each) => checkEnd(policy, each, nowMs)));
+    const unused = current.filter(
+      (each) =>
+        containers &&
+        !INTERMITTENT_KINDS.includes(each.workload?.kind) &&
+        findCovered(containers, each, each).length === 0,
+    );
+    if (unused.length === 0) continue;
+    findings.push({
+      check: 'unused-exceptions',
+      severity: 'note',
+      subject: subjectOf(policy),
+      message: `no container fits ${counted(unused.length, 'exception')} now: ${shortList([...new Set(unused.map(describeScope))])}`,
+      repair: listCommand(isNamespaced(policy) ? policy.metadata.namespace : undefined),
+    });
+  }
+  return findings;
+}
+
+/** An exception that was granted for a short time ends as its user expects. */
+function checkEnd(policy: Policy, exception: ListedException, nowMs: number): Finding[] {
+  const { until, reason, namespace } = exception;
+  if (until === undefined || !hasEnded(exception, nowMs + END_NOTICE_MS)) return [];
+  // The exceptions in the spec of a WorkloadPolicy have no namespace.
+  const { namespace: _listed, ...unplaced } = exception;
+  if (!isEndAnnounced(isNamespaced(policy) ? unplaced : exception, policy.spec)) return [];
+  return [
+    {
+      check: 'exceptions',
+      severity: 'warning',
+      subject: subjectOf(policy),
+      message: `its exception for ${describeScope(exception)} ends at ${describeEnd(until, nowMs)}${reason ? `: ${reason}` : ''}`,
+      repair: listCommand(namespace),
+    },
+  ];
+}
+
+function checkStored(policy: Policy): Finding[] {
+  const message = isNamespaced(policy) ? policy.exceptionProblem : findTemporaryProblem(policy);
+  if (message === undefined) return [];
+  const target = isNamespaced(policy)
+    ? `workloadpolicy ${targetOf(policy)}`
+    : `clusterworkloadpolicy ${policy.metadata.name}`;
+  const removal = { [TEMPORARY_EXCEPTIONS_KEY]: null };
+  const patch = JSON.stringify({ metadata: { labels: removal, annotations: removal } });
+  const repair = `kubectl patch ${target} --type merge -p '${patch}'`;
+  return [{ check: 'invalid-exceptions', severity: 'error', subject: subjectOf(policy), message, repair }];
+}
+
+function isNamespaced(policy: Policy): policy is WorkloadPolicy {
+  return 'namespace' in policy.metadata;
+}
+
+function subjectOf(policy: Policy): string {
+  const { name } = policy.metadata;
+  return isNamespaced(policy)
+    ? `WorkloadPolicy ${policy.metadata.namespace}/${name}`
+    : `ClusterWorkloadPolicy ${name}`;
+}
+
+function listCommand(namespace: string | undefined): string {
+  return `kubectl runtime-enforcer policy exceptions ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+}

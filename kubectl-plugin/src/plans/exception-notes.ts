@@ -1,0 +1,113 @@
+// What a command says about the exceptions that it grants or withdraws: whom they cover, and what stays allowed without them.
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { containsScope, hasNoSettings, splitSettings } from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import { formatSettings } from '@runtime-enforcer/api/policy/remedy';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { describeEnd } from '../base/duration.ts';
+import { counted } from '../output/named.ts';
+import {
+  type CheckedContainer,
+  type ExceptionHolder,
+  fetchCheckedContainers,
+  findCovered,
+} from '../views/exception-coverage.ts';
+import { findImageReason, IMAGE_REASONS, readWorkloadOrigin } from '../views/lasting-scope.ts';
+import { remedyCommand } from '../views/violation-remedies.ts';
+import { PLUGIN } from './plan.ts';
+
+/** Says whom each exception covers now. @param exceptions all of one namespace, or all without one */
+export async function describeCoverage(
+  client: ApiClient,
+  holder: ExceptionHolder,
+  exceptions: readonly PolicyException[],
+): Promise<string[]> {
+  const [first] = exceptions;
+  if (first === undefined) return [];
+  const containers = await fetchCheckedContainers(client, first.namespace);
+  const lines: string[] = [];
+  for (const exception of exceptions) {
+    const { namespace, workload, image, until } = exception;
+    const covered = containers && findCovered(containers, holder, exception);
+    const end = until === undefined ? '' : `, until ${describeEnd(until, Date.now())}`;
+    const count = covered === undefined ? '' : `: ${counted(covered.length, 'container')} now`;
+    const narrower = (workload ?? image) === undefined ? '; --workload or --image narrows it' : '';
+    lines.push(`The exception covers ${describeScope(exception)}${end}${count}${narrower}.`);
+    if (covered?.length === 0) {
+      const list = `${PLUGIN} workloads ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+      const names =
+        image === undefined ? 'Check its names' : 'The image must be the one in the spec of the pod. See';
+      lines.push(`warning: no container fits this exception now. ${names}: ${list}`);
+    }
+    if (covered?.[0] !== undefined) lines.push(...(await offerImage(client, exception, covered[0])));
+  }
+  return lines;
+}
+
+/** For an exception that names a workload which does not last. */
+async function offerImage(
+  client: ApiClient,
+  { namespace, workload, image, container }: PolicyException,
+  example: CheckedContainer,
+): Promise<string[]> {
+  if (namespace === undefined || workload === undefined || image !== undefined || !example.image) return [];
+  const origin = await readWorkloadOrigin(client, namespace, fromExceptedWorkload(workload));
+  const reason = findImageReason(origin, container ?? origin?.containers[0] ?? '');
+  if (reason === undefined) return [];
+  const option = `--image ${repositoryOf(example.image)}`;
+  return [
+    `For container ${example.container}, ${option} lasts longer than --workload: ${IMAGE_REASONS[reason]}.`,
+  ];
+}
+
+/** A policy after a change. */
+export interface ChangedPolicy {
+  /** As nodes will load it. */
+  readonly policy: WorkloadPolicy;
+  /** Those that the same command can withdraw, each with its namespace unless it applies in all. */
+  readonly exceptions: readonly PolicyException[];
+}
+
+/** The settings of an exception that its containers have at a time, by the rules or by any exception. */
+export function settingsInForce(
+  { policy }: ChangedPolicy,
+  exception: PolicyException,
+  atMs: number,
+): Settings {
+  const { container = OTHER_CONTAINERS, image, workload } = exception;
+  const subject = { container, image, workload: workload && fromExceptedWorkload(workload) };
+  return splitSettings(exception.executables, resolveRules(policy.spec, subject, atMs).executables).common;
+}
+
+/** Another exception that has some of the settings of one. */
+export interface OtherGrant {
+  readonly text: string;
+  /** Withdraws those settings. */
+  readonly command: string;
+}
+
+/** The exceptions that give settings of `wanted` to some or all of its containers at a time. */
+export function findOtherGrants(changed: ChangedPolicy, wanted: PolicyException, atMs: number): OtherGrant[] {
+  const grants: OtherGrant[] = [];
+  for (const other of changed.exceptions) {
+    const { common } = splitSettings(other.executables, wanted.executables);
+    if (hasNoSettings(common) || hasEnded(other, atMs) || !mayOverlap(other, wanted)) continue;
+    const grant = remedyCommand(changed.policy, other.container ?? OTHER_CONTAINERS, common, other);
+    grants.push({
+      text: `the exception for ${describeScope(other)} has ${formatSettings(common)}`,
+      command: `${grant}${other.namespace === undefined ? ' -A' : ''} --for 0`,
+    });
+  }
+  return grants;
+}
+
+/** An image and a workload can select the same container. */
+function mayOverlap(one: PolicyException, other: PolicyException): boolean {
+  return containsScope(one, { ...one, ...other }) && containsScope(other, { ...other, ...one });
+}
