@@ -18,6 +18,9 @@ export const MUTATING_WEBHOOKS: Resource = {
   plural: 'mutatingwebhookconfigurations',
 };
 
+/** A ValidatingAdmissionPolicy guards nothing without its binding. */
+export const GUARD_BINDINGS: Resource = { ...MUTATING_WEBHOOKS, plural: 'validatingadmissionpolicybindings' };
+
 function namespacesOf(configurations: readonly KubeObject[]): readonly string[] {
   return configurations
     .flatMap((each) => listOf(unchecked<V1MutatingWebhookConfiguration>(each).webhooks))

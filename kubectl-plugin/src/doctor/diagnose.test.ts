@@ -99,6 +99,7 @@ describe('diagnose', () => {
       'no controller is ready',
     ],
     ['no webhooks', { webhooks: known([]) }, 'warning', 'not installed'],
+    ['a deleted guard', { admissionBindings: known([]) }, 'warning', 'has no binding'],
     [
       'no admission policy',
       { admissionPolicies: known([]) },

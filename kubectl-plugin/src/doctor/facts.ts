@@ -21,6 +21,7 @@ export interface ClusterFacts {
   readonly customResources: Known<readonly CustomResource[]>;
   readonly webhooks: Known<readonly WebhookConfiguration[]>;
   readonly admissionPolicies: Known<readonly KubeObject[]>;
+  readonly admissionBindings: Known<readonly KubeObject[]>;
   readonly agents: Known<readonly Pod[]>;
   readonly controllers: Known<readonly Pod[]>;
   /** The pods of all components that have not started. */

@@ -11,7 +11,13 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, EVENTS, NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import { findComponents, isReady, MUTATING_WEBHOOKS, PRODUCT_SELECTOR } from '../cluster/components.ts';
+import {
+  findComponents,
+  GUARD_BINDINGS,
+  isReady,
+  MUTATING_WEBHOOKS,
+  PRODUCT_SELECTOR,
+} from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
   isMissingKind,
@@ -57,15 +63,17 @@ const WEBHOOK_TIMEOUT_MS = 40_000;
 export async function gatherFacts({ client }: Connection, now: Date): Promise<ClusterFacts> {
   const list = async <T extends KubeObject = Stored>(resource: TypedResource<T>, selector?: string) =>
     await known(listObjects(client, resource, undefined, selector));
-  const [components, crds, mutating, validating, admissionPolicies, nodes, secrets] = await Promise.all([
-    known(findComponents(client)),
-    list(CRDS),
-    list(MUTATING_WEBHOOKS, PRODUCT_SELECTOR),
-    list({ ...ADMISSION, plural: 'validatingwebhookconfigurations' }, PRODUCT_SELECTOR),
-    list({ ...ADMISSION, plural: 'validatingadmissionpolicies' }, PRODUCT_SELECTOR),
-    list(NODES),
-    list(SECRETS, PRODUCT_SELECTOR),
-  ]);
+  const [components, crds, mutating, validating, admissionPolicies, admissionBindings, nodes, secrets] =
+    await Promise.all([
+      known(findComponents(client)),
+      list(CRDS),
+      list(MUTATING_WEBHOOKS, PRODUCT_SELECTOR),
+      list({ ...ADMISSION, plural: 'validatingwebhookconfigurations' }, PRODUCT_SELECTOR),
+      list({ ...ADMISSION, plural: 'validatingadmissionpolicies' }, PRODUCT_SELECTOR),
+      list(GUARD_BINDINGS, PRODUCT_SELECTOR),
+      list(NODES),
+      list(SECRETS, PRODUCT_SELECTOR),
+    ]);
   const agents = mapKnown(components, ({ agent }) => agent);
   const [clusterPolicies, policyObjects, proposals, workloads, containerEvents] = await Promise.all([
     known(listObjects(client, CLUSTER_WORKLOAD_POLICIES, undefined).catch(ignoreMissingKind)),
@@ -100,6 +108,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
     customResources: mapKnown(crds, (all) => all.filter((crd) => crd.spec?.group === GROUP)),
     webhooks: mapKnown(mutating, (one) => [...one, ...itemsOf(validating)]),
     admissionPolicies,
+    admissionBindings,
     agents,
     controllers,
     pendingPods,

@@ -7,7 +7,7 @@ import {
 } from '@runtime-enforcer/api/resources/api-names';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { componentSelector, isReady } from '../cluster/components.ts';
-import { activeCondition, type Stored, textsOf } from '../base/kube-types.ts';
+import { activeCondition, type Stored, textsOf, recordOf } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import {
@@ -59,7 +59,7 @@ export function checkControllers(facts: ClusterFacts): readonly Finding[] {
 }
 
 export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
-  const { webhooks, admissionPolicies } = facts;
+  const { webhooks, admissionPolicies, admissionBindings } = facts;
   const findings: Finding[] = [];
   const base = { severity: 'warning', repair: installCommand(facts) } as const;
   for (const kind of webhooks.ok ? WEBHOOK_KINDS : []) {
@@ -77,6 +77,17 @@ export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
   if (admissionPolicies.ok && admissionPolicies.value.length === 0) {
     const message = 'not installed, so the policy label of running pods can be changed';
     findings.push({ ...base, check: 'admission-policy', subject: 'ValidatingAdmissionPolicy', message });
+  }
+  const bound = new Set(itemsOf(admissionBindings).map((each) => recordOf(each['spec'])['policyName']));
+  for (const { metadata } of admissionBindings.ok ? itemsOf(admissionPolicies) : []) {
+    if (bound.has(metadata.name)) continue;
+    const subject = `ValidatingAdmissionPolicy ${metadata.name}`;
+    findings.push({
+      ...base,
+      check: 'admission-policy',
+      subject,
+      message: 'it has no binding, so it guards nothing',
+    });
   }
   return findings;
 }

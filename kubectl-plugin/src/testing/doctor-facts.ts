@@ -54,6 +54,7 @@ export async function healthy(): Promise<ClusterFacts> {
     customResources: known([crd('workloadpolicies'), crd('workloadpolicyproposals')]),
     webhooks: known([webhook(ca, { reinvocationPolicy: 'Never' }), webhook(ca)]),
     admissionPolicies: known([{ metadata: { name: 'pod-policy' } }]),
+    admissionBindings: known([{ metadata: { name: 'pod-policy' }, spec: { policyName: 'pod-policy' } }]),
     agents: known([pod('agent-1', 'n1')]),
     controllers: known([pod('controller-1', 'n1')]),
     nodes: known([node('n1')]),
