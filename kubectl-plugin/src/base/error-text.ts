@@ -15,6 +15,9 @@ const MAX_CAUSES = 5;
 /** Matches Node's TLS certificate errors. */
 const CERTIFICATE = /certificate|CERT_|SELF_SIGNED|UNABLE_TO_VERIFY/i;
 
+const OWN_WEBHOOK_FAILURE =
+  /failed calling webhook "[^"]*(?:runtimeenforcer\.kubewarden|workloadpolic[a-z]*\.rancher)\.io"/;
+
 /** Recognizes API client errors by name, so that offline commands do not load the client. */
 export function reportError(error: unknown): ErrorReport {
   const lines = errorText(error).slice(0, MAX_CHARACTERS).split('\n').map(escapeUnprintable);
@@ -37,6 +40,14 @@ function isApiError(error: Error): error is ApiError {
 
 function apiErrorText({ code, reason, serverMessage, message }: ApiError): string {
   const shown = reason === '' ? String(code) : reason;
+  if (OWN_WEBHOOK_FAILURE.test(serverMessage)) {
+    return serverError(
+      shown,
+      serverMessage,
+      'this change needs the controller, and was not made; see: kubectl runtime-enforcer doctor\n' +
+        'unprotect with --for stops denials without a controller',
+    );
+  }
   switch (code) {
     case 401:
       return withRemedy(

@@ -7,6 +7,7 @@ import {
   NO_HEADERS,
   type OptionSpec,
   outputOption,
+  repeatable,
   SELECTOR,
 } from '../base/option-spec.ts';
 import type { CommandSpec } from './command-spec.ts';
@@ -105,9 +106,16 @@ export const PROPOSAL_COMMANDS: CommandSpec = {
       name: 'allow',
       summary: 'Add executables to a proposal',
       details: 'A pattern replaces the paths that it matches.',
-      ...ENTRIES,
+      operands: ENTRIES.operands,
+      options: [
+        repeatable(
+          '--command <arguments>',
+          'for --restrict: replace the recorded texts of a shell, as in "[sh, -c, date]"',
+        ),
+        ...ENTRIES.options,
+      ],
       examples: [['proposal allow deploy-web nginx /usr/bin/ps', 'Add an executable that learning missed']],
-      load: async () => (await import('../commands/entries.ts')).createProposalCommand('allow'),
+      load: async () => (await import('../commands/proposal-allow.ts')).allowInProposal,
     },
     {
       name: 'deny',

@@ -106,7 +106,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         options: [
           modeOption('"monitor" (default) or "protect"'),
           { flags: '--ignore-gaps', help: 'also promote proposals with gaps in learning' },
-          { flags: '--restrict', help: 'promote with conditions, as promote --restrict does' },
+          { flags: '--restrict', help: 'promote with conditions, or add them to the policy of a workload' },
           ...ROLLOUT,
         ],
         examples: [

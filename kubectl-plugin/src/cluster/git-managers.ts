@@ -1,4 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
+import {
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -25,9 +29,14 @@ const MANAGERS = [
 const MARK =
   /^(?:argocd\.argoproj\.io\/(?:tracking-id|instance|installation-id)|(?:kustomize|helm)\.toolkit\.fluxcd\.io\/name(?:space)?|meta\.helm\.sh\/.*|helm\.sh\/(?:chart|hook.*)|velero\.io\/(?:backup|restore)-name)$/;
 
+const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
+  WORKLOAD_POLICY_KIND,
+  CLUSTER_WORKLOAD_POLICY_KIND,
+]);
+
 /**
- * Warns once for each object whose spec a command changes, if a tool applies it from a repository. With `showsChange` it also
- * prints the change. Every command reads an object before it changes it.
+ * Warns when a command changes the spec of an object that a tool applies from a repository. For a policy it prints the file
+ * to commit, and with `showsChange` the change instead. Every command reads an object before it changes it.
  */
 export function withGitWarnings(
   connection: Connection,
@@ -52,6 +61,8 @@ export function withGitWarnings(
     const text = `warning: ${findTool(before) ?? ''} manages ${title} and can undo this change. It belongs in git`;
     if (after === undefined) note(`${text}.`);
     else if (showsChange) note([`${text}:`, ...(await describeChange(before['spec'], after))].join('\n  '));
+    else if (POLICY_KINDS.has(before.kind) && isKubeObject(response))
+      note(`${text}; commit this file:\n${(await toFileText(response)).trimEnd()}`);
     else note(`${text}; --dry-run prints a change before it is made.`);
     return response;
   };
@@ -67,6 +78,22 @@ export function findTool({
       keys.some((key) => (labels?.[key] ?? annotations?.[key]) !== undefined) ||
       managedFields.some(({ manager }) => manager === fieldManager),
   )?.tool;
+}
+
+/** Whether Helm has installed an object, by itself or for Flux. */
+export function isOfHelm({ metadata }: Stored): boolean {
+  return metadata.annotations?.['meta.helm.sh/release-name'] !== undefined;
+}
+
+/** A policy as its repository keeps it. Like {@link describeChange}, it loads its modules on demand. */
+export async function toFileText(policy: Stored): Promise<string> {
+  const [{ yamlText }, { toExported }] = await Promise.all([
+    import('@runtime-enforcer/api/schema/yaml-text'),
+    import('@runtime-enforcer/api/resources/exported-policy'),
+  ]);
+  // A changed object can have fields that are undefined.
+  const stored = JSON.parse(JSON.stringify(withoutMarks(policy))) as Stored;
+  return yamlText(toExported(stored));
 }
 
 /** A copy that no tool takes for its own, and so none prunes. */

@@ -8,12 +8,20 @@ import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { modeOf, relaxedModeOf, type CommandOptions, type RunCommand } from '../cluster/command-context.ts';
 import { findExemptNamespaces } from '../cluster/components.ts';
+import type { Connection } from '../cluster/connection.ts';
 import { selectorOf } from '../cluster/resource-names.ts';
 import { isPodType, splitTypeAndName, splitWorkload } from '../cluster/workloads.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
+import { withoutFutileWaits } from '../plans/break-glass.ts';
 import { PLUGIN } from '../plans/plan.ts';
-import { describeNext, NOTHING_DENIED } from '../plans/protection.ts';
+import { describeNext, NOTHING_DENIED } from '../plans/protection-writes.ts';
+import {
+  type CheckedWorkload,
+  previewFirstStarts,
+  previewRestarts,
+  rulesSinceOf,
+} from '../plans/unseen-starts.ts';
 import { describeDenying } from '../plans/unprotection.ts';
 import {
   type Candidate,
@@ -21,11 +29,13 @@ import {
   listCandidates,
   planWorkloads,
   RESULTS,
+  type WorkloadPlan,
 } from '../plans/workload-plan.ts';
 import {
   commandFor,
   findStep,
   findStepBack,
+  hasGaps,
   isSelected,
   manual,
   operandOf,
@@ -35,7 +45,6 @@ import type { WorkloadDetails } from '../views/workload-rows.ts';
 import { planOpening, readOpening } from '../plans/opening.ts';
 import { findNamedPods, resolveWorkload, workloadNotFound } from '../views/workload-names.ts';
 import { listWorkloads } from '../views/workload-pods.ts';
-import type { Connection } from '../cluster/connection.ts';
 
 /** `protect workloads`: gives workloads their learned allow-lists in monitor mode, or switches those to protect mode. */
 export const protectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
@@ -43,18 +52,54 @@ export const protectWorkloads = createWriteCommand(ROLLING, async (context, oper
   const restricts = options.flag('restrict');
   const { connection, workloads, parallel, scope, where } = await select(context, operands, options);
   const spared = where === '-A' ? ['kube-system', ...(await findExemptNamespaces(connection.client))] : [];
+  const ignoresGaps = options.flag('ignore-gaps');
+  const flags = [...(restricts ? ['--restrict'] : []), ...(ignoresGaps ? ['--ignore-gaps'] : [])];
   function decide(workload: WorkloadDetails): Step {
     const { row } = workload;
-    const step = findStep(workload, mode, { ignoresGaps: options.flag('ignore-gaps'), restricts });
+    // `protect` never takes protection away.
+    if (options.text('mode') === 'monitor' && isDenying(workload))
+      return manual('its policy is in protect mode', commandFor(row, 'unprotect', '--mode', 'monitor'));
+    const step = findStep(workload, mode, { ignoresGaps, restricts });
     if (step?.kind !== 'automatic' || !spared.includes(row.namespace)) return step;
-    return manual('-A leaves out system namespaces', commandFor(row, 'protect', '--mode', mode));
+    const modeFlag = isDenying(workload) ? [] : ['--mode', mode];
+    return manual('-A leaves out system namespaces', commandFor(row, 'protect', ...modeFlag, ...flags));
   }
-  const plan = planWorkloads(connection, workloads, { decide, parallel, restricts, result: RESULTS[mode] });
+  const restrictsDenying = restricts && mode === 'monitor' && workloads.some(isDenying);
+  const result = restrictsDenying ? 'restricted' : RESULTS[mode];
+  const plan = planWorkloads(connection, workloads, { decide, parallel, restricts, result });
   const exitCode = operands.length > 0 && plan.leftOut.length > 0 ? EXIT_FINDING : EXIT_OK;
-  if (plan.steps === undefined) return { ...plan, exitCode };
-  const steps = [...plan.steps, { done: mode === 'monitor' ? [NOTHING_DENIED] : [], would: [] }];
-  return { ...plan, exitCode, steps, next: describeNext(mode, scope, where) };
+  const notes = [...(plan.notes ?? []), ...(await previewStarts(connection, plan))];
+  if (plan.leftOut.some(({ step }) => hasGaps(step))) {
+    const command = [PLUGIN, 'protect', scope, ...flags, '--ignore-gaps'].join(' ');
+    notes.push(`To monitor the workloads with gaps anyway: ${command}`);
+  }
+  if (plan.steps === undefined) return { ...plan, notes, exitCode };
+  const reached = plan.planned.every(({ workload }) => isDenying(workload)) ? 'protect' : mode;
+  const deniesNothing = mode === 'monitor' && !restrictsDenying;
+  const steps = [...plan.steps, { done: deniesNothing ? [NOTHING_DENIED] : [], would: [] }];
+  return { ...plan, notes, exitCode, steps, next: describeNext(reached, scope, where) };
 });
+
+function isDenying({ own }: WorkloadDetails): boolean {
+  return own?.spec.mode === 'protect';
+}
+
+/** Warns of the starts that were not seen, in the workloads that begin to deny or deny more. */
+async function previewStarts({ client }: Connection, { planned }: WorkloadPlan): Promise<readonly string[]> {
+  const checked: CheckedWorkload[] = [];
+  for (const { workload, step } of planned) {
+    const { row, own, pods, object } = workload;
+    const isRestricted = step.actions.includes('restrict');
+    if (own === undefined || !(step.actions.includes('protect') || (isRestricted && isDenying(workload))))
+      continue;
+    const title = `${row.kind} ${row.namespace}/${row.name}`;
+    const rulesSinceMs = isRestricted ? Infinity : rulesSinceOf(own.metadata);
+    checked.push({ title, namespace: row.namespace, pods, template: object?.template, rulesSinceMs });
+  }
+  // The plan has its own warning for a workload without pods.
+  const running = checked.filter(({ pods }) => pods.length > 0);
+  return [...previewRestarts(running), ...(await previewFirstStarts(client, checked))];
+}
 
 /** `unprotect workloads`: returns workloads to monitor mode, and unbinds them. Their policies stay. */
 export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
@@ -78,7 +123,7 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
       workload: toExceptedWorkload(named),
       policies: [...new Set([...policies, ...(own ? [own] : [])])],
     }));
-    return planOpening(connection, places, opening, scope);
+    return await withoutFutileWaits(connection.client, planOpening(connection, places, opening, scope));
   }
   const result = mode ? 'in monitor mode' : 'unbound';
   const decide = (workload: WorkloadDetails) => findStepBack(workload, mode);
@@ -87,7 +132,7 @@ export const unprotectWorkloads = createWriteCommand(ROLLING, async (context, op
     ? `To deny again: ${PLUGIN} protect ${scope} --mode protect`
     : `The policies are kept. To bind them again: ${PLUGIN} protect ${scope}`;
   return {
-    ...plan,
+    ...(mode ? await withoutFutileWaits(connection.client, plan) : plan),
     exitCode: operands.length > 0 && plan.leftOut.length > 0 ? EXIT_FINDING : EXIT_OK,
     next: [...describeDenying(workloads.flatMap(({ implicit }) => implicit)), ...(plan.steps ? [again] : [])],
   };

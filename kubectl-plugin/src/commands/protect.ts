@@ -13,8 +13,11 @@ import { POLICIES, typeName } from '../cluster/objects.ts';
 import { namespaceName, policyName, selectorOf } from '../cluster/resource-names.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { createWriteCommand, PROTECTING } from '../plans/apply-plan.ts';
+import { withoutFutileWaits } from '../plans/break-glass.ts';
 import { IMAGE_POLICY } from '../plans/namespace-policy.ts';
-import { planClusterProtection, planNamespaceProtection, type Protection } from '../plans/protection.ts';
+import { planNamespaceProtection } from '../plans/namespace-protection.ts';
+import { planClusterProtection } from '../plans/protection.ts';
+import type { Protection } from '../plans/protection-writes.ts';
 import {
   listValidPolicies,
   planClusterEasing,
@@ -65,15 +68,16 @@ export const unprotectNamespaces: RunCommand = async (context, operands, options
           policies: await listValidPolicies(connection.client, namespace),
         })),
       );
-      return planOpening(connection, places, opening, `namespace ${names.join(' ')}`);
+      const plan = planOpening(connection, places, opening, `namespace ${names.join(' ')}`);
+      return await withoutFutileWaits(connection.client, plan);
     })(context, operands, options);
   }
   const waits = relaxedModeOf(options) !== undefined;
-  return await createWriteCommand({ ...PROTECTING, waits }, async ({ connect }) =>
-    waits
-      ? await planNamespaceMonitoring(await connect(), names)
-      : await planNamespaceRelease(await connect(), names, 'allPods'),
-  )(context, operands, options);
+  return await createWriteCommand({ ...PROTECTING, waits }, async ({ connect }) => {
+    const connection = await connect();
+    if (!waits) return await planNamespaceRelease(connection, names, 'allPods');
+    return await withoutFutileWaits(connection.client, await planNamespaceMonitoring(connection, names));
+  })(context, operands, options);
 };
 
 function readProtection({ terminal }: CommandContext, options: CommandOptions): Protection {

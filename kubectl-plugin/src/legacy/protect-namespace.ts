@@ -25,7 +25,7 @@ import {
   previewSpecs,
   type PreviewTarget,
 } from '../plans/protection-preview.ts';
-import { type NamespaceState, readNamespaces, reportPolicy } from '../plans/protection.ts';
+import { type NamespaceState, readNamespaces, reportPolicy } from '../plans/protection-writes.ts';
 import { planNamespaceRelease } from '../plans/unprotection.ts';
 import { awaitPolicy } from '../plans/waits.ts';
 import { findAgents } from '../views/protection-facts.ts';

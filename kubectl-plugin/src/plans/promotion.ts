@@ -24,6 +24,7 @@ import {
 } from '@runtime-enforcer/api/resources/api-names';
 import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { hasConditions, isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -227,10 +228,10 @@ function verify(policy: WorkloadPolicy, { mode, restricts, deniesDrift }: Promot
       `${PLUGIN} policy ${mode} ${metadata.name} ${where}`,
     );
   if (restricts && !spec.rulesByContainer.values().some(({ executables }) => hasConditions(executables))) {
-    throw new PluginError(
-      `${title} was promoted without conditions`,
-      'to learn them, unbind the workload, delete the policy and restart the workload',
-    );
+    const workload = spec.binding.workload ?? workloadOfProposal(metadata.name);
+    const operand = workload && shellWord(`${workload.kind.toLowerCase()}/${workload.name}`);
+    const remedy = operand && `to add them: ${PLUGIN} protect ${operand} --restrict ${where}`;
+    throw new PluginError(`${title} was promoted without conditions`, remedy);
   }
   const container = deniesDrift ? findOverwritable(policy) : undefined;
   if (container !== undefined) {

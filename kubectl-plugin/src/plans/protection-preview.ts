@@ -9,6 +9,7 @@ import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
 import {
   AFTER_ALL_ENDS,
   resolveRules,
+  rulesForRecord,
   type EffectiveRules,
 } from '@runtime-enforcer/api/policy/effective-rules';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
@@ -19,6 +20,8 @@ import { kernelPaths, mountsFilledByInit, type VolumeMount, volumeMounts } from 
 import { findSpecStarts, type VolumeStart } from '../views/spec-starts.ts';
 import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../views/workload-pods.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
+import { workloadOfViolation } from '../views/workload-rows.ts';
+import type { CheckedWorkload } from './unseen-starts.ts';
 
 const SHOWN_EXECS = 20;
 
@@ -44,6 +47,25 @@ export function listPreviewed(target: PreviewTarget) {
       policies,
     };
   });
+}
+
+/** The workloads that a policy for all pods checks. A finished pod has started too, so it counts. */
+export function listChecked(
+  target: PreviewTarget,
+  rulesSinceMs: number,
+  productNamespaces: ReadonlySet<string> | undefined,
+): readonly CheckedWorkload[] {
+  const { namespace } = target.policy.metadata;
+  const everyPod = target.pods?.map(({ status: _status, ...pod }) => pod);
+  const withFinished = groupByWorkload({ ...target, pods: everyPod });
+  const checked: CheckedWorkload[] = [];
+  for (const [key, { template }] of groupByWorkload(target)) {
+    const pods = withFinished.get(key)?.pods ?? [];
+    const labels = labelsOf(template ?? pods[0] ?? {});
+    if (isProductPod({ namespace, labels }, productNamespaces)) continue;
+    checked.push({ title: key.replace('/', ` ${namespace}/`), namespace, pods, template, rulesSinceMs });
+  }
+  return checked;
 }
 
 /** Names each thing that the specs of the workloads start and the policies do not allow, with its remedy. */
@@ -159,14 +181,7 @@ function isViolation(rules: EffectiveRules, { path, loadedAs, mount }: VolumeSta
 export function previewDenials(
   changes: readonly (readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec])[],
 ): readonly string[] {
-  const lines = changes.flatMap(([policy, spec]) =>
-    deniedExecs({ ...policy, spec })
-      .filter(({ container }) => resolveRules(policy.spec, { container }, AFTER_ALL_ENDS).mode === 'monitor')
-      .map(({ container, executable, occurrences, wasRunning }) => {
-        const where = `container ${container}, namespace ${policy.metadata.namespace}`;
-        return `  ${executable} (${where}, ${wasRunning ? 'found running' : `seen ${counted(occurrences, 'time')}`})`;
-      }),
-  );
+  const lines = changes.flatMap(([policy, spec]) => [...describeDenials(policy, spec)]);
   const unreadable = changes.flatMap(([policy]) => statusErrorOf(policy) ?? []);
   return [
     ...unreadable.map(
@@ -178,4 +193,26 @@ export function previewDenials(
     ...lines.slice(0, SHOWN_EXECS),
     ...(lines.length > SHOWN_EXECS ? [`  and ${lines.length - SHOWN_EXECS} more`] : []),
   ];
+}
+
+/** One line for each workload, container and executable. */
+function* describeDenials(policy: WorkloadPolicy, next: WorkloadPolicySpec): Generator<string> {
+  const { status } = policy;
+  if (status === undefined) return;
+  const records = [...status.violations, ...status.acknowledgedViolations.map(({ violation }) => violation)];
+  const reported = records.filter(
+    (record) => rulesForRecord(policy.spec, record, AFTER_ALL_ENDS).mode === 'monitor',
+  );
+  for (const [key, violations] of Map.groupBy(reported, workloadOfViolation)) {
+    const ofWorkload = {
+      ...policy,
+      spec: next,
+      status: { ...status, violations, acknowledgedViolations: [] },
+    };
+    for (const { container, executable, occurrences, wasRunning } of deniedExecs(ofWorkload)) {
+      const where = `container ${container}, namespace ${policy.metadata.namespace}`;
+      const evidence = wasRunning ? 'found running' : `seen ${counted(occurrences, 'time')}`;
+      yield `  ${key.replace('/', ' ')}: ${executable} (${where}, ${evidence})`;
+    }
+  }
 }

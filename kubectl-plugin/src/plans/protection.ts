@@ -1,155 +1,69 @@
-import { summarizePolicies, type NamespacePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+// The plan of `protect cluster`. `classifyRequest` decides the kind of change, and each kind has one function here.
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import {
+  type LabelledNamespace,
   NAMESPACE_NAME_LABEL,
   selectClusterPolicies,
   toManagedPolicy,
   TRIAL_POLICY_NAME,
   withTrialAdopted,
 } from '@runtime-enforcer/api/policy/cluster-policy';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
+import { describeException, formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import {
   type ClusterWorkloadPolicy,
   clusterWorkloadPolicyObject,
   type NamespaceSelector,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
-import { describeException } from '@runtime-enforcer/api/policy/remedy';
-import { writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
-import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { labelsOf } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { confirm } from '../base/terminal.ts';
 import { findExemptNamespaces } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
-import {
-  type Change,
-  CLUSTER_POLICIES,
-  clusterPolicyOf,
-  listObjects,
-  objectAt,
-  type ObjectHandle,
-  POLICIES,
-  policyOf,
-  withSpec,
-} from '../cluster/objects.ts';
+import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, objectAt, withSpec } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
-import { findAgents, parsePolicies } from '../views/protection-facts.ts';
-import { listWorkloads, type NamespaceWorkloads } from '../views/workload-pods.ts';
 import {
-  createImagePolicy,
-  hasImageFiles,
-  IMAGE_POLICY,
-  IMAGE_SETTINGS,
-  planVolumes,
-  toAllPods,
-} from './namespace-policy.ts';
-import { CONTINUE, type Plan, PLUGIN, reporting, saying, toWarnings, type Wait, type Write } from './plan.ts';
-import { previewDenials, previewSpecs, type PreviewTarget } from './protection-preview.ts';
-import { awaitClusterPolicy, awaitPolicy } from './waits.ts';
-import { hasSettings, needsTrial, withRequest, type ClusterRequest } from '../rules/cluster-trial.ts';
-import { adding, editExceptions } from '../rules/policy-exceptions.ts';
-import { editPolicy } from '../rules/rule-edits.ts';
-import { rulesFor } from '../views/violation-remedies.ts';
-import { offerShellExceptions } from './shell-exceptions.ts';
+  classifyRequest,
+  type ClusterRequest,
+  findUntriedModes,
+  hasSettings,
+  type Trial,
+  withAdoption,
+  withEnforcedRules,
+  withRulesOnTrial,
+} from '../rules/cluster-trial.ts';
+import { adding, editClusterExceptions } from '../rules/policy-exceptions.ts';
+import { IMAGE_POLICY, IMAGE_SETTINGS } from './namespace-policy.ts';
+import { toNamespaceWrite } from './namespace-protection.ts';
+import { type Plan, PLUGIN, toWarnings } from './plan.ts';
+import {
+  type Answers,
+  describeAdditions,
+  describeNext,
+  type Evidence,
+  type NamespaceState,
+  planDraft,
+  type PolicyWrite,
+  type Protection,
+  readNamespaces,
+} from './protection-writes.ts';
+import { rulesSinceOf } from './unseen-starts.ts';
+import { awaitClusterPolicy } from './waits.ts';
 
-export const NOTHING_DENIED = 'Monitor mode denies nothing yet: it only reports violations.';
-
-export interface Protection extends ClusterRequest {
-  /** Writes the exceptions of the applications that were seen to start a shell, without asking. */
-  readonly allowsLearned?: boolean;
-  /** Turns namespace defaults into policies for all pods without asking. */
-  readonly converts: boolean;
-  /** Prints the policies in place of all reports. Nothing is awaited then. */
-  readonly show?: ((objects: readonly KubeObject[]) => void) | undefined;
-}
-
-export interface NamespaceState extends NamespaceWorkloads {
-  readonly name: string;
-  /** The policies as they are stored, including those that cannot be parsed. */
-  readonly objects: readonly KubeObject[];
-  readonly policies: readonly WorkloadPolicy[];
-  /** The resources that the user may not list. */
-  readonly forbidden: readonly string[];
-}
-
-/** One policy that `protect` writes. */
-interface PolicyWrite {
-  readonly verb: 'create' | 'update' | 'convert';
-  readonly handle: ObjectHandle;
-  readonly change: Change;
-  /** The result of `change`. */
-  readonly object: KubeObject;
-  readonly mode: PolicyMode;
-  /** The policy of each namespace that it affects. */
-  readonly targets: readonly (NamespaceState & PreviewTarget)[];
-  /** Containers come under protect mode. */
-  readonly startsDenying: boolean;
-  /** The managed policy whose violations show what it will deny, if that is not the one that it changes. */
-  readonly evidence?: 'trial' | 'none' | undefined;
-  /** What it has begun or ended, as a sentence. */
-  readonly effect?: string | undefined;
-  /** What it takes away. */
-  readonly losses?: readonly string[];
-  readonly wait: Wait;
-}
-
-type Writes = Readonly<{ writes: readonly PolicyWrite[]; next: readonly string[] }>;
-
-/** Writes a policy for all pods of each namespace. */
-export async function planNamespaceProtection(
-  connection: Connection,
-  names: readonly string[],
-  protection: Protection,
-): Promise<Plan> {
-  const states: NamespaceState[] = [];
-  for (const name of names) states.push((await readNamespaces(connection, name))(name));
-  const { mode: wanted, additions } = protection;
-  const toWrites = (converted: readonly NamespaceState[], exceptions: readonly PolicyException[]) =>
-    states.map((state) =>
-      toNamespaceWrite(
-        connection,
-        state,
-        { mode: wanted, additions, converts: converted.includes(state) },
-        exceptions,
-      ),
-    );
-  const offer = {
-    targets: additions?.shells && toWrites([], []).flatMap(({ targets }) => targets),
-    scope: `namespace ${names.join(' ')}`,
-  };
-  return await withShellOffer(
-    connection,
-    offer,
-    protection,
-    async (exceptions) =>
-      await toPlan(connection, states, protection, (converted) => {
-        const writes = toWrites(converted, exceptions);
-        const monitored = names.filter((_, index) => writes[index]?.mode === 'monitor');
-        const [mode, shown] =
-          monitored.length > 0 ? (['monitor', monitored] as const) : (['protect', names] as const);
-        const where = names.length === 1 ? `-n ${names.join('')}` : '-A';
-        return { writes, next: describeNext(mode, `namespace ${shown.join(' ')}`, where) };
-      }),
-  );
-}
-
-/** Without targets, the change does not concern shells. */
-async function withShellOffer(
-  connection: Connection,
-  { targets, scope }: { readonly targets: readonly PreviewTarget[] | undefined; readonly scope: string },
-  { allowsLearned: isAccepted = false, mode }: Protection,
-  makePlan: (exceptions: readonly PolicyException[]) => Promise<Plan>,
-): Promise<Plan> {
-  const command = `${PLUGIN} protect ${scope} --restrict --allow-learned${mode ? ` --mode ${mode}` : ''}`;
-  return await (targets
-    ? offerShellExceptions(connection, { targets, isAccepted, command }, makePlan)
-    : makePlan([]));
+/** What one kind of change does to the rules, and what the user reads about that. */
+interface RuleEdit {
+  readonly apply: (object: KubeObject) => KubeObject;
+  /** Where new exceptions go. */
+  readonly part: 'enforced' | 'trial';
+  /** Set if it adds enforced rules. */
+  readonly evidence?: Evidence;
+  readonly restartsEvidence: boolean;
+  readonly deniesShells: boolean;
+  readonly effect: string | undefined;
+  readonly notes?: readonly string[];
 }
 
 /** Writes a ClusterWorkloadPolicy. An existing one keeps what is not given. */
@@ -159,90 +73,142 @@ export async function planClusterProtection(
   protection: Protection,
 ): Promise<Plan> {
   const { client } = connection;
-  const handle = objectAt(connection, CLUSTER_POLICIES, name);
-  const { mode, additions } = protection;
-  const changeWith = (exceptions: readonly PolicyException[]) => (object: KubeObject) =>
-    withSpec(withRequest(object, protection, exceptions), namespaceSelector ? { namespaceSelector } : {});
   const [objects, namespaceObjects, exempt, stateOf] = await Promise.all([
     listObjects(client, CLUSTER_POLICIES, undefined),
     listObjects(client, NAMESPACES, undefined),
     findExemptNamespaces(client),
     readNamespaces(connection, undefined),
   ]);
-  const namespaces = namespaceObjects.map((each) => ({ name: each.metadata.name, labels: labelsOf(each) }));
   const existing = objects.find(({ metadata }) => metadata.name === name);
   const previous = existing && clusterPolicyOf(existing);
   const current = existing ?? createClusterPolicy(name);
-  const policy = clusterPolicyOf(changeWith([])(current));
+  const edit = toRuleEdit(previous, protection);
+  function withRequest(object: KubeObject, exceptions: Answers['exceptions']): KubeObject {
+    let edited = edit.apply(object);
+    if (protection.mode !== undefined) edited = withSpec(edited, { mode: protection.mode });
+    if (namespaceSelector !== undefined) edited = withSpec(edited, { namespaceSelector });
+    return exceptions.length === 0 ? edited : editClusterExceptions(edited, edit.part, adding(exceptions));
+  }
+  const policy = clusterPolicyOf(withRequest(current, []));
+
+  const labelled = namespaceObjects.map((each) => ({ name: each.metadata.name, labels: labelsOf(each) }));
   const others = objects.filter((each) => each !== existing).map(clusterPolicyOf);
-  const winners = (all: readonly ClusterWorkloadPolicy[]) =>
-    new Map(namespaces.map((each) => [each.name, selectClusterPolicies(all, each, exempt)[0]]));
-  const before = winners(previous ? [previous, ...others] : others);
-  const after = winners([policy, ...others]);
+  const before = findWinners(previous ? [previous, ...others] : others, labelled, exempt);
+  const after = findWinners([policy, ...others], labelled, exempt);
   const covered = [...after.keys()].filter((each) => after.get(each) === policy);
-  const states = covered.map(stateOf);
-  const isOnTrial = needsTrial(current, protection);
-  const adopts = mode === 'protect' && previous?.spec.trial !== undefined;
-  const isUntried =
-    previous !== undefined &&
-    !isOnTrial &&
-    !hasSettings((adopts ? withTrialAdopted(previous) : previous).spec.executables, additions);
-  const targetsOf = (next: ClusterWorkloadPolicy) =>
-    states.map((state) => {
-      // The managed policy is updated in place, and keeps its name and its violations.
-      const { clusterWide } = summarizePolicies(state.policies);
-      const managed = toManagedPolicy(next, state.name);
-      return { ...state, policy: clusterWide ? { ...clusterWide, spec: managed.spec } : managed };
-    });
-  const toWrite = (change: (object: KubeObject) => KubeObject): PolicyWrite => ({
-    verb: existing ? 'update' : 'create',
-    handle,
-    change,
-    object: change(current),
-    mode: policy.spec.mode,
-    targets: targetsOf(clusterPolicyOf(change(current))),
-    startsDenying:
-      policy.spec.mode === 'protect' &&
-      (adopts ||
-        isUntried ||
-        covered.some((each) => previous?.spec.mode !== 'protect' || before.get(each) !== previous)),
-    evidence: isUntried ? 'none' : adopts ? 'trial' : undefined,
-    effect: describeEffect(
-      isOnTrial ? 'trial' : adopts ? 'adoption' : 'rules',
-      adopts ? previous.spec.trial.executables : additions,
-    ),
-    losses: describeLosses(before, after, name),
-    wait: awaitClusterPolicy(handle, change),
-  });
-  const scope = clusterScope(name);
-  const concernsShells = additions?.shells ?? (adopts ? previous.spec.trial.executables.shells : undefined);
-  const offer = {
-    targets: concernsShells === 'Deny' ? targetsOf(withTrialAdopted(policy)) : undefined,
-    scope,
-  };
-  const plan = await withShellOffer(
-    connection,
-    offer,
-    protection,
-    async (exceptions) =>
-      await toPlan(connection, states, protection, (converted) => {
-        const conversions = converted.map((each) =>
-          toNamespaceWrite(connection, each, { mode: undefined, converts: true }, []),
-        );
-        const next = isOnTrial ? describeTrial(scope) : describeNext(policy.spec.mode, scope, '-A');
-        return { writes: [toWrite(changeWith(exceptions)), ...conversions], next };
-      }),
+  const namespaces = covered.map(stateOf);
+  const wasDenying = covered.every(
+    (each) => previous?.spec.mode === 'protect' && before.get(each) === previous,
   );
-  const reach =
-    covered.length === 0
-      ? 'warning: the policy applies to none of the existing namespaces'
-      : `The policy applies to ${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
-  const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, namespaces));
-  return { ...plan, notes: [reach, ...mistakes, ...(plan.notes ?? [])] };
+  const evidence = edit.evidence ?? (wasDenying ? undefined : 'policy');
+
+  const handle = objectAt(connection, CLUSTER_POLICIES, name);
+  function toWrites({ exceptions, converted }: Answers): readonly PolicyWrite[] {
+    const change = (object: KubeObject) => withRequest(object, exceptions);
+    const write: PolicyWrite = {
+      verb: existing ? 'update' : 'create',
+      handle,
+      current,
+      change,
+      mode: policy.spec.mode,
+      targets: toTargets(clusterPolicyOf(change(current)), namespaces),
+      evidence: policy.spec.mode === 'protect' ? evidence : undefined,
+      rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
+      restartsEvidence: edit.restartsEvidence,
+      effect: edit.effect,
+      notes: edit.notes ?? [],
+      losses: describeLosses(before, after, name),
+      wait: awaitClusterPolicy(handle, change),
+    };
+    const conversion = { mode: undefined, converts: true };
+    return [write, ...converted.map((each) => toNamespaceWrite(connection, each, conversion, []))];
+  }
+  const scope = clusterScope(name);
+  const shellTargets = edit.deniesShells ? toTargets(withTrialAdopted(policy), namespaces) : undefined;
+  const describeNextSteps = () =>
+    edit.part === 'trial' ? describeTrialSteps(scope) : describeNext(policy.spec.mode, scope, '-A');
+  const plan = await planDraft(
+    connection,
+    { scope, namespaces, shellTargets, toWrites, describeNextSteps },
+    protection,
+  );
+  const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, labelled));
+  return { ...plan, notes: [describeReach(covered), ...mistakes, ...(plan.notes ?? [])] };
 }
 
-export function reportPolicy(verb: PolicyWrite['verb'], title: string, mode: PolicyMode): Write {
-  return reporting(`Successfully ${verb.replace(/e?$/, 'ed')}`, verb, `${title} in "${mode}" mode`);
+function toRuleEdit(previous: ClusterWorkloadPolicy | undefined, request: ClusterRequest): RuleEdit {
+  const change = classifyRequest(previous?.spec, request);
+  switch (change.kind) {
+    case 'create':
+    case 'change-mode':
+      return keepRules(request);
+    case 'add-rules':
+      return addRules(change.additions);
+    case 'start-trial':
+      return startTrial(change.additions, previous?.spec.trial);
+    case 'adopt-trial':
+      refuseUntriedModes(previous?.metadata.name ?? '', change.trial);
+      return adoptTrial(change.trial, change.untried, request);
+  }
+}
+
+/** A new policy begins with the additions, and an existing one has them already. */
+function keepRules({ additions }: ClusterRequest): RuleEdit {
+  return {
+    apply: (object) => withEnforcedRules(object, additions),
+    part: 'enforced',
+    restartsEvidence: false,
+    deniesShells: additions?.shells === 'Deny',
+    effect: describeAdditions(additions),
+  };
+}
+
+function addRules(additions: Settings): RuleEdit {
+  return { ...keepRules({ mode: undefined, additions }), evidence: 'none', restartsEvidence: true };
+}
+
+function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
+  const rules = describeException({ executables: additions });
+  return {
+    apply: (object) => withRulesOnTrial(object, additions),
+    part: 'trial',
+    // The managed policies of a new trial are as old as its rules.
+    restartsEvidence: running !== undefined && !hasSettings(running.executables, additions),
+    deniesShells: additions.shells === 'Deny',
+    effect: `On trial, and only reported, as violations of ${TRIAL_POLICY_NAME}: ${rules}. The other rules still deny.`,
+  };
+}
+
+function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: ClusterRequest): RuleEdit {
+  const exceptions = (trial.exceptions ?? []).map(
+    (each) => `  ${describeScope(each)}: ${formatSettings(each.executables ?? {})}`,
+  );
+  return {
+    apply: (object) => withEnforcedRules(withAdoption(object, trial), untried),
+    part: 'enforced',
+    evidence: untried === undefined ? 'trial' : 'none',
+    restartsEvidence: untried !== undefined,
+    deniesShells: (additions?.shells ?? trial.executables.shells) === 'Deny',
+    effect: `The trial is adopted: ${describeException({ executables: trial.executables })}.`,
+    notes: [
+      ...(exceptions.length > 0
+        ? ['These exceptions of the trial will apply to all rules:', ...exceptions]
+        : []),
+      `Adoption deletes the violations of the trial. To save them, first run: ${PLUGIN} violations -A -o yaml`,
+    ],
+  };
+}
+
+/** @throws PluginError */
+function refuseUntriedModes(name: string, trial: Trial): void {
+  const scopes = findUntriedModes(trial).map(describeScope);
+  if (scopes.length === 0) return;
+  const instead =
+    trial.executables.shells === 'Deny' ? ', or replace it with "executables: {shells: Allow}"' : '';
+  throw new PluginError(
+    `the trial cannot be adopted: it sets a mode for ${shortList(scopes)}, which was not tried and would apply to all rules`,
+    `remove "mode" from spec.trial.exceptions${instead}: kubectl edit clusterworkloadpolicy ${name}`,
+  );
 }
 
 /** The operands of `protect` and `unprotect` for a cluster policy. */
@@ -250,17 +216,7 @@ export function clusterScope(name: string): string {
   return name === IMAGE_POLICY ? 'cluster' : `cluster --name ${name}`;
 }
 
-/** The steps after `protect SCOPE` has reached a mode. `where` selects its violations. */
-export function describeNext(mode: PolicyMode, scope: string, where: string): readonly string[] {
-  return [
-    `To watch for violations: ${PLUGIN} violations -w ${where}`,
-    mode === 'monitor'
-      ? `To deny them: ${PLUGIN} protect ${scope} --mode protect`
-      : `To stop denying: ${PLUGIN} unprotect ${scope} --mode monitor`,
-  ];
-}
-
-function describeTrial(scope: string): readonly string[] {
+function describeTrialSteps(scope: string): readonly string[] {
   return [
     `To watch for violations: ${PLUGIN} violations -w -A`,
     `To adopt the trial: ${PLUGIN} protect ${scope} --mode protect`,
@@ -268,184 +224,33 @@ function describeTrial(scope: string): readonly string[] {
   ];
 }
 
-function describeEffect(
-  kind: 'trial' | 'adoption' | 'rules',
-  settings: Settings | undefined,
-): string | undefined {
-  if (settings === undefined) return undefined;
-  const rules = describeException({ executables: settings });
-  if (kind === 'trial')
-    return `On trial, and only reported, as violations of ${TRIAL_POLICY_NAME}: ${rules}. The other rules still deny.`;
-  if (kind === 'adoption') return `The trial is adopted: ${rules}.`;
-  return (
-    settings.shells && 'Shells and wrappers start only from an entrypoint, a probe, a hook or kubectl exec.'
-  );
-}
-
-/** Reads one namespace, or all if it is undefined. */
-export async function readNamespaces({ client }: Pick<Connection, 'client'>, namespace: string | undefined) {
-  const [all, { of, forbidden }] = await Promise.all([
-    listObjects(client, POLICIES, namespace),
-    listWorkloads(client, namespace),
-  ]);
-  const byNamespace = Map.groupBy(all, ({ metadata }) => metadata.namespace);
-  return (name: string): NamespaceState => {
-    const objects = byNamespace.get(name) ?? [];
-    return { ...of(name), name, objects, forbidden, policies: [...parsePolicies(objects).policies.values()] };
-  };
-}
-
-/** Offers to convert the namespace defaults, and continues with the plan for the answer. */
-async function toPlan(
-  connection: Connection,
+/** A managed policy is updated in place, and keeps its name and its violations. */
+function toTargets(
+  policy: ClusterWorkloadPolicy,
   namespaces: readonly NamespaceState[],
-  { converts, show }: Protection,
-  decideWrites: (converted: readonly NamespaceState[]) => Writes,
-): Promise<Plan> {
-  const makePlan = async (converted: readonly NamespaceState[]) =>
-    await planWrites(connection, decideWrites(converted), show);
-  const candidates = namespaces.filter(({ policies }) => {
-    const { namespaceDefault, namespaceWide } = summarizePolicies(policies);
-    return namespaceWide === undefined && hasImageFiles(namespaceDefault?.spec.defaultRules);
+): PolicyWrite['targets'] {
+  return namespaces.map((state) => {
+    const { clusterWide } = summarizePolicies(state.policies);
+    const managed = toManagedPolicy(policy, state.name);
+    return { ...state, policy: clusterWide ? { ...clusterWide, spec: managed.spec } : managed };
   });
-  if (candidates.length === 0 || converts) return await makePlan(candidates);
-  const names = shortList(candidates.map(({ name }) => name));
-  return {
-    notes: [`A namespace default already covers the pods that name no policy, in: ${names}.`],
-    async decide(terminal, mayAsk) {
-      const question = 'Convert it to a policy for all pods, with its mode and its exceptions?';
-      if (mayAsk && (await confirm(terminal, question))) return await makePlan(candidates);
-      const plan = await makePlan([]);
-      const kept = 'It stays in force too. With --convert, it applies to all pods and keeps its exceptions.';
-      return { ...plan, notes: [kept, ...(plan.notes ?? [])] };
-    },
-  };
 }
 
-/** Creates the policy for all pods of a namespace, converts its default, or changes the mode of the existing policy. */
-function toNamespaceWrite(
-  connection: Connection,
-  state: NamespaceState,
-  { mode, converts, additions }: Protection,
-  exceptions: readonly PolicyException[],
-): PolicyWrite {
-  const { namespaceDefault, namespaceWide } = summarizePolicies(state.policies);
-  const previous = converts ? namespaceDefault : namespaceWide;
-  const name = previous?.metadata.name ?? IMAGE_POLICY;
-  const handle = objectAt({ ...connection, namespace: state.name }, POLICIES, name);
-  const existing = state.objects.find(({ metadata }) => metadata.name === name);
-  if (previous === undefined && existing !== undefined)
-    throw new PluginError(
-      `${handle.title} exists, and does not apply to all pods`,
-      'set spec.binding.allPods: true in it, or delete it',
-    );
-  const isUntried =
-    previous !== undefined && !hasSettings(previous.spec.defaultRules?.executables ?? {}, additions);
-  if (isUntried && previous.spec.mode === 'protect' && mode === undefined)
-    throw new PluginError(
-      `${handle.title} is in "protect" mode, and only a cluster policy can have rules on trial`,
-      'add --mode protect to deny them at once, or --mode monitor to report all violations first',
-    );
-  const own = exceptions.filter(({ namespace }) => namespace === state.name);
-  const withMode = (current: KubeObject) => {
-    const containers = additions ? [...writtenRules(policyOf(current).spec)] : [];
-    const changes = containers.flatMap(([container, { extendsDefault }]) =>
-      additions && extendsDefault !== true
-        ? [{ verb: 'allow', container, settings: additions } as const]
-        : [],
-    );
-    const edited = withSpec(additions ? editPolicy(current, changes).object : current, mode ? { mode } : {});
-    return own.length > 0 ? editExceptions(edited, adding(own)) : edited;
-  };
-  const change = (current: KubeObject) =>
-    withMode(converts ? toAllPods(current, planVolumes(state)) : current);
-  const object = change(existing ?? createImagePolicy(state.name));
-  const policy = policyOf(object);
-  return {
-    verb: existing === undefined ? 'create' : converts ? 'convert' : 'update',
-    handle,
-    change,
-    object,
-    mode: policy.spec.mode,
-    targets: [{ ...state, policy }],
-    startsDenying:
-      policy.spec.mode === 'protect' && (converts || isUntried || previous?.spec.mode !== 'protect'),
-    evidence: isUntried ? 'none' : undefined,
-    effect: describeEffect('rules', additions),
-    wait: awaitPolicy(handle, { change: withMode }),
-  };
+function describeReach(covered: readonly string[]): string {
+  if (covered.length === 0) return 'warning: the policy applies to none of the existing namespaces';
+  return `The policy applies to ${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
 }
 
-async function planWrites(
-  { client }: Connection,
-  { writes, next }: Writes,
-  show: Protection['show'],
-): Promise<Plan> {
-  const targets = writes.flatMap((each) => each.targets);
-  const losses = writes.flatMap((each) => each.losses ?? []);
-  const denying = writes
-    .filter(({ startsDenying }) => startsDenying)
-    .flatMap(({ targets: own, evidence }) => own.map((each) => ({ ...each, evidence })));
-  const changes = denying.flatMap(({ policy, policies, evidence }) => {
-    const stored = policies.find(({ metadata }) => metadata.name === policy.metadata.name);
-    const witness = evidence === 'trial' ? withNewViolations(summarizePolicies(policies)) : stored;
-    return witness && evidence !== 'none' ? [[witness, policy.spec] as const] : [];
-  });
-  const denials = previewDenials(changes);
-  const clean =
-    changes.length > 0 && denials.length === 0
-      ? ['No violation is recorded that protect mode would deny.']
-      : [];
-  const isBlind = changes.length < denying.length;
-  const gaps = targets.flatMap(({ forbidden }) =>
-    forbidden.length > 0 ? `you may not list ${forbidden.join(', ')}, so the preview is incomplete` : [],
-  );
-  const preview = {
-    notes: [
-      ...toWarnings(gaps),
-      ...previewSpecs(targets, (await findAgents(client)).productNamespaces),
-      ...toWarnings(losses),
-      ...toWarnings(
-        isBlind ? ['without a time in monitor mode, it is not known which programs protect mode denies'] : [],
-      ),
-      ...denials,
-    ],
-    question: denying.length + losses.length > 0 ? ([...clean, ...CONTINUE] as const) : undefined,
-  };
-  const toWrite = ({ verb, handle, change, object }: PolicyWrite) => ({
-    write: async () => await (verb === 'create' ? handle.create(object) : handle.update(change)),
-  });
-  if (show) {
-    const objects = writes.map(({ object }) => object);
-    return { ...preview, steps: [...writes.map(toWrite), { show: () => show(objects) }] };
-  }
-  const isNew = writes.some(({ verb }) => verb !== 'update');
-  const effect =
-    'In every pod, it allows the unchanged files of the images and the files on read-only volumes.';
-  const steps = [
-    ...writes.map((each) => ({ ...toWrite(each), ...reportPolicy(each.verb, each.handle.title, each.mode) })),
-    saying(...(isNew ? [effect] : []), ...new Set(writes.flatMap((each) => each.effect ?? []))),
-    ...writes.map(({ wait }) => wait),
-    { done: writes.every(({ mode }) => mode === 'monitor') ? [NOTHING_DENIED] : [], would: [] },
-  ];
-  return { ...preview, steps, next };
-}
-
-/** A trial also reports what the enforced rules deny already. */
-function withNewViolations({ clusterTrial, clusterWide }: NamespacePolicies): WorkloadPolicy | undefined {
-  if (clusterTrial?.status === undefined || clusterWide?.spec.mode !== 'protect') return clusterTrial;
-  const isNew = (record: ViolationRecord) =>
-    decideRecorded(rulesFor(clusterWide, record), record).outcome !== 'violation';
-  const { violations, acknowledgedViolations } = clusterTrial.status;
-  const status = {
-    ...clusterTrial.status,
-    violations: violations.filter(isNew),
-    acknowledgedViolations: acknowledgedViolations.filter(({ violation }) => isNew(violation)),
-  };
-  return { ...clusterTrial, status };
-}
-
+/** The cluster policy that applies in each namespace. */
 type Winners = ReadonlyMap<string, ClusterWorkloadPolicy | undefined>;
+
+function findWinners(
+  policies: readonly ClusterWorkloadPolicy[],
+  namespaces: readonly LabelledNamespace[],
+  exempt: readonly string[],
+): Winners {
+  return new Map(namespaces.map((each) => [each.name, selectClusterPolicies(policies, each, exempt)[0]]));
+}
 
 /** Names the namespaces that leave the policy, and those in which it replaces another one. */
 function describeLosses(before: Winners, after: Winners, name: string): readonly string[] {
@@ -464,7 +269,7 @@ function describeLosses(before: Winners, after: Winners, name: string): readonly
 /** The terms of a selector that match no label, so that they select or exclude nothing. */
 function* findSelectorMistakes(
   { matchLabels = {}, matchExpressions = [] }: NamespaceSelector,
-  namespaces: readonly { readonly name: string; readonly labels: ReadonlyMap<string, string> }[],
+  namespaces: readonly LabelledNamespace[],
 ): Generator<string> {
   const equalities = Object.entries(matchLabels).map(([key, value]) => ({ key, values: [value] }));
   for (const { key, values = [] } of [...equalities, ...matchExpressions]) {

@@ -1,5 +1,5 @@
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
-import { findShellStarts } from '@runtime-enforcer/api/learning/shell-starts';
+import { findShellStarts, type ShellStart } from '@runtime-enforcer/api/learning/shell-starts';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
 import { formatSettings } from '@runtime-enforcer/api/policy/remedy';
@@ -59,16 +59,20 @@ export async function offerShellExceptions(
       const { template, pods = [] } = groups.get(workloadKeyOf(proposal)) ?? {};
       const rulesOf = (container: string, image: string | undefined) =>
         resolveRules(spec, { container, workload, image }, AFTER_ALL_ENDS);
-      return findShellStarts(proposal, (template ?? pods[0])?.spec, rulesOf).map(
-        ({ container, image = '', settings, ...start }) => {
+      // An exception that lists the texts of a shell is narrower than what learning can offer without texts.
+      const lacksException = ({ container, image, settings }: ShellStart): boolean =>
+        settings.allowedCommands !== undefined ||
+        !rulesOf(container, image).exceptions.some(({ executables }) => executables?.allowedCommands);
+      return findShellStarts(proposal, (template ?? pods[0])?.spec, rulesOf)
+        .filter(lacksException)
+        .map(({ container, image = '', settings, ...start }) => {
           const scope = narrowestScope({
             workloadKind: workload?.kind ?? '',
             workloadName: workload?.name ?? '',
             image,
           });
           return { ...start, exception: { namespace, ...scope, container, executables: settings } };
-        },
-      );
+        });
     });
   });
   const notes = [

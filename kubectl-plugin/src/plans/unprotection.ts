@@ -25,6 +25,7 @@ import {
 } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { parsePolicies } from '../views/protection-facts.ts';
+import { failWithManualSwitch, isControllerDown } from './break-glass.ts';
 import { IMAGE_POLICY, NAMESPACE_POLICY } from './namespace-policy.ts';
 import {
   CONTINUE,
@@ -169,10 +170,12 @@ export async function planClusterRelease(
   const others = all.filter((each) => each !== existing).map(({ metadata }) => metadata.name);
   const notes =
     others.length > 0 ? [`These cluster policies stay; select one with --name: ${shortList(others)}`] : [];
-  const remaining = mode
-    ? (await listValidPolicies(client, undefined)).filter((each) => managerOf(each) !== name)
-    : [];
-  const next = describeDenying(remaining);
+  const isDown = await isControllerDown(client);
+  const policies = mode || isDown ? await listValidPolicies(client, undefined) : [];
+  const next = mode ? describeDenying(policies.filter((each) => managerOf(each) !== name)) : [];
+  const stillDenies =
+    isDown && policies.some((each) => managerOf(each) === name && each.spec.mode === 'protect');
+  const manualSwitch = stillDenies ? [failWithManualSwitch(client, name)] : [];
   if (existing === undefined) return { notes, steps: [saying(`${title} does not exist.`)], next };
   if (mode !== undefined) {
     const { spec } = clusterPolicyOf(existing);
@@ -187,6 +190,7 @@ export async function planClusterRelease(
       ),
     ];
     const warning = `exceptions keep protect mode in ${shortList(strict)}; change them with: kubectl edit clusterworkloadpolicy ${name}`;
+    const confirmation = isDown ? manualSwitch : [awaitClusterPolicy(target, change)];
     return {
       notes: [
         ...notes,
@@ -199,7 +203,7 @@ export async function planClusterRelease(
         spec.mode === 'protect'
           ? [`This stops the denials of ${title} in all its namespaces.`, ...CONTINUE]
           : undefined,
-      steps: [{ write, ...reportMode(title, mode) }, awaitClusterPolicy(target, change)],
+      steps: [{ write, ...reportMode(title, mode) }, ...confirmation],
       next: [...next, `To deny again: ${PLUGIN} protect ${clusterScope(name)} --mode protect`],
     };
   }
@@ -218,6 +222,10 @@ export async function planClusterRelease(
     return { pending: `it is still in force in ${counted(left.length, 'namespace')}`, timeout };
   }
   const deletion = { write: target.remove, ...reporting('Successfully deleted', 'delete', title) };
+  if (isDown) {
+    const pending = saying('Its copies in the namespaces stay until a controller is ready.');
+    return { notes, question: CONTINUE, steps: [deletion, pending, ...manualSwitch] };
+  }
   return { notes, question: CONTINUE, steps: [...stopDenials(target, existing), deletion, { check }] };
 }
 

@@ -1,3 +1,4 @@
+import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -14,6 +15,7 @@ import {
   policyOf,
   toMode,
   withReadStatus,
+  withSpec,
 } from '../cluster/objects.ts';
 import { containerNames, parseWorkload, templatePolicy } from '../cluster/workloads.ts';
 import { counted, shortList } from '../output/named.ts';
@@ -25,6 +27,7 @@ import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { type Batch, CONTINUE, type Plan, PLUGIN, type Step as PlanStep, toWarnings } from './plan.ts';
 import { planPromotion } from './promotion.ts';
 import { previewDenials } from './protection-preview.ts';
+import { writeRules } from './rule-additions.ts';
 import { awaitPods, awaitPolicy } from './waits.ts';
 import {
   type AutomaticStep,
@@ -32,6 +35,7 @@ import {
   manual,
   type ManualStep,
   operandOf,
+  podSpecOf,
   type Step,
   type StepAction,
 } from './workload-steps.ts';
@@ -174,6 +178,8 @@ function remarksOn(row: Row): readonly string[] {
 function* describeEffects(planned: readonly Row[], { parallel, restricts }: Rollout): Generator<string> {
   if (planned.some((row) => has(row, 'promote')))
     yield `New policies are in "monitor" mode and have drift: Deny${restricts === true ? ' and conditions' : ''}.`;
+  if (planned.some((row) => has(row, 'restrict')))
+    yield 'Conditions keep the programs of start-up, probes and hooks from the application and from kubectl exec.';
   const restarted = planned.filter(
     ({ workload: { object }, step }) =>
       has({ step }, 'bind', 'unbind') && object?.progress && !object.blocker,
@@ -188,7 +194,8 @@ function* describeEffects(planned: readonly Row[], { parallel, restricts }: Roll
 function describeRisks(planned: readonly Row[]): readonly string[] {
   const risks = planned.flatMap((row) => {
     const { own, implicit, object } = row.workload;
-    if (own === undefined) return [];
+    const warnings = row.step.warnings.map((text) => ({ text, title: titleOf(row) }));
+    if (own === undefined) return warnings;
     const relaxed = { ...own, spec: { ...own.spec, mode: 'monitor' } } as const;
     const containers = has(row, 'unbind') ? containerNames(object?.template) : [];
     const texts = [
@@ -197,7 +204,7 @@ function describeRisks(planned: readonly Row[]): readonly string[] {
     ].map((loss) => `${LOWERS} ${loss}`);
     if (row.step.remarks.includes(NEVER_RAN))
       texts.push('no pod was seen under its policy, so it is not known what protect mode denies');
-    return texts.map((text) => ({ text, title: titleOf(row) }));
+    return [...warnings, ...texts.map((text) => ({ text, title: titleOf(row) }))];
   });
   return Array.from(
     Map.groupBy(risks, ({ text }) => text),
@@ -218,19 +225,19 @@ function toBatches(shared: Connection, planned: readonly Row[], rollout: Rollout
       title: titleOf(row),
       steps: async () => await steps({ ...shared, namespace: row.workload.row.namespace }, row),
       remedy: describeRemedy(row),
-      // A change of mode is only reported with the step that follows it.
-      ...(steps !== setMode && {
+      // A change of the policy is only reported with the step that follows it.
+      ...(steps !== changePolicy && {
         done: () => `[${++finished}/${planned.length}] ${titleOf(row)}: ${row.step.actions.join(', ')}`,
       }),
     })),
   });
   const having = (...actions: readonly StepAction[]) => planned.filter((row) => has(row, ...actions));
-  const switching = having('protect', 'monitor');
-  const onlySwitching = switching.filter(({ step }) => step.actions.length === 1);
+  const changing = having('restrict', 'protect', 'monitor');
+  const onlyChanging = changing.filter((row) => !has(row, 'bind', 'unbind', 'wait'));
   return [
     // Denials stop everywhere before the first rollout is awaited.
-    batch(switching, setMode, PARALLEL_MODE_CHANGES),
-    batch(onlySwitching, awaitNodes, PARALLEL_MODE_CHANGES),
+    batch(changing, changePolicy, PARALLEL_MODE_CHANGES),
+    batch(onlyChanging, awaitNodes, PARALLEL_MODE_CHANGES),
     // The rollouts of a previous run come first: they count against the limit, and one of them may have failed.
     batch(having('wait'), awaitRollout, rolling),
     batch(having('bind', 'unbind'), async (...given) => await roll(...given, rollout), rolling),
@@ -264,23 +271,44 @@ async function roll(connection: Connection, row: Row, rollout: Rollout): Promise
   ];
 }
 
-function setMode(connection: Connection, row: Row): readonly PlanStep[] {
-  const change = (object: KubeObject) => {
-    const changed = toModeOf(row)(object);
-    if (changed && has(row, 'protect') && findActiveDenials(withReadStatus(policyOf(object))).length > 0)
+function changePolicy(connection: Connection, row: Row): readonly PlanStep[] {
+  const policy = objectAt(connection, POLICIES, row.step.policy);
+  function change(object: KubeObject): KubeObject {
+    const startsDenying = has(row, 'protect') && toModeOf(row)(object) !== undefined;
+    if (startsDenying && findActiveDenials(withReadStatus(policyOf(object))).length > 0)
       throw new PluginError('its policy has reported a violation since the plan was made');
-    return changed;
-  };
-  return [{ write: async () => await objectAt(connection, POLICIES, row.step.policy).update(change) }];
+    return toPolicyChange(row)(object);
+  }
+  if (has(row, 'restrict'))
+    return [{ write: async () => await writeRules(policy, change, { restartsEvidence: true }) }];
+  const changeMode: Change = (object) => toModeOf(row)(object) && change(object);
+  return [{ write: async () => await policy.update(changeMode) }];
 }
 
+/** Only conditions leave the mode as it is. */
 function toModeOf(row: Row): Change {
-  return toMode(has(row, 'protect') ? 'protect' : 'monitor');
+  if (has(row, 'protect')) return toMode('protect');
+  return has(row, 'monitor', 'bind') ? toMode('monitor') : () => undefined;
+}
+
+/** A policy that has its conditions stays as it is. Throws a PluginError if they cannot be derived any more. */
+function withConditions(object: KubeObject, workload: Candidate): KubeObject {
+  const restriction = restrictPolicy(policyOf(object), podSpecOf(workload));
+  if (restriction.kind === 'impossible') throw new PluginError(restriction.reason);
+  if (restriction.kind === 'present') return object;
+  return withSpec(object, { rulesByContainer: Object.fromEntries(restriction.rulesByContainer) });
+}
+
+function toPolicyChange(row: Row): (object: KubeObject) => KubeObject {
+  return (object) => {
+    const restricted = has(row, 'restrict') ? withConditions(object, row.workload) : object;
+    return toModeOf(row)(restricted) ?? restricted;
+  };
 }
 
 function awaitNodes(connection: Connection, row: Row): readonly PlanStep[] {
   const policy = objectAt(connection, POLICIES, row.step.policy);
-  return [awaitPolicy(policy, { change: toModeOf(row), isQuiet: true })];
+  return [awaitPolicy(policy, { change: toPolicyChange(row), isQuiet: true })];
 }
 
 function awaitRollout(connection: Connection, row: Row): readonly PlanStep[] {

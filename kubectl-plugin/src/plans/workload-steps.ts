@@ -1,4 +1,5 @@
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
+import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
@@ -27,8 +28,8 @@ import { containerNames } from '../cluster/workloads.ts';
 // The way of a workload to an allow-list of its own, and back. Every step follows from the objects in the cluster, so
 // an interrupted command resumes by deciding again.
 
-/** `wait`: for a rollout that has begun. `protect` and `monitor` set the mode of the policy. */
-export type StepAction = 'promote' | 'bind' | 'wait' | 'protect' | 'monitor' | 'unbind';
+/** `restrict` adds conditions to a policy. `wait`: for a rollout that has begun. `protect` and `monitor` set the mode of the policy. */
+export type StepAction = 'promote' | 'restrict' | 'bind' | 'wait' | 'protect' | 'monitor' | 'unbind';
 
 export interface AutomaticStep {
   readonly kind: 'automatic';
@@ -37,6 +38,8 @@ export interface AutomaticStep {
   readonly policy: string;
   /** What the user should know before it is taken. */
   readonly remarks: readonly string[];
+  /** What needs more words than a remark. */
+  readonly warnings: readonly string[];
 }
 
 export interface ManualStep {
@@ -46,13 +49,16 @@ export interface ManualStep {
   readonly command: readonly string[];
 }
 
+/** Begins the reason of a step that `--ignore-gaps` makes automatic. */
+const GAPS = 'gaps in learning';
+
 /** Undefined: nothing is left to do. */
 export type Step = AutomaticStep | ManualStep | undefined;
 
 interface StepOptions {
   /** Promote a proposal although learning has gaps. */
   readonly ignoresGaps?: boolean;
-  /** Promote it with conditions. */
+  /** Promote it with conditions, or add them to its policy. */
   readonly restricts?: boolean;
 }
 
@@ -79,11 +85,46 @@ export function isSelected({ object }: WorkloadDetails, selector: LabelSelector 
 /** What `protect --mode MODE` does. Protect mode is only for workloads that are already monitored. */
 export function findStep(workload: WorkloadDetails, mode: PolicyMode, options: StepOptions = {}): Step {
   if (workload.row.state === 'exempt') return undefined;
+  const step = findModeStep(workload, mode, options);
+  const policy = workload.own ?? workload.intended;
+  if (options.restricts !== true || policy === undefined || step?.kind === 'manual') return step;
+  return withRestriction(workload, policy, step);
+}
+
+function findModeStep(workload: WorkloadDetails, mode: PolicyMode, options: StepOptions): Step {
   const step = findMonitorStep(workload, options);
   if (mode === 'monitor' || step?.kind === 'manual') return step;
   if (step === undefined) return findProtectStep(workload);
   const reason = step.actions.includes('wait') ? 'its rollout is not complete' : 'it is not monitored yet';
-  return manual(reason, commandFor(workload.row, 'protect'));
+  return manual(
+    reason,
+    commandFor(workload.row, 'protect', ...(options.restricts === true ? ['--restrict'] : [])),
+  );
+}
+
+/** The pod spec in which the probes and hooks of a workload are found. */
+export function podSpecOf({ object, pods }: WorkloadDetails): Pod['spec'] {
+  return (object?.template ?? pods[0])?.spec;
+}
+
+/** Puts the conditions before the other actions for a policy that exists. */
+function withRestriction(
+  workload: WorkloadDetails,
+  policy: WorkloadPolicy,
+  step: AutomaticStep | undefined,
+): Step {
+  const { name, namespace } = policy.metadata;
+  const restriction = restrictPolicy(policy, podSpecOf(workload));
+  if (restriction.kind === 'present') return step;
+  // This condition needs no callers, and keeps the allow-list too.
+  const denyShells = ['policy', 'set', name, restriction.container, 'shells=Deny', '-n', namespace];
+  if (restriction.kind === 'impossible') return manual(restriction.reason, denyShells);
+  if (workload.ownUsers.length > 1) return manual(describeSharing(workload), denyShells);
+  const actions: readonly StepAction[] = ['restrict', ...(step?.actions ?? [])];
+  const warnings = [...restriction.warnings];
+  if (policy.spec.mode === 'protect' || actions.includes('protect'))
+    warnings.push('the conditions deny at once, and it is not known what it has run since it was learned');
+  return { kind: 'automatic', actions, policy: name, remarks: step?.remarks ?? [], warnings };
 }
 
 /** What `unprotect` does: it returns to monitor mode, and then, unless `mode` is given, unbinds. */
@@ -179,16 +220,16 @@ function findPromoteStep(
   if (!promoted.ok) return manual('its policy would have an invalid name', reviewCommand(row));
   const obstacle = findBindObstacle(workload, promoted.value);
   if (obstacle !== undefined) return manual(obstacle, reviewCommand(row));
-  if (gaps.length > 0 && !ignoresGaps)
-    return manual(`gaps in learning: ${gaps.join(', ')}`, reviewCommand(row));
+  if (gaps.length > 0 && !ignoresGaps) return manual(`${GAPS}: ${gaps.join(', ')}`, reviewCommand(row));
   if (!strengthened.ok) return manual('it cannot be restricted', reviewCommand(row));
   const remarks = [
     ...gaps,
     ...concerns,
-    ...(strengthened.isPartial ? ['conditions'] : []),
+    ...(strengthened.conditionWarnings.length > 0 ? ['conditions'] : []),
     ...strengthened.remarks,
   ];
-  return automatic(['promote', 'bind'], promoted.value.metadata.name, remarks);
+  const step = automatic(['promote', 'bind'], promoted.value.metadata.name, remarks);
+  return { ...step, warnings: [...strengthened.driftNotes, ...strengthened.conditionWarnings] };
 }
 
 function findBindStep(workload: WorkloadDetails, policy: WorkloadPolicy): Step {
@@ -311,8 +352,16 @@ function labelOf({ metadata }: Pod): string | undefined {
   return label === '' ? undefined : label;
 }
 
-function automatic(actions: readonly StepAction[], policy: string, remarks: readonly string[] = []): Step {
-  return { kind: 'automatic', actions, policy, remarks };
+function automatic(
+  actions: readonly StepAction[],
+  policy: string,
+  remarks: readonly string[] = [],
+): AutomaticStep {
+  return { kind: 'automatic', actions, policy, remarks, warnings: [] };
+}
+
+export function hasGaps({ reason }: ManualStep): boolean {
+  return reason.startsWith(GAPS);
 }
 
 export function manual(reason: string, command: readonly string[]): ManualStep {

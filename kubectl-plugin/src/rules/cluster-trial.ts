@@ -1,12 +1,17 @@
+// What a request of `protect cluster` means for a cluster policy. The decision is made once, before the preview.
+import { isDeepStrictEqual } from 'node:util';
 import { withTrialAdopted } from '@runtime-enforcer/api/policy/cluster-policy';
+import type { ClusterWorkloadPolicySpec } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { joinSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
-import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { isDeepStrictEqual } from 'node:util';
+import { listOf, unchecked } from '../base/kube-types.ts';
+import { PluginError } from '../base/plugin-error.ts';
 import { clusterPolicyOf, withSpec } from '../cluster/objects.ts';
-import { adding, editClusterExceptions } from './policy-exceptions.ts';
+
+export type Trial = NonNullable<ClusterWorkloadPolicySpec['trial']>;
 
 /** What `protect cluster` asks for. */
 export interface ClusterRequest {
@@ -16,41 +21,70 @@ export interface ClusterRequest {
   readonly additions?: Settings | undefined;
 }
 
+export type ClusterChange =
+  | { readonly kind: 'create' }
+  /** The rules stay as they are. The mode may stay too. */
+  | { readonly kind: 'change-mode' }
+  /** The additions join the enforced rules, because these only report, or because the request gives a mode. */
+  | { readonly kind: 'add-rules'; readonly additions: Settings }
+  /** The additions begin a trial, or join the present one. */
+  | { readonly kind: 'start-trial'; readonly additions: Settings }
+  /** `untried` are additions that neither the policy nor its trial has. */
+  | { readonly kind: 'adopt-trial'; readonly trial: Trial; readonly untried: Settings | undefined };
+
+/** @param spec undefined if the policy does not exist */
+export function classifyRequest(
+  spec: ClusterWorkloadPolicySpec | undefined,
+  { mode, additions = {} }: ClusterRequest,
+): ClusterChange {
+  if (spec === undefined) return { kind: 'create' };
+  const { trial } = spec;
+  if (mode === 'protect' && trial !== undefined) {
+    const wasTried = hasSettings(joinSettings(spec.executables, trial.executables), additions);
+    return { kind: 'adopt-trial', trial, untried: wasTried ? undefined : additions };
+  }
+  if (hasSettings(spec.executables, additions)) return { kind: 'change-mode' };
+  if (mode === undefined && spec.mode === 'protect') return { kind: 'start-trial', additions };
+  return { kind: 'add-rules', additions };
+}
+
 export function hasSettings(settings: Settings, added: Settings = {}): boolean {
   return isDeepStrictEqual(joinSettings(settings, added), settings);
 }
 
-/** Whether the additions need a trial: the policy denies, it lacks them, and the user has not asked to deny them at once. */
-export function needsTrial(object: KubeObject, { mode, additions }: ClusterRequest): boolean {
-  const { spec } = clusterPolicyOf(object);
-  return mode === undefined && spec.mode === 'protect' && !hasSettings(spec.executables, additions);
+export function withEnforcedRules(object: KubeObject, additions: Settings | undefined): KubeObject {
+  if (additions === undefined) return object;
+  return withSpec(object, { executables: joinSettings(clusterPolicyOf(object).spec.executables, additions) });
 }
 
-/** Applies the request in one write. Protect mode adopts a trial. */
-export function withRequest(
-  object: KubeObject,
-  request: ClusterRequest,
-  exceptions: readonly PolicyException[],
-): KubeObject {
-  const { mode, additions } = request;
+export function withRulesOnTrial(object: KubeObject, additions: Settings): KubeObject {
+  const { trial } = clusterPolicyOf(object).spec;
+  return withSpec(object, {
+    trial: { ...trial, executables: joinSettings(trial?.executables ?? {}, additions) },
+  });
+}
+
+/**
+ * Moves the trial that the preview has shown into the enforced rules. A policy that has adopted it stays as it is.
+ * @throws PluginError if the policy has another trial by now, or has lost this one
+ */
+export function withAdoption(object: KubeObject, shown: Trial): KubeObject {
   const policy = clusterPolicyOf(object);
-  const { trial } = policy.spec;
-  const part = needsTrial(object, request) ? 'trial' : 'enforced';
-  const adopts = mode === 'protect' && trial !== undefined;
-  const { spec } = adopts ? withTrialAdopted(policy) : policy;
-  const lasting = lastingExceptions(spec.exceptions);
-  const edited = withSpec(
-    object,
-    part === 'trial'
-      ? { trial: { ...trial, executables: joinSettings(trial?.executables ?? {}, additions ?? {}) } }
-      : {
-          ...(mode && { mode }),
-          ...((adopts || additions) && { executables: joinSettings(spec.executables, additions ?? {}) }),
-          ...(adopts && {
-            trial: undefined,
-            ...(lasting.length > 0 && { exceptions: lasting }),
-          }),
-        },
-  );
-  return exceptions.length === 0 ? edited : editClusterExceptions(edited, part, adding(exceptions));
+  const { executables } = withTrialAdopted({ ...policy, spec: { ...policy.spec, trial: shown } }).spec;
+  if (policy.spec.trial === undefined && hasSettings(policy.spec.executables, executables)) return object;
+  if (!isDeepStrictEqual(policy.spec.trial, shown)) {
+    throw new PluginError(
+      `the trial of ClusterWorkloadPolicy ${quote(policy.metadata.name)} was changed or removed meanwhile`,
+      'run the command again for a new preview',
+    );
+  }
+  const adopted = withSpec(object, { executables, trial: undefined });
+  const stored = listOf(unchecked<ClusterWorkloadPolicySpec>(object['spec']).exceptions);
+  const exceptions = [...stored, ...(shown.exceptions ?? [])];
+  return exceptions.length === 0 ? adopted : withSpec(adopted, { exceptions });
+}
+
+/** A trial only reports, so it never tries the mode of an exception. Adopted, that mode would apply to all rules. */
+export function findUntriedModes(trial: Trial): readonly PolicyException[] {
+  return (trial.exceptions ?? []).filter(({ mode }) => mode !== undefined);
 }

@@ -1,5 +1,5 @@
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
+import { createMemoryApi, type MemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import colors from 'picocolors';
 import { reportError } from '../base/error-text.ts';
@@ -13,6 +13,7 @@ const CLUSTER_SCOPED = new Set(['namespaces', 'clusterworkloadpolicies']);
 
 /** An in-memory API server, with the plugin connected to it. */
 export interface FakeCluster {
+  readonly api: MemoryApi;
   /** Creates or replaces an object. The default namespace is `shop`. */
   put(resource: Resource, object: Readonly<Record<string, unknown>>): void;
   get(resource: Resource, name: string): KubeObject | undefined;
@@ -46,6 +47,7 @@ export function createFakeCluster(): FakeCluster {
   };
 
   const cluster: FakeCluster = {
+    api,
     put(resource, object) {
       const { name, namespace } = object['metadata'] as KubeObject['metadata'];
       const path = pathOf(resource, name, namespace);

@@ -1,6 +1,6 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
@@ -59,4 +59,76 @@ it('has an export that apply and diff agree with, also after a status has change
   );
   expect(stdout).toContain('shop/extra: only in the cluster\nWorkloadPolicy shop/web: only in the files\n');
   expect(code).toBe(3);
+});
+
+const WEB_SHELL = {
+  namespace: 'shop',
+  workload: { kind: 'Deployment', name: 'web' },
+  executables: { shellCallers: ['/usr/local/bin/node'] },
+};
+
+it.each([
+  ['client', 'kubectl apply'],
+  ['server', 'kubectl apply --server-side --force-conflicts --field-manager argocd-controller'],
+])(
+  'never has the rules of an adopted trial without their exceptions after an apply on the %s',
+  async (name, apply) => {
+    const exceptions = [{ namespace: 'shop', container: 'dotnet', executables: { memoryFiles: 'Allow' } }];
+    const file = {
+      apiVersion: API_VERSION,
+      kind: 'ClusterWorkloadPolicy',
+      metadata: { name, annotations: { 'argocd.argoproj.io/tracking-id': `platform:${name}` } },
+      spec: { mode: 'protect', executables: { imageFiles: 'All', drift: 'Deny' }, exceptions },
+    };
+    const sync = async (text: string) => {
+      await writeFile(join(shell.directory, 'git.yaml'), text);
+      await succeed(`${apply} -f git.yaml`);
+    };
+    const readSpec = async () =>
+      await succeed(`kubectl get clusterworkloadpolicy ${name} -o 'jsonpath={.spec}'`);
+    await sync(JSON.stringify(file));
+    const ofGit = await readSpec();
+    const trial = { executables: { shells: 'Deny', denied: ['/usr/bin/apt'] }, exceptions: [WEB_SHELL] };
+    await succeed(
+      `kubectl patch clusterworkloadpolicy ${name} --type merge -p '${JSON.stringify({ spec: { trial } })}'`,
+    );
+    const { code, stderr } = await shell.plugin(
+      `protect cluster --name ${name} --mode protect --yes --no-wait`,
+    );
+    expect(code, stderr).toBe(0);
+    const adopted = await readSpec();
+    expect(JSON.parse(adopted)).toMatchObject({
+      executables: trial.executables,
+      exceptions: [{}, WEB_SHELL],
+    });
+
+    await sync(JSON.stringify(file));
+    expect(await readSpec()).toBe(ofGit);
+    await sync(/commit this file:\n(.*?)\nTo watch/s.exec(stderr)?.[1] ?? '');
+    expect(await readSpec()).toBe(adopted);
+  },
+);
+
+it('stops the denials of a cluster policy without a controller, and keeps its violations', async () => {
+  await succeed('kubectl runtime-enforcer protect cluster --name stuck --mode protect --no-wait');
+  const metadata = { labels: { [CLUSTER_POLICY_LABEL]: 'stuck' } };
+  for (const namespace of ['east', 'west']) {
+    const contents = await createClusterContents(plane.admin.client, namespace);
+    await contents.policy('cluster-policy', {}, { metadata });
+    await succeed(
+      `kubectl -n ${namespace} patch wp cluster-policy --type merge -p '{"spec":{"mode":"protect"}}'`,
+    );
+    await succeed(
+      `kubectl -n ${namespace} patch wp cluster-policy --subresource status --type merge -p '{"status":{"violationCount":7}}'`,
+    );
+  }
+  const labels = 'app.kubernetes.io/part-of=runtime-enforcer,app.kubernetes.io/component=controller';
+  await succeed(`kubectl -n east run controller --image controller --labels ${labels}`);
+  const { code, stderr } = await shell.plugin('unprotect cluster --name stuck --mode monitor --yes');
+  expect(code, stderr).toBe(1);
+  for (const [command] of stderr.matchAll(/^ {2}kubectl .*/gm)) await succeed(command);
+  const fields = "-o 'jsonpath={.items[*].spec.mode} {.items[*].status.violationCount}'";
+  expect(await succeed(`kubectl get wp -A -l ${CLUSTER_POLICY_LABEL}=stuck ${fields}`)).toBe(
+    'monitor monitor 7 7',
+  );
 });

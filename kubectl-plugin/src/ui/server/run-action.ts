@@ -15,7 +15,8 @@ import { requestChanges, requestRemedies } from '../../plans/policy-entries.ts';
 import { planMode } from '../../plans/policy-mode.ts';
 import { planPromotion } from '../../plans/promotion.ts';
 import { parseEntries, planProposalEdit } from '../../plans/proposal-entries.ts';
-import { planClusterProtection, planNamespaceProtection } from '../../plans/protection.ts';
+import { planNamespaceProtection } from '../../plans/namespace-protection.ts';
+import { planClusterProtection } from '../../plans/protection.ts';
 import { planRuleUpdate } from '../../plans/rule-update.ts';
 import { planNamespaceRelease } from '../../plans/unprotection.ts';
 import {

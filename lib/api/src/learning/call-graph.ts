@@ -10,6 +10,7 @@ import type {
   WorkloadPolicyProposal,
 } from '../resources/workload-policy-proposal.ts';
 import { runsText } from './callers.ts';
+import { readChosenCommands, withChosenCommands } from './chosen-commands.ts';
 import { containersOf, hookCommands, isProgramOf, programsOfCommand } from './hook-command.ts';
 
 /** A program with one of its callers. A caller is a file: for a script, its interpreter. */
@@ -26,8 +27,15 @@ export interface Handlers {
   readonly started: readonly ExecutablePath[];
 }
 
-export function observationsOf({ status }: WorkloadPolicyProposal, container: string): Observation[] {
-  return (status?.observations ?? []).filter(({ containerName }) => containerName === container);
+/** With the commands that a user has chosen in place of recorded texts. */
+export function observationsOf(
+  { metadata, status }: WorkloadPolicyProposal,
+  container: string,
+): Observation[] {
+  const chosen = readChosenCommands(metadata.annotations);
+  return (status?.observations ?? [])
+    .filter(({ containerName }) => containerName === container)
+    .map((each) => withChosenCommands(each, chosen));
 }
 
 export function calledBy(wanted: string, observations: readonly Observation[]): ExecutablePath[] {

@@ -75,7 +75,7 @@ function describeObstacle(obstacle: Obstacle): string {
 }
 
 const SHELL_CAUSES = {
-  varies: 'with texts that vary',
+  varies: 'with texts that vary; if an attack caused that, state its commands with proposal allow --command',
   notRecorded:
     'and no text was recorded; for a constant "-c TEXT", enable learning.commands (--learn-commands), delete the proposal and restart the workload',
   outside: 'below a probe, a hook or kubectl exec, where texts are never recorded',

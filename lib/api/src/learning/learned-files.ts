@@ -20,6 +20,8 @@ import {
 } from '../resources/rule-settings.ts';
 import type { LoadedFile, Observation, ObservedLoads } from '../resources/workload-policy-proposal.ts';
 
+/** Execs up to this long after the start of a container belong to that start. */
+export const STARTUP_MS = 10 * 60_000;
 /** JSON size of the loads of one observation. */
 const MAX_LOAD_BYTES = 4 * 1024;
 const MEMORY_FILE = '/memfd:';
@@ -87,22 +89,55 @@ export function withLearnedFiles(
   const add = (settings: Settings): void => {
     rules = { ...rules, ...joinSettings(rules, settings) };
   };
-  const programs = observations.flatMap(
-    ({ executablePath: path, fileState = 'Image', readOnlyVolume = false }) => {
-      const isAllowed = isCovered(given, path) || isRestrictedPath(given, path);
-      const entry =
-        isAllowed && fileState !== 'Image' ? entryOf({ path, fileState, readOnlyVolume }) : undefined;
-      return entry === undefined ? [] : [{ path, fileState, entry }];
-    },
+  const allowed = observations.filter(
+    ({ executablePath: path }) => isCovered(given, path) || isRestrictedPath(given, path),
   );
-  for (const [entry, group] of Map.groupBy(programs, (each) => each.entry)) {
-    const paths = new Set<ListEntry>(group.map(({ path }) => path));
+  const strays = isEnabled(given, 'drift') ? findStrayFiles(observations) : [];
+  for (const [entry, group] of groupByEntry(allowed.filter((each) => !strays.includes(each)))) {
+    const paths = new Set<ListEntry>(group.map(({ executablePath }) => executablePath));
     if (isPattern(entry)) rules = withPattern(rules, entry, paths);
     if (isEnabled(rules, 'drift') && group.some(({ fileState }) => isChanged(fileState)))
       add({ allowedDrift: [entry] });
   }
   for (const file of loadsOf(observations).files ?? []) add(settingsFor(file, rules));
   return rules;
+}
+
+/** The programs that are not from the image, by the entry that would allow them. */
+export function groupByEntry(
+  observations: readonly Observation[],
+): ReadonlyMap<ListEntry, readonly Observation[]> {
+  const groups = new Map<ListEntry, Observation[]>();
+  for (const observation of observations) {
+    const { executablePath: path, fileState = 'Image', readOnlyVolume = false } = observation;
+    const entry = fileState === 'Image' ? undefined : entryOf({ path, fileState, readOnlyVolume });
+    if (entry !== undefined) groups.set(entry, [...(groups.get(entry) ?? []), observation]);
+  }
+  return groups;
+}
+
+/**
+ * The files that the container wrote and ran once, long after a start. A dropped program looks like that, and the scripts
+ * that an image copies at its start do not. Files with generated names count together.
+ *
+ * @param observations of one container
+ */
+export function findStrayFiles(observations: readonly Observation[]): readonly Observation[] {
+  const written = observations.filter(({ fileState }) => isChanged(fileState));
+  return [...groupByEntry(written).values()]
+    .filter((group) => group.length === 1)
+    .flat()
+    .filter((each) => each.count === 1 && msAfterStart(each, observations) > STARTUP_MS);
+}
+
+/** From the latest known start of the container, or from the beginning of learning, to the first exec of a program. */
+export function msAfterStart({ firstSeen }: Observation, observations: readonly Observation[]): number {
+  const seenMs = Date.parse(firstSeen);
+  const starts = observations
+    .filter(({ firstProcess }) => firstProcess === true)
+    .flatMap((each) => [Date.parse(each.firstSeen), Date.parse(each.lastSeen)]);
+  const beginningMs = Math.min(...observations.map((each) => Date.parse(each.firstSeen)));
+  return seenMs - Math.max(beginningMs, ...starts.filter((startMs) => startMs <= seenMs));
 }
 
 /** Replaces listed paths. If the application needs one of them, it needs the pattern. */

@@ -3,6 +3,7 @@ import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import { parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
 import { isObject } from '../schema/validators.ts';
 import { containersOf, hookCommands, isProgramOf } from './hook-command.ts';
+import { STARTUP_MS } from './learned-files.ts';
 import { FULL_CONDITION, observationsOfRules, type LearnedPath } from './learned-paths.ts';
 import { MAX_OBSERVED_NAMES } from '../resources/limits.ts';
 import { isCovered } from '../policy/matcher.ts';
@@ -65,7 +66,7 @@ export function learningCoverage(
 }
 
 /** A mount whose volume the pod template lacks comes from the claim templates of a StatefulSet. */
-function persistentMounts(podSpec: unknown, containerName: string): string[] {
+export function persistentMounts(podSpec: unknown, containerName: string): string[] {
   const objectsIn = (json: unknown) => (Array.isArray(json) ? json.filter(isObject) : []);
   const volumes = new Map(
     objectsIn(isObject(podSpec) && podSpec['volumes']).map((each) => [each['name'], each]),
@@ -110,8 +111,6 @@ export interface RunningPod {
   readonly startedMs: number;
 }
 
-/** Execs up to this long after the start of a container belong to that start. */
-const STARTUP_MS = 10 * 60_000;
 const CLOCK_SKEW_MS = 60_000;
 
 /**

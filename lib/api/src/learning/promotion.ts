@@ -14,6 +14,7 @@ import { escapeUnprintable } from '../schema/printable-text.ts';
 import { conditionWarnings, describeConditions } from './condition-texts.ts';
 import { proposeConditions, type Obstacle } from './proposed-conditions.ts';
 import { observationsOf } from './call-graph.ts';
+import { LEARNED_CALLS_ANNOTATION, packLearnedCalls } from './learned-calls.ts';
 import { loadsOf, withLearnedFiles } from './learned-files.ts';
 import { replayProposal, type Replay } from './replay.ts';
 import { promotionEvidence } from './promotion-evidence.ts';
@@ -76,6 +77,8 @@ export function decidePromotion(input: unknown, label: string): PromotionDecisio
   }
   const { metadata, spec } = promoted.value;
   const annotations = new Map([[EVIDENCE_ANNOTATION, promotionEvidence(parsed.value)]]);
+  const calls = packLearnedCalls(parsed.value);
+  if (calls !== undefined) annotations.set(LEARNED_CALLS_ANNOTATION, calls);
   return { action: 'create', policy: { metadata: { ...metadata, annotations }, spec } };
 }
 
@@ -159,8 +162,8 @@ export type Restriction =
       readonly proposal: WorkloadPolicyProposal;
       /** Lines that state what is closed, each listed command, and the warnings. */
       readonly notes: readonly string[];
-      /** Whether the conditions leave something open, which the notes warn of. */
-      readonly isPartial: boolean;
+      /** What the conditions leave open or may break. The notes have these too. */
+      readonly conditionWarnings: readonly string[];
     }
   | { readonly ok: false; readonly problems: readonly string[] };
 
@@ -181,7 +184,7 @@ export function restrictProposal(proposal: WorkloadPolicyProposal, podSpec: unkn
     ok: true,
     proposal: { ...proposal, spec: { rulesByContainer } },
     notes,
-    isPartial: warnings.length > 0,
+    conditionWarnings: warnings,
   };
 }
 
@@ -197,7 +200,7 @@ export function strengthenProposal(
 ): Strengthened {
   const restriction: Restriction = restricts
     ? restrictProposal(learned, podSpec)
-    : { ok: true, proposal: learned, notes: [], isPartial: false };
+    : { ok: true, proposal: learned, notes: [], conditionWarnings: [] };
   if (!restriction.ok) return restriction;
   const proposal = deniesDrift ? withDriftDenied(restriction.proposal, { restricts }) : restriction.proposal;
   const policy = {
@@ -205,12 +208,17 @@ export function strengthenProposal(
     mode: 'protect',
     unlistedContainers: DEFAULT_UNLISTED_CONTAINERS,
   } as const;
-  const { denials, notes, remarks } = replayProposal(learned, policy, podSpec);
-  const warnings = [...notes, ...denials.map((each) => `protect mode would deny what was learned: ${each}`)];
+  const { denials, notes, driftNotes, remarks } = replayProposal(learned, policy, podSpec);
+  const warnings = [
+    ...driftNotes,
+    ...notes,
+    ...denials.map((each) => `protect mode would deny what was learned: ${each}`),
+  ];
   return {
     ...restriction,
     proposal,
     denials,
+    driftNotes,
     remarks,
     notes: [...restriction.notes, ...warnings.map((each) => `warning: ${each}`)],
   };

@@ -250,8 +250,8 @@ describe('restrictProposal', () => {
 
   it('says whether the conditions leave something open', () => {
     const restrict = (chain: typeof CHAINS.web) => restrictProposal(learnChain(chain), podSpecOf(chain));
-    expect(restrict(CHAINS.valkey)).toMatchObject({ ok: true, isPartial: false });
-    expect(restrict(CHAINS.rabbitmq)).toMatchObject({ ok: true, isPartial: true });
+    expect(restrict(CHAINS.valkey)).toMatchObject({ ok: true, conditionWarnings: [] });
+    expect(restrict(CHAINS.rabbitmq)).toHaveProperty('conditionWarnings.0');
   });
 
   const program = fc.constantFrom(

@@ -53,7 +53,7 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
     expect(rules).toMatchObject({ drift: 'Deny', allowedDrift: ['/run/service/cache/run'] });
     expect(denials).toEqual([]);
     expect(notes).toContain(
-      'warning: container app: as it was learned, /run/service/cache/run may run after the container has written it',
+      'warning: container app: /run/service/cache/run may run after the container has written it: it ran once, at a start, started by /bin/s6-supervise',
     );
   });
 

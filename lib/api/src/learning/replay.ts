@@ -5,9 +5,15 @@ import { entriesOf, hasConditions, isEnabled, type Settings } from '../resources
 import { isConditionReason } from '../resources/violation.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
-import { handlersOf, observationsOf, unresolvedCommands, withoutPersonalCalls } from './call-graph.ts';
+import {
+  handlersOf,
+  isProgram,
+  observationsOf,
+  unresolvedCommands,
+  withoutPersonalCalls,
+} from './call-graph.ts';
 import { listSome } from './condition-texts.ts';
-import { loadsOf } from './learned-files.ts';
+import { findStrayFiles, groupByEntry, loadsOf, msAfterStart, STARTUP_MS } from './learned-files.ts';
 import { observationsOfRules } from './learned-paths.ts';
 import { execsOfProposal, simulate, type SimulatedExec } from './simulation.ts';
 import { AFTER_ALL_ENDS, resolveRules, type WrittenRules } from '../policy/effective-rules.ts';
@@ -18,7 +24,9 @@ export interface Replay {
   readonly denials: readonly string[];
   /** What the policy allows for files that are not from the image, and what it leaves open or leaves out. */
   readonly notes: readonly string[];
-  /** Both in a few words. */
+  /** Each file that the container has written, whether it is exempt from `drift`, and the evidence. */
+  readonly driftNotes: readonly string[];
+  /** All of these in a few words. */
   readonly remarks: readonly string[];
 }
 
@@ -33,6 +41,7 @@ export function replayProposal(
 ): Replay {
   const denials: string[] = [];
   const notes: string[] = [];
+  const driftNotes: string[] = [];
   const remarks = new Set<string>();
   for (const [container, own] of learned.spec.rulesByContainer) {
     const rules = resolveRules(policy, { container }, AFTER_ALL_ENDS).executables;
@@ -49,8 +58,28 @@ export function replayProposal(
     );
     const say = (lines: string[], text: string) =>
       lines.push(escapeUnprintable(`container ${container}: ${text}`));
+    // It is intended that these are denied.
+    const strays = new Set<string>();
+    for (const stray of isEnabled(rules, 'drift') ? findStrayFiles(all) : []) {
+      const path = stray.executablePath;
+      if (!seen.has(path) || entriesOf(rules, 'allowedDrift').includes(path)) continue;
+      strays.add(path);
+      say(
+        driftNotes,
+        `${path} will be a violation: the container wrote it, and ${describeRuns([stray], all)}`,
+      );
+      remarks.add('a written file is not allowed');
+    }
     for (const exec of simulate(policy, execs, AFTER_ALL_ENDS).execs)
-      if (exec.decision.outcome === 'violation') say(denials, describeDenial(exec));
+      if (exec.decision.outcome === 'violation' && !strays.has(exec.executablePath))
+        say(denials, describeDenial(exec));
+    const runs = groupByEntry(all);
+    for (const entry of entriesOf(rules, 'allowedDrift')) {
+      if (entriesOf(own.executables, 'allowedDrift').includes(entry)) continue;
+      const evidence = describeRuns(runs.get(entry) ?? [], all);
+      say(driftNotes, `${entry} may run after the container has written it: ${evidence}`);
+      remarks.add('files from outside the image');
+    }
 
     const { fromStart = false, incomplete = false } = loadsOf(all);
     if (incomplete && isEnabled(rules, 'libraries'))
@@ -76,7 +105,12 @@ export function replayProposal(
         `it ran ${listSome(removed.map((each) => each.executablePath))}, which the proposal does not list`,
       );
   }
-  return { denials, notes, remarks: [...remarks, ...(denials.length > 0 ? ['denies what it learned'] : [])] };
+  return {
+    denials,
+    notes,
+    driftNotes,
+    remarks: [...remarks, ...(denials.length > 0 ? ['denies what it learned'] : [])],
+  };
 }
 
 /**
@@ -106,6 +140,22 @@ function withoutPersonal(
   });
 }
 
+/**
+ * @param runs of the programs that one entry allows; empty for an interpreter, which has no exec of its own
+ * @param all of the container
+ */
+function describeRuns(runs: readonly Observation[], all: readonly Observation[]): string {
+  if (runs.length === 0) return 'it was loaded as an interpreter';
+  const count = runs.reduce((sum, each) => sum + each.count, 0);
+  const delayMs = Math.min(...runs.map((each) => msAfterStart(each, all)));
+  const when = delayMs <= STARTUP_MS ? 'at a start' : `${Math.round(delayMs / 60_000)} minutes after a start`;
+  const callers = [...new Set(runs.flatMap((each) => each.callers ?? []).map(({ caller }) => caller))].filter(
+    isProgram,
+  );
+  const startedBy = callers.length > 0 ? `, started by ${listSome(callers)}` : '';
+  return `it ran ${count === 1 ? 'once,' : `${count} times, first`} ${when}${startedBy}`;
+}
+
 function describeDenial({ executablePath, loadedAs = 'Program', caller, decision }: SimulatedExec): string {
   const reason = decision.outcome === 'violation' ? decision.reason : undefined;
   const use = loadedAs === 'Program' ? '' : `the ${loadedAs.toLowerCase()} `;
@@ -115,14 +165,13 @@ function describeDenial({ executablePath, loadedAs = 'Program', caller, decision
 }
 
 function describeAdditions(before: Settings, after: Settings): string[] {
-  const added = (name: 'allowedDrift' | 'allowedLibraries' | 'allowedPatterns' | 'allowedInScripts') =>
+  const added = (name: 'allowedLibraries' | 'allowedPatterns' | 'allowedInScripts') =>
     entriesOf(after, name).filter((entry) => !entriesOf(before, name).includes(entry));
   const generated = [...added('allowedPatterns'), ...added('allowedInScripts')].filter((each) =>
     each.includes('*'),
   );
   const lists = [
     [generated, 'any file that matches LIST may run'],
-    [added('allowedDrift'), 'LIST may run after the container has written it'],
     [added('allowedLibraries'), 'LIST may be loaded as code'],
   ] as const;
   return [

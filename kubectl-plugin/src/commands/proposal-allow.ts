@@ -1,0 +1,21 @@
+import type { RunCommand } from '../cluster/command-context.ts';
+import { proposalName } from '../cluster/resource-names.ts';
+import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
+import { parseChosenCommands, planChosenCommands } from '../plans/proposal-commands.ts';
+import { parseEntries } from '../plans/proposal-entries.ts';
+import { createProposalCommand } from './entries.ts';
+
+const chooseCommands = createWriteCommand(
+  EDITING,
+  async ({ connect }, [operand = '', container = '', ...texts], options) => {
+    const entries = parseEntries(texts, options.flag('pattern') ? 'patterns' : 'paths');
+    const choice = parseChosenCommands(container, entries, options.texts('command'));
+    return await planChosenCommands(await connect(), proposalName(operand), choice);
+  },
+);
+
+/** `proposal allow`: adds executables, or with `--command` replaces the recorded texts of one. */
+export const allowInProposal: RunCommand = async (context, operands, options) => {
+  const run = options.texts('command').length > 0 ? chooseCommands : createProposalCommand('allow');
+  return await run(context, operands, options);
+};

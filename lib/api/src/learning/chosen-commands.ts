@@ -1,0 +1,66 @@
+// Learning also records an attack. One injected text is then listed, or makes the texts of a shell count as varying, which
+// leaves the shell open. So a user can state the commands of a program, and these replace the recorded texts.
+import { allowedCommand } from '../resources/allowed-command.ts';
+import { GROUP } from '../resources/api-names.ts';
+import type { Observation, ObservedCaller } from '../resources/workload-policy-proposal.ts';
+import { isLauncher } from '../policy/known-programs.ts';
+import { list, mapped, object, parseWith, text } from '../schema/validators.ts';
+import { MAX_OBSERVED_TEXTS } from '../resources/limits.ts';
+
+/** Proposal annotation: a JSON list of {@link ChosenCommands}. */
+export const CHOSEN_COMMANDS_ANNOTATION = `${GROUP}/chosen-commands`;
+
+const MAX_ENTRIES = 100;
+
+/** The only commands with which the application of a container starts a program. */
+export interface ChosenCommands {
+  readonly container: string;
+  readonly path: string;
+  readonly commands: readonly (readonly string[])[];
+}
+
+const chosenCommands = list(
+  object(
+    {
+      container: text({ max: 63 }),
+      path: text({ max: 4096 }),
+      commands: list(
+        mapped(
+          (input, at, findings) => allowedCommand({ command: input }, at, findings),
+          ({ command }) => command,
+        ),
+        { max: MAX_OBSERVED_TEXTS },
+      ),
+    },
+    {},
+  ),
+  { max: MAX_ENTRIES },
+);
+
+/** Empty if the annotation is missing or malformed. */
+export function readChosenCommands(annotations: ReadonlyMap<string, string>): readonly ChosenCommands[] {
+  const json = annotations.get(CHOSEN_COMMANDS_ANNOTATION);
+  if (json === undefined) return [];
+  try {
+    const parsed = parseWith(chosenCommands, JSON.parse(json));
+    return parsed.ok ? parsed.value : [];
+  } catch {
+    return [];
+  }
+}
+
+/** Scripts, probes and `kubectl exec` start restricted programs without a listed text. */
+export function isApplicationCall({ caller, outside }: ObservedCaller): boolean {
+  return caller.startsWith('/') && outside !== true && !isLauncher(caller);
+}
+
+export function withChosenCommands(observation: Observation, chosen: readonly ChosenCommands[]): Observation {
+  const { containerName, executablePath, callers } = observation;
+  const own = chosen.find(({ container, path }) => container === containerName && path === executablePath);
+  if (own === undefined || callers === undefined) return observation;
+  const replace = ({ textVaries: _varies, ...call }: ObservedCaller) => ({
+    ...call,
+    commands: [...own.commands],
+  });
+  return { ...observation, callers: callers.map((call) => (isApplicationCall(call) ? replace(call) : call)) };
+}

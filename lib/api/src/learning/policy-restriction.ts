@@ -1,0 +1,95 @@
+// Conditions for a policy that was promoted without them.
+import { rulesOf } from '../policy/binding.ts';
+import { OTHER_CONTAINERS } from '../policy/rule-changes.ts';
+import type { ContainerRules, ExecutableRules, RulesByContainer } from '../resources/container-rules.ts';
+import { entriesOf, hasConditions, isEnabled } from '../resources/rule-settings.ts';
+import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import { escapeUnprintable } from '../schema/printable-text.ts';
+import { containersOf } from './hook-command.ts';
+import { readLearnedCalls } from './learned-calls.ts';
+import { strengthenProposal } from './promotion.ts';
+
+/** `container` is the first one without conditions. All texts are safe to print. */
+export type PolicyRestriction =
+  | { readonly kind: 'present' }
+  | { readonly kind: 'impossible'; readonly container: string; readonly reason: string }
+  | {
+      readonly kind: 'derived';
+      readonly container: string;
+      readonly rulesByContainer: RulesByContainer;
+      readonly warnings: readonly string[];
+    };
+
+/**
+ * Derives conditions from the calls that the policy has kept, and from its present allow-lists. An entry that was added
+ * since the promotion has no known caller, and stays allowed. Containers that have conditions stay as they are.
+ */
+export function restrictPolicy(policy: WorkloadPolicy, podSpec: unknown): PolicyRestriction {
+  const { metadata, spec } = policy;
+  const declared = [...containersOf(podSpec).keys()];
+  const open = (declared.length > 0 ? declared : [...spec.rulesByContainer.keys()]).filter((name) => {
+    const rules = rulesOf(spec, name);
+    return rules !== undefined && !hasConditions(rules.executables);
+  });
+  const [first] = open;
+  if (first === undefined) return { kind: 'present' };
+  const container = spec.rulesByContainer.has(first) ? first : OTHER_CONTAINERS;
+  const status = readLearnedCalls(policy);
+  if (status === undefined)
+    return { kind: 'impossible', container, reason: 'its policy does not record who starts what' };
+  const own = new Map(
+    [...spec.rulesByContainer].filter(
+      ([, rules]) => rules.extendsDefault !== true && !hasConditions(rules.executables),
+    ),
+  );
+  const learned = { metadata, spec: { rulesByContainer: own }, status };
+  const result = strengthenProposal(learned, podSpec, { restricts: true, deniesDrift: false });
+  if (!result.ok) return { kind: 'impossible', container, reason: result.problems.join('; ') };
+  if (result.denials.length > 0 && spec.mode === 'protect')
+    return { kind: 'impossible', container, reason: `conditions would deny ${result.denials.join('; ')}` };
+
+  const rulesByContainer = new Map<string, ContainerRules>(spec.rulesByContainer);
+  const warnings = [
+    ...result.conditionWarnings,
+    ...result.denials.map((each) => `protect mode would deny ${each}`),
+  ];
+  if (own.values().some(({ executables }) => !isEnabled(executables, 'drift')))
+    warnings.push(
+      'conditions need drift: Deny, so changed and created files become violations',
+      ...result.driftNotes,
+    );
+  for (const [name, rules] of own) {
+    const derived = result.proposal.spec.rulesByContainer.get(name)?.executables;
+    if (derived === undefined || !hasConditions(derived)) continue;
+    const executables = withConditionsOf(rules.executables, derived);
+    rulesByContainer.set(name, { ...rules, executables });
+    const listed = new Set<string>(rules.executables.allowed);
+    const added = entriesOf(executables, 'allowedInScripts').filter((path) => !listed.has(path));
+    if (added.length > 0)
+      warnings.push(
+        escapeUnprintable(
+          `container ${name}: scripts may now start ${added.join(', ')}, which started listed programs`,
+        ),
+      );
+  }
+  if (!open.some((name) => hasConditions(rulesByContainer.get(name)?.executables)))
+    return { kind: 'impossible', container, reason: `container ${first} was not learned` };
+  return { kind: 'derived', container, rulesByContainer, warnings };
+}
+
+/** A policy that denies drift has its files from outside the image already, and those that were removed stay removed. */
+function withConditionsOf(present: ExecutableRules, derived: ExecutableRules): ExecutableRules {
+  if (!isEnabled(present, 'drift')) return derived;
+  const {
+    allowedDrift: _drift,
+    allowedLibraries: _libraries,
+    allowedPatterns: _patterns,
+    memoryFiles: _memory,
+    ...conditions
+  } = derived;
+  return {
+    ...present,
+    ...conditions,
+    allowed: derived.allowed.filter((path) => present.allowed.includes(path)),
+  };
+}
