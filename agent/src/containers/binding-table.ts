@@ -3,7 +3,7 @@ import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isOwnRole, type BoundContainer, type ContainerFacts } from '../base/bound-container.ts';
 import { isWithinShare } from '../base/fair-share.ts';
 import type { PolicyTable } from '../policies/policy-table.ts';
-import { transition, UNBOUND, type Binding, type ContainerEvent } from './binding-transition.ts';
+import { transition, UNBOUND, type ContainerBinding, type ContainerEvent } from './binding-transition.ts';
 import type { ContainerSlots } from './container-slots.ts';
 import { REFUSED_POLICY_ID, slotsOf, type Slot, type SlotContent } from './slot-entry.ts';
 
@@ -11,7 +11,7 @@ import { REFUSED_POLICY_ID, slotsOf, type Slot, type SlotContent } from './slot-
 const ENDED_MAX = 1_024;
 
 /** A container with its slot. It holds one reference to each of its rules. */
-export interface Entry extends Binding {
+export interface Entry extends ContainerBinding {
   readonly facts: ContainerFacts;
   readonly slot: Slot | undefined;
   readonly container: BoundContainer;
@@ -36,7 +36,10 @@ export function createBindingTable({ slots, table, learning, learnCommands = fal
   const listeners: ((previous: BoundContainer) => void)[] = [];
 
   /** Undefined if the kernel need not know the container. */
-  const contentOf = (facts: ContainerFacts, { state, policies }: Binding): SlotContent | undefined => {
+  const contentOf = (
+    facts: ContainerFacts,
+    { state, policies }: ContainerBinding,
+  ): SlotContent | undefined => {
     const { cgroupId, mountNamespace, pid: initPid, labels } = facts;
     const place = { cgroupId, mountNamespace, initPid };
     if (state === 'refused') return { ...place, policyId: REFUSED_POLICY_ID, learn: false };
@@ -71,7 +74,11 @@ export function createBindingTable({ slots, table, learning, learnCommands = fal
     );
   };
 
-  const write = (facts: ContainerFacts, next: Binding, before: Slot | undefined): Slot | undefined => {
+  const write = (
+    facts: ContainerFacts,
+    next: ContainerBinding,
+    before: Slot | undefined,
+  ): Slot | undefined => {
     void slots.finishReleases(facts.cgroupId);
     const content = contentOf(facts, next);
     if (content === undefined) return undefined;
@@ -132,7 +139,11 @@ export function createBindingTable({ slots, table, learning, learnCommands = fal
   };
 }
 
-function toBoundContainer(facts: ContainerFacts, binding: Binding, first: Slot | undefined): BoundContainer {
+function toBoundContainer(
+  facts: ContainerFacts,
+  binding: ContainerBinding,
+  first: Slot | undefined,
+): BoundContainer {
   const { state, problem, isPending } = binding;
   const taken = first === undefined || state === 'refused' ? [] : slotsOf(first);
   const policies = binding.policies.map(({ role, key, use }) => {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { ContainerState } from '../base/bound-container.ts';
 import {
   transition,
-  type Binding,
+  type ContainerBinding,
   type Choice,
   type ContainerEvent,
   type HeldPolicy,
@@ -25,7 +25,7 @@ function failed(role: PolicyRole, name: string, kind: 'failed' | 'unavailable' =
   return { role, key: `shop/${name}`, kind, message: 'the table is full' };
 }
 
-function held(state: ContainerState, ...policies: HeldPolicy[]): Binding {
+function held(state: ContainerState, ...policies: HeldPolicy[]): ContainerBinding {
   return { state, policies };
 }
 
@@ -48,7 +48,7 @@ const CLUSTER = loaded('cluster', 'cluster-policy', 5);
 const REFUSED: ContainerEvent = { kind: 'refused' };
 
 /** The result is the state, the ids of the rules, and the policies without a rule. */
-const TRANSITIONS: readonly [string, Binding, ContainerEvent, string][] = [
+const TRANSITIONS: readonly [string, ContainerBinding, ContainerEvent, string][] = [
   ['no policy', held('unbound'), chosen([]), 'unbound'],
   ['no policy, with learning', held('unbound'), chosen([], { isLearnable: true }), 'learning'],
   ['a loaded policy', held('unbound'), chosen([WEB]), 'enforced 1'],

@@ -21,7 +21,7 @@ export type Choice = HeldPolicy &
     | { readonly kind: 'unknown' | 'invalid' | 'failed' | 'unavailable'; readonly message: string }
   );
 
-export interface Binding {
+export interface ContainerBinding {
   readonly state: ContainerState;
   /** Its own, its namespace's, the cluster's. */
   readonly policies: readonly HeldPolicy[];
@@ -46,13 +46,13 @@ export type ContainerEvent =
   /** It could not be located or written. Without `choices`, its policies are not known. */
   | { readonly kind: 'failed'; readonly choices?: readonly Choice[]; readonly problem: string };
 
-export const UNBOUND: Binding = { state: 'unbound', policies: [] };
+export const UNBOUND: ContainerBinding = { state: 'unbound', policies: [] };
 
 /** The next binding of a container. An allow-list or a refusal stays in force until its successor is written. */
 export function transition(
-  held: Binding & { readonly slot?: Slot | undefined },
+  held: ContainerBinding & { readonly slot?: Slot | undefined },
   event: ContainerEvent,
-): Binding {
+): ContainerBinding {
   switch (event.kind) {
     case 'ignored':
       return UNBOUND;
@@ -90,7 +90,10 @@ export function transition(
   }
 }
 
-function choose(held: Parameters<typeof transition>[0], event: ContainerEvent & { kind: 'chosen' }): Binding {
+function choose(
+  held: Parameters<typeof transition>[0],
+  event: ContainerEvent & { kind: 'chosen' },
+): ContainerBinding {
   const { choices } = event;
   if (choices.length === 0) return event.isLearnable ? { ...UNBOUND, state: 'learning' } : UNBOUND;
   const rules = held.policies.filter(({ use }) => use !== undefined);
@@ -142,7 +145,7 @@ export function isProtecting(choice: Choice): boolean {
   return choice.kind === 'enforced' && choice.mode === 'protect';
 }
 
-export function isSandboxed({ state, policies, isPending }: Binding): boolean {
+export function isSandboxed({ state, policies, isPending }: ContainerBinding): boolean {
   return state === 'notEnforceable' && isPending !== true && policies.every(({ use }) => use === undefined);
 }
 

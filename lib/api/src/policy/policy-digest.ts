@@ -121,19 +121,19 @@ export function rulesDigest(rules: readonly RuleDigest[]): string {
   return hash('sha256', JSON.stringify(sorted)).slice(0, POLICY_DIGEST_BYTES * 2);
 }
 
-const IMPLICIT_ROLES = ['namespaceDefault', 'namespaceWide', 'clusterWide', 'clusterTrial'] as const;
+const REPORTED_ROLES = ['namespaceDefault', 'namespaceWide', 'clusterWide', 'clusterTrial'] as const;
 
 /** How a policy applies to pods that do not name it. */
-export type ImplicitRole = (typeof IMPLICIT_ROLES)[number];
+export type ImplicitRole = (typeof REPORTED_ROLES)[number];
 
 /** The roles of a policy. They depend on its `binding`, and on the older policies of its namespace. */
 export function rolesOf(name: string, selected: NamespacePolicies): readonly ImplicitRole[] {
-  return IMPLICIT_ROLES.filter((role) => selected[role]?.metadata.name === name);
+  return REPORTED_ROLES.filter((role) => selected[role]?.metadata.name === name);
 }
 
 /** The `namespace/name` of the policy in each role that is taken. */
 export function selectedKeys(selected: NamespacePolicies): readonly string[] {
-  return IMPLICIT_ROLES.flatMap((role) => (selected[role] ? [toPolicyKey(selected[role].metadata)] : []));
+  return REPORTED_ROLES.flatMap((role) => (selected[role] ? [toPolicyKey(selected[role].metadata)] : []));
 }
 
 /** A digest of rules that also covers the roles. Without roles, or without rules, it stays as it is. */
