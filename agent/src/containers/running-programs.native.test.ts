@@ -1,12 +1,13 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { copyFileSync, mkdirSync, mkdtempSync, renameSync, rmdirSync, rmSync, unlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { loadNative } from '../kernel/addon.ts';
 import { openCgroupTree } from './cgroup-tree.ts';
 import { startExampleContainer, type ExampleContainer } from '../testing/container-example.ts';
-import { readRunningPrograms } from './running-programs.ts';
+import { readRunningPrograms, type RunningProgram } from './running-programs.ts';
 
 const tree = openCgroupTree(loadNative());
 const LIBRARIES = /(?:=> )?(\/\S+) \(0x/g;
@@ -44,7 +45,10 @@ describe('running programs', () => {
     );
     return {
       incomplete,
-      programs: programs.map(({ path, ...program }) => ({ ...program, path: Buffer.from(path).toString() })),
+      programs: programs.map(({ path, fileId: _fileId, ...program }) => ({
+        ...program,
+        path: Buffer.from(path).toString(),
+      })),
     };
   };
   const untilRuns = (path: string) =>
@@ -142,6 +146,51 @@ describe('running programs', () => {
     });
   });
 
+  describe('while the runtime enters the container', () => {
+    const SETNS = process.arch === 'x64' ? 308 : 268;
+    /** Does what runc does for a probe. Each line of input lets the child take the next step. */
+    const RUNTIME = `
+      my ($mount, $cgroup, $pid) = @ARGV; $| = 1;
+      system('umount', '-l', $mount);
+      if (fork) { wait; exit }
+      open(my $procs, '>', "$cgroup/cgroup.procs") or die; print $procs $$; close $procs;
+      print "joined\\n"; <STDIN>;
+      open(my $namespace, '<', "/proc/$pid/ns/mnt") or die; syscall(${SETNS}, fileno $namespace, 0) == 0 or die;
+      print "entered\\n"; <STDIN>;
+      exec 'cat';`;
+    const readPaths = async () => {
+      const { directory: cgroup = '', mountNamespace = 0 } = example ?? {};
+      const { programs, entering = [] } = await readRunningPrograms(cgroup, mountNamespace, () =>
+        expect.fail(),
+      );
+      const nameOf = ({ path }: RunningProgram) => Buffer.from(path).toString().replace('/usr/bin/', '/bin/');
+      return [programs.map(nameOf).sort(), entering.map(({ program }) => nameOf(program))];
+    };
+
+    it('do not include its sealed copy, but its command', async () => {
+      const { directory: cgroup, pid } = await run('exec sleep 1000');
+      const seal = `mount -t tmpfs none ${directory} && cp /usr/bin/perl ${directory}/runc`;
+      const command = `${seal} && exec ${directory}/runc -e "$0" ${directory} ${cgroup} ${pid}`;
+      const runtime = spawn('unshare', ['--mount', 'sh', '-c', command, RUNTIME]);
+      const ended = once(runtime, 'close');
+      onTestFinished(() => void runtime.stdin.end());
+      for (let step = 0; step < 2; step++) {
+        await once(runtime.stdout, 'data');
+        expect(await readPaths()).toEqual([['/bin/sleep'], ['/runc']]);
+        runtime.stdin.write('\n');
+      }
+      await expect.poll(readPaths).toEqual([['/bin/cat', '/bin/sleep'], []]);
+      runtime.stdin.end();
+      await ended;
+    });
+
+    it('include a file of the container that has its name, also on a detached mount', async () => {
+      const copy = `mount -t tmpfs none ${directory} && cp /usr/bin/perl ${directory}/runc`;
+      await run(`${copy} && exec ${directory}/runc -e 'system qw(umount -l ${directory}); sleep 1000'`);
+      await expect.poll(readPaths).toEqual([['/runc'], []]);
+    });
+  });
+
   it('are marked if they are in another mount namespace', async () => {
     await run('exec sleep 1000');
     expect((await read(1)).programs).toMatchObject([{ otherMountNamespace: true }]);
@@ -156,6 +205,7 @@ describe('running programs', () => {
   it('are empty for a removed cgroup', async () => {
     expect(await readRunningPrograms(`${tree.root}/none/such`, 0, () => unreadable.push(''))).toEqual({
       programs: [],
+      entering: [],
       incomplete: false,
     });
   });

@@ -15,6 +15,8 @@ const DELETED = Buffer.from(' (deleted)');
 const MEMFD = Buffer.from('/memfd:');
 const DOTTED = Buffer.from('/..');
 const SLASH = 0x2f;
+/** The kernel's flag of a task that has not executed anything since it was forked. */
+const PF_FORKNOEXEC = 0x40;
 
 /** The executable of one process of a container. */
 export interface RunningProgram {
@@ -33,10 +35,24 @@ export interface RunningProgram {
   readonly fileState?: FileState;
   /** It is on a volume that the container cannot write. */
   readonly readOnlyVolume?: true;
+  /** Equal for processes that run the same file. Before Linux 5.14, also for other files of its mount. */
+  readonly fileId?: string;
+}
+
+/**
+ * A process that looks like the container runtime on its way into the container, such as `runc init` before it executes
+ * a probe. A tenant can imitate that, but a process of the runtime executes its command or ends.
+ */
+export interface EnteringProcess {
+  readonly program: RunningProgram;
+  /** Outside the container. */
+  readonly parentPid: number;
 }
 
 export interface RunningPrograms {
+  /** Without the entering processes. */
   readonly programs: readonly RunningProgram[];
+  readonly entering?: readonly EnteringProcess[];
   /** There were more processes or cgroups than are read. */
   readonly incomplete: boolean;
 }
@@ -50,16 +66,68 @@ export async function readRunningPrograms(
 ): Promise<RunningPrograms> {
   const { pids, incomplete } = await processesBelow(cgroupDirectory);
   const programs: RunningProgram[] = [];
+  const entering: EnteringProcess[] = [];
   for (const pid of pids) {
     try {
-      const program = await readProgram(pid, mountNamespace, stateOf?.(pid));
-      const isReadOnly = writableMounts !== undefined && (await isOnReadOnlyVolume(program, writableMounts));
-      programs.push(isReadOnly ? { ...program, readOnlyVolume: true } : program);
+      // The program is read last. If the runtime executes its command meanwhile, the path is that of the command.
+      const fileId = await readFileId(pid);
+      const status = await readProcessStatus(pid);
+      const isEntering =
+        !pids.has(status.parentPid) && (await isRuntimeEntering(pid, status, mountNamespace));
+      let program: RunningProgram = { ...(await readProgram(pid, mountNamespace, stateOf?.(pid))), fileId };
+      if (writableMounts !== undefined && (await isOnReadOnlyVolume(program, writableMounts)))
+        program = { ...program, readOnlyVolume: true };
+      if (isEntering) entering.push({ program, parentPid: status.parentPid });
+      else programs.push(program);
     } catch (error) {
       if (!isGone(error)) onUnreadable();
     }
   }
-  return { programs, incomplete };
+  return { programs, entering, incomplete };
+}
+
+interface ProcessStatus {
+  readonly parentPid: number;
+  /** It has executed a file since it was forked. */
+  readonly hasExecuted: boolean;
+}
+
+/** Rejects if the process has ended. */
+export async function readProcessStatus(pid: number): Promise<ProcessStatus> {
+  const text = await readFile(`/proc/${pid}/stat`, 'latin1');
+  // The fields follow the task's name, which can hold any character.
+  const [_state, parent, _group, _session, _tty, _ttyGroup, flags] = text
+    .slice(text.lastIndexOf(')') + 2)
+    .split(' ', 7);
+  return { parentPid: Number(parent), hasExecuted: (Number(flags) & PF_FORKNOEXEC) === 0 };
+}
+
+/**
+ * For a process whose parent is not in the container's cgroup. The runtime executes itself only outside the container's
+ * mount namespace, and enters it in a fork. It runs the file of its parent, or a sealed copy on no mount that it sees.
+ * The path proves nothing: the copy that runc makes is `/runc`, and a tenant can name a file so too.
+ */
+async function isRuntimeEntering(
+  pid: number,
+  { parentPid, hasExecuted }: ProcessStatus,
+  containerNamespace: number,
+): Promise<boolean> {
+  const parentNamespace = await readMountNamespace(parentPid).catch(() => undefined);
+  if (parentNamespace === containerNamespace) return false;
+  if (hasExecuted) {
+    const namespace = await readMountNamespace(pid);
+    // The parent may have ended since.
+    const isBesideParent = parentNamespace === undefined || namespace === parentNamespace;
+    if (namespace === containerNamespace || !isBesideParent) return false;
+  }
+  if ((await readFileId(pid)) === (await readFileId(parentPid).catch(() => undefined))) return true;
+  const mountId = await readMountId(`/proc/${pid}/exe`);
+  return readMounts(pid)?.some(({ id }) => id === mountId) !== true;
+}
+
+async function readFileId(pid: number): Promise<string> {
+  const { mountId, inode } = await readFilePlace(`/proc/${pid}/exe`);
+  return `${mountId}:${inode}`;
 }
 
 /** Read from another mount namespace, /proc/PID/exe is relative to the top of the process's mount tree. */
@@ -131,9 +199,18 @@ async function isOnHostMount(pid: number): Promise<boolean> {
 }
 
 async function readMountId(path: string): Promise<number> {
+  return (await readFilePlace(path)).mountId;
+}
+
+/** Unlike `stat`, this asks no file system, which a tenant could make hang or refuse. */
+async function readFilePlace(path: string): Promise<{ mountId: number; inode: string }> {
   const file = await open(path, O_PATH);
   try {
-    return Number(/^mnt_id:\s*(\d+)$/m.exec(readFileSync(`/proc/self/fdinfo/${file.fd}`, 'utf8'))?.[1]);
+    const info = readFileSync(`/proc/self/fdinfo/${file.fd}`, 'utf8');
+    return {
+      mountId: Number(/^mnt_id:\s*(\d+)$/m.exec(info)?.[1]),
+      inode: /^ino:\s*(\d+)$/m.exec(info)?.[1] ?? '',
+    };
   } finally {
     await file.close();
   }

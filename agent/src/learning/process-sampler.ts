@@ -1,4 +1,4 @@
-import { readFile, readlink } from 'node:fs/promises';
+import { readlink } from 'node:fs/promises';
 import { isRestrictable, mayBeApplication } from '@runtime-enforcer/api/learning/callers';
 import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
 import { executablePathFromBytes } from '@runtime-enforcer/api/paths/executable-path';
@@ -6,7 +6,7 @@ import { MAX_OBSERVED_PROCESSES } from '@runtime-enforcer/api/resources/limits';
 import type { ObservedProcess } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { BoundContainer } from '../base/bound-container.ts';
-import { isGone, type RunningProgram } from '../containers/running-programs.ts';
+import { isGone, readProcessStatus, type RunningProgram } from '../containers/running-programs.ts';
 
 export interface SamplerTimings {
   /** From a container's latest new exec to its first sample, and between the later ones. Then sampling ends. */
@@ -120,7 +120,8 @@ export async function readOwnProcesses(
   const read: { pid: number; parent: number; file: string | undefined }[] = [];
   for (const program of programs) {
     try {
-      read.push({ pid: program.pid, parent: await readParent(program.pid), file: await readFileOf(program) });
+      const { parentPid } = await readProcessStatus(program.pid);
+      read.push({ pid: program.pid, parent: parentPid, file: await readFileOf(program) });
     } catch (error) {
       if (!isGone(error)) throw error;
     }
@@ -129,12 +130,6 @@ export async function readOwnProcesses(
   const own = new Set(read.filter(({ pid }) => pid === firstPid));
   for (const { pid } of own) for (const child of children.get(pid) ?? []) own.add(child);
   return new Map([...own].flatMap(({ pid, file }) => (file === undefined ? [] : [[pid, file] as const])));
-}
-
-/** The parent follows the task's name, which can hold any character, and its state. */
-async function readParent(pid: number): Promise<number> {
-  const stat = await readFile(`/proc/${pid}/stat`, 'latin1');
-  return Number(stat.slice(stat.lastIndexOf(')')).split(' ', 3)[2]);
 }
 
 /** The caller's path in the records of this process, if a policy can restrict it. */

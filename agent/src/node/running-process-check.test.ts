@@ -1,8 +1,9 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describe, expect, it } from 'vitest';
 import type { BoundContainer } from '../base/bound-container.ts';
-import type { RunningProgram } from '../containers/running-programs.ts';
+import type { RunningProgram, RunningPrograms } from '../containers/running-programs.ts';
 import type { Occurrence } from '../violations/occurrence.ts';
 import { asLate, createFakeKernel, fakeContainer, fakeReporting } from '../testing/fake-kernel.ts';
 import { createRunningProcessCheck } from './running-process-check.ts';
@@ -48,6 +49,7 @@ function createFixture() {
     binder: kernel.binder,
     ...reporting,
     pathBytesMax: 4095,
+    enteringDelaysMs: [1, 1, 1],
     policy: (name) => (name === 'shop/web' ? POLICY : undefined),
     tracker: { addRunning: (_container, _slot, occurrences) => void found.push(occurrences) },
     learner: { running: (...args) => void learned.push(args) },
@@ -113,5 +115,62 @@ describe('containers bound after their start', () => {
     await late.settled();
     expect(learned).toHaveLength(19);
     expect(failed).toEqual(['running_programs']);
+  });
+});
+
+describe('a process that enters a container as the runtime does', () => {
+  const SERVER = program(1, '/bin/server', { fileId: '1:1' });
+  const runc = (pid: number) => program(pid, '/runc', { fileId: '9:9' });
+  const entering = (pid: number, parentPid: number): RunningPrograms => ({
+    programs: [SERVER],
+    entering: [{ program: runc(pid), parentPid }],
+    incomplete: false,
+  });
+  const running = (...others: RunningProgram[]): RunningPrograms => ({
+    programs: [SERVER, ...others],
+    incomplete: false,
+  });
+
+  /** Checks a container whose processes are read as these, one after the other. */
+  async function examine(when: 'bound' | 'changed', readings: RunningPrograms[]) {
+    const { kernel, late, found, learned, failed } = createFixture();
+    kernel.binder.running = () => Promise.resolve(readings.shift() ?? expect.fail('read too often'));
+    const container = { ...fakeContainer({ policy: 'shop/web' }), isLearned: true };
+    if (when === 'bound') late.add(asLate(container));
+    else late.addChanged(container, 'shop/web', { ...POLICY.spec, rulesByContainer: new Map() });
+    await expect.poll(() => readings).toEqual([]);
+    await delay(20);
+    expect(failed).toEqual([]);
+    expect(learned.flatMap(([, programs]) => programs)).toEqual(when === 'bound' ? [SERVER] : []);
+    return () => found.flat().map(({ pid }) => pid);
+  }
+
+  describe.each(['bound', 'changed'] as const)('when the container is %s', (when) => {
+    it('is neither reported nor learned if it takes long to execute its command', async () => {
+      const probe = program(7, '/bin/probe', { fileId: '1:2' });
+      const reported = await examine(when, [
+        entering(7, 50),
+        entering(7, 50),
+        entering(7, 50),
+        running(probe),
+      ]);
+      expect(reported()).toEqual([]);
+    });
+
+    it('is not confused with the process of the next probe', async () => {
+      expect((await examine(when, [entering(7, 50), entering(8, 51)]))()).toEqual([]);
+    });
+
+    it('is reported if it stays, also under changing pids', async () => {
+      const reported = await examine(
+        when,
+        [7, 8, 9, 10].map((pid) => entering(pid, 50)),
+      );
+      await expect.poll(reported).toEqual([10]);
+    });
+
+    it('is reported if it leaves a child in the container', async () => {
+      await expect.poll(await examine(when, [entering(7, 50), running(runc(8))])).toEqual([8]);
+    });
   });
 });

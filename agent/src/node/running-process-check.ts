@@ -9,7 +9,7 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { BoundContainer, ContainerPolicy } from '../base/bound-container.ts';
 import type { ContainerBinder, LateContainer } from '../containers/container-binder.ts';
-import type { RunningProgram } from '../containers/running-programs.ts';
+import type { EnteringProcess, RunningProgram } from '../containers/running-programs.ts';
 import type { Learner } from '../learning/learner.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import { createPacer } from '../base/pacer.ts';
@@ -18,8 +18,8 @@ import type { ViolationTracker } from '../violations/violation-tracker.ts';
 
 const PARALLEL = 4;
 const MAX_LOGGED_PROGRAMS = 20;
-/** Time for a runtime that enters a container, as for a probe, to execute its command. */
-const CONFIRM_MS = 500;
+/** Between the readings of a process that enters a container. Five minutes in all: kubelet gives up after two. */
+const ENTERING_DELAYS_MS = [1_000, 4_000, 15_000, 40_000, 60_000, 60_000, 60_000, 60_000];
 
 /** Reports or learns the processes that were already running when their container was bound or its policy got stricter. */
 export interface RunningProcessCheck {
@@ -46,8 +46,10 @@ export function createRunningProcessCheck(parts: {
   counters: AgentCounters;
   failures: (place: string) => void;
   pathBytesMax: number;
+  enteringDelaysMs?: readonly number[];
 }): RunningProcessCheck {
   const { binder, policy, tracker, learner, log, counters, failures, pathBytesMax } = parts;
+  const { enteringDelaysMs = ENTERING_DELAYS_MS } = parts;
   const pending = new Map<string, Check>();
   const pace = createPacer();
   let idle = Promise.withResolvers<undefined>();
@@ -55,12 +57,13 @@ export function createRunningProcessCheck(parts: {
   const examine = async (check: Check): Promise<void> => {
     const { container, policy: { slot } = container } = check;
     if (check.policy === undefined && learner === undefined) return;
-    const { programs, incomplete } = await binder.running(container);
+    const { programs, entering = [], incomplete } = await binder.running(container);
     if (container.isLearned && slot === container.slot) learner?.running(container, programs);
     if (check.policy === undefined) {
       if (incomplete) log.warn(describe(check), 'too many processes to learn them all');
       return;
     }
+    followInBackground(check, entering);
     const occurrences = await unlisted(check, programs);
     counters.add('running_unlisted', occurrences.length);
     log.warn(
@@ -78,22 +81,56 @@ export function createRunningProcessCheck(parts: {
   };
 
   const examineChange = async (check: Check): Promise<void> => {
+    const { programs, entering = [] } = await binder.running(check.container);
+    followInBackground(check, entering);
+    const message =
+      'container runs programs that its changed policy does not allow; they are reported, not stopped';
+    await report(check, programs, message);
+  };
+
+  const report = async (
+    check: Check,
+    programs: readonly RunningProgram[],
+    message: string,
+  ): Promise<void> => {
     const { container, policy: { slot } = container } = check;
-    const read = async (): Promise<Occurrence[]> =>
-      unlisted(check, (await binder.running(container)).programs);
-    const candidates = new Map((await read()).map(({ pid, executablePath }) => [pid, executablePath]));
-    if (candidates.size === 0) return;
-    await delay(CONFIRM_MS);
-    const occurrences = (await read()).filter(
-      ({ pid, executablePath }) => candidates.get(pid) === executablePath,
-    );
+    const occurrences = await unlisted(check, programs);
     if (occurrences.length === 0) return;
     counters.add('running_unlisted', occurrences.length);
-    log.warn(
-      { ...describe(check), unlistedCount: occurrences.length },
-      'container runs programs that its changed policy does not allow; they are reported, not stopped',
-    );
+    log.warn({ ...describe(check), unlistedCount: occurrences.length }, message);
     tracker.addRunning(container, slot, occurrences);
+  };
+
+  const followInBackground = (check: Check, entering: readonly EnteringProcess[]): void => {
+    if (entering.length > 0) followEntering(check, entering).catch((err: unknown) => fail(check, err));
+  };
+
+  /**
+   * The kernel checks the command that the runtime executes, so the runtime's own process needs no report. An imitation
+   * stays, or leaves a child that runs its file. Processes are followed by their parent, so that a fork does not help.
+   */
+  const followEntering = async (check: Check, first: readonly EnteringProcess[]): Promise<void> => {
+    const message =
+      'container runs a process that resembles the container runtime; it is reported, not stopped';
+    let followed = first;
+    for (const delayMs of enteringDelaysMs) {
+      await delay(delayMs, undefined, { ref: false });
+      const { programs, entering = [] } = await binder.running(check.container);
+      const files = new Set(followed.map(({ program }) => program.fileId));
+      const parents = new Set(followed.map(({ parentPid }) => parentPid));
+      await report(
+        check,
+        programs.filter(({ fileId }) => files.has(fileId)),
+        message,
+      );
+      followed = entering.filter(({ parentPid }) => parents.has(parentPid));
+      if (followed.length === 0) return;
+    }
+    await report(
+      check,
+      followed.map(({ program }) => program),
+      message,
+    );
   };
 
   /** The programs that violate the policy. Their action is `monitor`, because they were not denied. */
@@ -142,17 +179,16 @@ export function createRunningProcessCheck(parts: {
       const check = pending.get(key);
       if (check === undefined) return;
       await (check.previous ? examineChange(check) : examine(check)).catch((error: unknown) =>
-        fail(key, error),
+        fail(check, error),
       );
       if (pending.get(key) === check) pending.delete(key);
     },
     onIdle: () => idle.resolve(undefined),
-    onFailure: fail,
+    onFailure: (key, error) => fail(pending.get(key), error),
   });
   queue.start();
 
-  function fail(key: string, err: unknown): void {
-    const check = pending.get(key);
+  function fail(check: Check | undefined, err: unknown): void {
     failures('running_programs');
     log.warn({ ...(check && describe(check)), err }, "failed to read the container's processes");
   }
