@@ -27,7 +27,7 @@ import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { CommandContext, RunCommand } from '../cluster/command-context.ts';
 import { listAllPolicies, listClusterPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
-import { clusterPolicyOf, getPolicy, getProposal, policyOf } from '../cluster/objects.ts';
+import { clusterPolicyOf, getProposal, policyOf } from '../cluster/objects.ts';
 import {
   connectionFor,
   isClusterPolicy,
@@ -35,10 +35,11 @@ import {
   namespaceOf,
   policyFromFile,
 } from '../cluster/policy-file.ts';
-import { policyName, proposalName } from '../cluster/resource-names.ts';
+import { isClusterPolicyOperand, policyName, proposalName } from '../cluster/resource-names.ts';
 import { diffLines } from '../output/line-diff.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, parseOutputFormat, printData } from '../output/print.ts';
+import { findPolicy } from '../cluster/policy-lookup.ts';
 
 /** `policy diff POLICY [PROPOSAL]`: what a proposal, or a file, would change in a policy. */
 export const diffPolicy: RunCommand = async (context, [operand = '', other], options) => {
@@ -52,9 +53,11 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
   const name = policyName(operand);
   if (file !== undefined && other !== undefined)
     throw new UsageError('specify either a proposal or --filename');
+  if (file !== undefined && (await namesClusterPolicy(file, operand)))
+    return await diffFiles(context, { path: file, format, isWholeCluster, only: name });
   const given = file === undefined ? undefined : await policyFromFile(file, terminal, name);
   const connection = connectionFor(given, flags, await connect());
-  const policy = await getPolicy(connection, name);
+  const policy = policyOf(await findPolicy(connection, operand));
   const to = file ?? `wpp/${other ?? name}`;
   const differences =
     given === undefined
@@ -70,7 +73,7 @@ export const diffProposal: RunCommand = async ({ terminal, connect }, [operand =
   const policy = policyName(other ?? shortName(name));
   const connection = await connect();
   const proposal = await getProposal(connection, name);
-  const differences = findProposedChanges(await getPolicy(connection, policy), proposal);
+  const differences = findProposedChanges(policyOf(await findPolicy(connection, other ?? policy)), proposal);
   return printComparison(terminal, format, { from: `wp/${policy}`, to: `wpp/${name}`, differences });
 };
 
@@ -117,15 +120,34 @@ function printDifferences(terminal: Terminal, { from, to, differences }: Compari
   }
 }
 
+/** Whether an operand names a cluster policy of the file. Standard input can be read only once. */
+async function namesClusterPolicy(path: string, operand: string): Promise<boolean> {
+  if (isClusterPolicyOperand(operand)) return true;
+  if (path === '-') return false;
+  const manifests = await readManifests([path]).catch(() => []);
+  const named = manifests.filter((each) => isMeantAsPolicy(each) && each.name === operand);
+  return named.length > 0 && named.every(isClusterPolicy);
+}
+
+interface FileComparison {
+  readonly path: string;
+  readonly format: OutputFormat;
+  readonly isWholeCluster: boolean;
+  /** The name of the only cluster policy to compare. */
+  readonly only?: string;
+}
+
 /**
  * `policy diff -f PATH`: compares the specs of the policies in a file or directory with the cluster. It also names the
  * policies that the files lack: in the namespaces that they name, or with `-A` in the whole cluster.
  */
 async function diffFiles(
   { terminal, flags, connect }: CommandContext,
-  { path, format, isWholeCluster }: { path: string; format: OutputFormat; isWholeCluster: boolean },
+  { path, format, isWholeCluster, only }: FileComparison,
 ): Promise<ExitCode> {
-  const manifests = (await readManifests([path])).filter(isMeantAsPolicy);
+  const manifests = (await readManifests([path]))
+    .filter(isMeantAsPolicy)
+    .filter((each) => only === undefined || (isClusterPolicy(each) && each.name === only));
   if (manifests.length === 0) throw new PluginError(`${quote(path)} contains no policy`);
   const namespaced = manifests.filter((manifest) => !isClusterPolicy(manifest));
   const clusterWide = manifests.filter(isClusterPolicy);
@@ -143,7 +165,8 @@ async function diffFiles(
     return { ...object, metadata: { ...object.metadata, namespace } };
   });
   const { client } = connection;
-  const stored = clusterWide.length > 0 ? [...(await listClusterPolicies(client))] : [];
+  const ofCluster = clusterWide.length > 0 ? await listClusterPolicies(client) : [];
+  const stored = ofCluster.filter(({ metadata }) => only === undefined || metadata.name === only);
   if (isWholeCluster) stored.push(...(await listAllPolicies(client, terminal)));
   else {
     const own = given.filter(({ kind }) => kind === WORKLOAD_POLICY_KIND);

@@ -4,9 +4,18 @@ import {
   workloadPolicyProposalObject,
 } from '@runtime-enforcer/api/resources/plain-object';
 import { CHAINS, learnChain } from '@runtime-enforcer/api/testing/learned-chains';
+import { API_VERSION, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
-import { expect, it } from 'vitest';
-import { CLUSTER_POLICIES, clusterPolicyOf, POLICIES, PROPOSALS } from '../cluster/objects.ts';
+import { describe, expect, it } from 'vitest';
+import {
+  CLUSTER_POLICIES,
+  clusterPolicyOf,
+  POLICIES,
+  policyOf,
+  PROPOSALS,
+  withSpec,
+} from '../cluster/objects.ts';
+import { parseWorkload } from '../cluster/workloads.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 
 const WEB = { namespace: 'shop', workload: { kind: 'Deployment', name: 'web' } };
@@ -90,4 +99,129 @@ it('opens a namespace with a reason, and closes it', async () => {
   ]);
   await run('unprotect namespace shop --for 0 --no-wait');
   expect(spec().exceptions).toEqual([]);
+});
+
+describe('an exception of a policy', () => {
+  const GRANT = 'policy allow web app /data/tool';
+
+  function withPolicy(exceptions?: readonly object[]) {
+    const cluster = createFakeCluster();
+    const rulesByContainer = { app: { executables: { allowed: ['/app'] } } };
+    const spec = { mode: 'protect', rulesByContainer, ...(exceptions && { exceptions }) };
+    cluster.put(POLICIES, {
+      apiVersion: API_VERSION,
+      kind: POLICIES.kind,
+      metadata: { name: 'web', namespace: 'shop' },
+      spec,
+    });
+    const stored = () => cluster.get(POLICIES, 'web') ?? { metadata: { name: '' } };
+    return { cluster, spec, stored, exceptions: () => policyOf(stored()).spec.exceptions ?? [] };
+  }
+
+  it.each([
+    ['--workload deploy/web', 'policy deny web app /data/tool'],
+    ['--workload deploy/web --for 1h', 'policy deny web app /data/tool --workload deploy/web'],
+    ['--image example.org/web --for 1h', 'policy set web app allowed-=/data/tool --image example.org/web:2'],
+    ['--for 1h', `${GRANT} --for 0`],
+  ])('that was granted with %s is withdrawn by %s', async (options, withdrawal) => {
+    const { cluster, spec, stored, exceptions } = withPolicy();
+    await cluster.run(`${GRANT} ${options}`);
+    expect(exceptions()).toHaveLength(1);
+    const { code, stdout } = await cluster.run(withdrawal);
+    expect([code, stdout]).toEqual([0, expect.stringContaining('Withdrew allowed: /data/tool from')]);
+    expect([stored()['spec'], stored().metadata.labels]).toEqual([spec, undefined]);
+  });
+
+  it('no longer ends once the rules have its path', async () => {
+    const { cluster, exceptions } = withPolicy();
+    await cluster.run(`${GRANT} --for 1h`);
+    await cluster.run(GRANT);
+    expect(exceptions()).toEqual([]);
+  });
+
+  it('gets no end for what the rules allow for good', async () => {
+    const { code, stderr } = await withPolicy().cluster.run('policy allow web app /app --for 1h');
+    expect([code, stderr]).toEqual([1, expect.stringContaining('--for does not end allowed: /app')]);
+  });
+
+  it.each([
+    `${GRANT} --workload deploy/web --for 1h`,
+    'policy deny web app /data/tool --workload deploy/web',
+  ])(
+    'that is wider keeps %s from taking effect, and the error has the command that withdraws it',
+    async (line) => {
+      const { cluster, exceptions } = withPolicy([{ executables: { allowed: ['/data/tool'] } }]);
+      const { code, stderr } = await cluster.run(line);
+      const [, printed = ''] = /kubectl runtime-enforcer (.*)/.exec(stderr) ?? [];
+      expect([code, (await cluster.run(printed.replaceAll("'", ''))).code, exceptions()]).toEqual([1, 0, []]);
+    },
+  );
+
+  it('that is invalid is named by the list', async () => {
+    const { cluster, stored } = withPolicy();
+    const texts = { [TEMPORARY_EXCEPTIONS_KEY]: 'x' };
+    cluster.put(POLICIES, {
+      ...stored(),
+      metadata: { ...stored().metadata, labels: texts, annotations: texts },
+    });
+    expect((await cluster.run('policy exceptions')).stderr).toContain(
+      'has no effect: the label is not the digest',
+    );
+  });
+});
+
+it.each([
+  'policy show',
+  'policy list',
+  'violations',
+  'simulate',
+  'export',
+  'policy ack --all --reason t7',
+  'workloads --policy',
+])('%s finds a cluster policy by its own name', async (command) => {
+  const { run } = await protectedCluster();
+  expect(await run(`${command} only-images`)).not.toContain('not found');
+});
+
+it('prefers the policy of a namespace to the cluster policy of the same name, unless cwp/ is given', async () => {
+  const { run, spec } = await protectedCluster();
+  await run('protect namespace shop --no-wait');
+  await run('policy allow only-images app /data/tool');
+  expect(spec().exceptions).toEqual([]);
+  await run('policy allow cwp/only-images app /data/tool');
+  expect(spec().exceptions).toHaveLength(1);
+});
+
+it('before a rollback, also removes an exception that a removed one has narrowed', async () => {
+  const { cluster, run, spec } = await protectedCluster();
+  const stored = cluster.get(CLUSTER_POLICIES, 'only-images') ?? { metadata: { name: '' } };
+  const kept = { namespace: 'lab', mode: 'monitor' };
+  const exceptions = [{ namespace: 'shop', mode: 'monitor' }, { ...WEB, mode: 'protect' }, kept];
+  cluster.put(CLUSTER_POLICIES, withSpec(stored, { exceptions }));
+  expect(await run('policy prune --rollback-to 0.3.0 --yes')).toContain('reads every exception as it is');
+  expect(await run('policy prune --rollback-to 0.2.0 --yes')).toContain(
+    'Deployment web in namespace shop loses',
+  );
+  expect(spec().exceptions).toEqual([kept]);
+});
+
+it('offers one exception for the image of a sidecar that the pod template lacks', async () => {
+  const { cluster, run } = await protectedCluster();
+  const { metadata, spec, status } = learnChain(CHAINS.npm);
+  const observations = (status?.observations ?? []).map((each) => ({
+    ...each,
+    images: ['example.org/vault:1'],
+  }));
+  cluster.put(
+    PROPOSALS,
+    workloadPolicyProposalObject({ metadata, spec, ...(status && { status: { ...status, observations } }) }),
+  );
+  const template = { spec: { containers: [{ name: 'main' }] } };
+  cluster.put(parseWorkload('deploy/web').resource, {
+    metadata: { name: 'web', namespace: 'shop' },
+    spec: { template },
+  });
+  expect(await run('protect cluster --restrict --no-wait')).toContain(
+    'every container app with the image example.org/vault in namespace shop',
+  );
 });

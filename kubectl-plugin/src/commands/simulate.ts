@@ -22,7 +22,7 @@ import type { Terminal } from '../base/terminal.ts';
 import { modeOf, type RunCommand } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
-  getPolicy,
+  policyOf,
   getProposal,
   objectAt,
   POLICIES,
@@ -38,6 +38,7 @@ import { formatTable } from '../output/table.ts';
 import { ACTION_NAMES } from '../output/words.ts';
 import { readRecording } from '../views/violation-recording.ts';
 import { argumentColumns, callerColumns, describeExecutable } from '../views/violation-table.ts';
+import { findPolicy } from '../cluster/policy-lookup.ts';
 
 interface PolicySimulation extends Simulation {
   readonly policy: string;
@@ -55,12 +56,12 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect, now
   }
   const recorded = options.text('recorded') ?? 'violations';
   const mode = modeOf(options);
-  const named = operand === undefined ? undefined : policyName(operand);
+  if (operand !== undefined) policyName(operand);
   const files = file === undefined ? [undefined] : await policiesFromFile(file, terminal);
   const recording = ['violations', 'proposal'].includes(recorded) ? undefined : await readInput(recorded);
   const simulations: PolicySimulation[] = [];
   for (const given of files) {
-    const policy = given?.policy ?? (await getPolicy(await connect(), named ?? ''));
+    const policy = given?.policy ?? policyOf(await findPolicy(await connect(), operand ?? ''));
     const { name } = policy.metadata;
     const namespace = files.length > 1 ? given?.writtenNamespace : undefined;
     const owner = namespace === undefined ? undefined : { namespace, name };

@@ -94,7 +94,7 @@ it('reports many workloads that are not enforced for one cause once', async () =
 it('names the exceptions that end within a day', async () => {
   const exceptions = ['05-31T23', '06-01T23', '06-02T01'].map((hour) => ({
     image: 'mesh/proxy',
-    executables: { memoryFiles: 'Allow' },
+    executables: { allowed: [`/bin/${hour}`] },
     until: `2026-${hour}:00:00Z`,
     reason: 'ticket 7',
   }));

@@ -16,6 +16,8 @@ import { parseWorkloadKey, groupByWorkload } from '../views/workload-pods.ts';
 import { workloadKeyOf } from '../views/workload-rows.ts';
 import type { Plan } from './plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
+import { containerNames } from '../cluster/workloads.ts';
+import { findImageReason } from '../views/lasting-scope.ts';
 
 export interface ShellOffer {
   /** Each with the policy that will deny shells in its namespace. */
@@ -40,7 +42,7 @@ export async function offerShellExceptions(
   );
   const { productNamespaces } = await findAgents(client);
   const unseen: string[] = [];
-  const starts = targets.flatMap((target) => {
+  const all = targets.flatMap((target) => {
     const { metadata, spec } = target.policy;
     const { namespace } = metadata;
     const groups = groupByWorkload(target);
@@ -56,7 +58,13 @@ export async function offerShellExceptions(
     }
     return own.flatMap((proposal) => {
       const workload = proposalWorkload(proposal) && parseWorkloadKey(workloadKeyOf(proposal));
-      const { template, pods = [] } = groups.get(workloadKeyOf(proposal)) ?? {};
+      const { template, pods = [], object } = groups.get(workloadKeyOf(proposal)) ?? {};
+      const origin = workload &&
+        object && {
+          kind: workload.kind,
+          isControlled: object.owner !== undefined,
+          containers: containerNames(template),
+        };
       const rulesOf = (container: string, image: string | undefined) =>
         resolveRules(spec, { container, workload, image }, AFTER_ALL_ENDS);
       // An exception that lists the texts of a shell is narrower than what learning can offer without texts.
@@ -70,11 +78,14 @@ export async function offerShellExceptions(
             workloadKind: workload?.kind ?? '',
             workloadName: workload?.name ?? '',
             image,
+            imageReason: findImageReason(origin, container),
           });
           return { ...start, exception: { namespace, ...scope, container, executables: settings } };
         });
     });
   });
+  // Workloads with the same sidecar need one exception.
+  const starts = [...new Map(all.map((each) => [JSON.stringify(each), each])).values()];
   const notes = [
     ...(starts.length > 0 ? ['Learning has seen these applications start a shell themselves:'] : []),
     ...starts.flatMap(({ caller = 'an unknown program', paths, exception }) => [

@@ -3,14 +3,15 @@ import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { beforeAll, expect, it } from 'vitest';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import { type ForbiddenLoop, startForbiddenLoop } from '../../harness/whole-cluster/forbidden-loop.ts';
-import { CONTROLLERS, install } from '../../harness/whole-cluster/installation.ts';
+import { AGENTS, CONTROLLERS, install } from '../../harness/whole-cluster/installation.ts';
 import { STARTS, STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
 import { CAT } from '../../harness/whole-cluster/workload.ts';
 
 const PYTHON = '/usr/bin/python3.13';
 const SEEN = { timeout: 120_000, interval: 2_000 };
-const OPEN_FOR_SECONDS = 100;
+const GRANTED_FOR_SECONDS = 110;
+const OPEN_FOR_SECONDS = 190;
 /** It starts a shell only for a request with a query, which learning does not see. */
 const SERVER = `import http.server, subprocess
 class Web(http.server.BaseHTTPRequestHandler):
@@ -134,22 +135,33 @@ it('runs entrypoints, probes, hooks and kubectl exec, and npm by its exception',
   );
 });
 
-it('ends an exception and an opened workload on time while no controller runs', async () => {
+it('keeps an exception and an opening through a sync, and ends them on time without controller and agent', async () => {
   const { operator } = started();
-  const time = `--for ${OPEN_FOR_SECONDS}s --reason test -n shop`;
-  await plugin(`policy set cluster-policy app shellCallers+=${PYTHON} --workload deploy/web ${time} --wait`);
-  await plugin(`unprotect deploy/npm ${time} --yes`);
+  const { stdout: inGit } = await started().cluster.user.command(
+    'kubectl runtime-enforcer export cwp/only-images',
+  );
+  const granted = `policy set only-images app shellCallers+=${PYTHON} --workload deploy/web`;
+  await plugin(`${granted} --for ${GRANTED_FOR_SECONDS}s --reason test -n shop --wait`);
+  await plugin(`unprotect deploy/npm --for ${OPEN_FOR_SECONDS}s --reason test -n shop --yes`);
   const ends = (await plugin("policy exceptions -n shop -o 'jsonpath={[*].until}'"))
     .split(' ')
     .map(Date.parse);
+  await operator.kubectl('apply --server-side --force-conflicts -f -', inGit);
+  await operator.kubectl('apply -f -', inGit);
   await operator.kubectl(`scale deployment/${CONTROLLERS} --replicas=0`);
   await expect.poll(() => operator.kubectl('get pods -o name'), SEEN).not.toContain(CONTROLLERS);
   expect([await inject(), await catInNpm()]).toEqual(['injected', expect.stringContaining('root:')]);
   expect((await started().tenant.exec('deployment/web', CAT, '/etc/passwd')).text).toMatch(/not permitted/);
 
+  // The agent ends an exception that adds to the rules.
+  await delay(Math.min(...ends) + 2_000 - Date.now());
+  expect(await inject()).toMatch(/not permitted/);
+
+  // The kernel ends an opening.
+  const nowhere = JSON.stringify({ spec: { template: { spec: { nodeSelector: { nowhere: 'true' } } } } });
+  await operator.kubectl(`patch daemonset ${AGENTS} -p ${nowhere}`);
+  await expect.poll(() => operator.kubectl('get pods -o name'), SEEN).not.toContain(AGENTS);
+  expect(await catInNpm()).toContain('root:');
   await delay(Math.max(...ends) + 2_000 - Date.now());
-  expect([await inject(), await catInNpm()]).toEqual([
-    expect.stringMatching(/not permitted/),
-    expect.stringMatching(/not permitted/),
-  ]);
+  expect(await catInNpm()).toMatch(/not permitted/);
 });

@@ -8,8 +8,8 @@ import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import { freePorts } from '../control-plane/port.ts';
-import { createControllerFixture } from '../controller/controller-process.ts';
-import { createAgentPod, createSimulatedAgent } from '../controller/simulated-agents.ts';
+import { type ControllerProcess, createControllerFixture } from '../controller/controller-process.ts';
+import { createAgentPod, createSimulatedAgent, type SimulatedAgent } from '../controller/simulated-agents.ts';
 import { eventually } from '../runner/eventually.ts';
 import { type WorkloadCluster, startWorkloadCluster } from './workload-cluster.ts';
 
@@ -18,6 +18,8 @@ const SEEN_AT = '2026-01-31T12:00:00Z';
 
 /** A cluster with the real controller and one simulated agent. */
 export interface SimulatedNode extends WorkloadCluster {
+  readonly agent: SimulatedAgent;
+  readonly controller: ControllerProcess;
   /** Creates a Deployment and its proposal, and reports observations for the paths. */
   readonly learned: (name: string, paths: readonly string[]) => Promise<void>;
   /** The name of a running pod of a Deployment. */
@@ -94,6 +96,8 @@ export async function startSimulatedNode(namespace: string): Promise<SimulatedNo
 
   return {
     ...fixture,
+    agent,
+    controller,
     loadEveryPolicy: () => policies.start(),
     podOf,
     violationsOf,

@@ -241,9 +241,11 @@ additionalProperties:
         its mode and other settings override, except otherMountNamespaces: deny.
 {{- end }}
 
+{{- /* The API server would drop a null, and the exception would cover more. An admission policy refuses it. */}}
 {{- define "runtime-enforcer.schema.exceptionFields" -}}
 workload:
   type: object
+  nullable: true
   description: Limits the exception to the pods of this workload, as the command workloads lists it.
   required:
     - kind
@@ -260,16 +262,19 @@ workload:
       maxLength: 253
 image:
   type: string
+  nullable: true
   description: Limits the exception to the containers whose pod spec names an image of this repository, written without tag or digest.
   maxLength: 255
   pattern: '^([-A-Za-z0-9._:]+/)*[-a-z0-9._]+$'
 container:
   type: string
+  nullable: true
   description: Limits the exception to the containers with this name.
   maxLength: 63
   pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
 until:
   type: string
+  nullable: true
   format: date-time
   description: From this time on, the exception has no effect. Missing means that it does not end.
 reason:
@@ -299,6 +304,7 @@ items:
   properties: {{- include "runtime-enforcer.schema.exceptionFields" . | nindent 4 }}
     namespace:
       type: string
+      nullable: true
       description: The namespace to which the exception applies. Missing means all, and needs a workload or an image.
       maxLength: 63
       pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'

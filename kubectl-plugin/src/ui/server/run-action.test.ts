@@ -1,9 +1,14 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { listExceptions } from '@runtime-enforcer/api/policy/exception-list';
+import {
+  toStoredExceptions,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { describe, expect, it } from 'vitest';
 import { createNamespacePolicy } from '../../plans/namespace-policy.ts';
-import { POLICIES, PROPOSALS } from '../../cluster/objects.ts';
+import { POLICIES, policyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { type Action, parseAction } from './actions.ts';
 import { isChanged, type Step } from './confirmed-writes.ts';
 import { runAction } from './run-action.ts';
@@ -51,6 +56,28 @@ describe('an action', () => {
     const metadata = { ...WEB, annotations: { 'meta.helm.sh/release-name': 'shop' } };
     api.put(POLICY, { ...withPaths('WorkloadPolicy', ['/app'], { mode: 'protect' }), metadata });
     expect((await run(REMOVE)).notes.join()).toContain('Helm manages WorkloadPolicy "web"');
+  });
+
+  it.each([0, 1])('withdraws exception %i of a policy, after showing it', async (index) => {
+    const { api, run } = createScene();
+    const lasting = { container: 'app', mode: 'monitor' };
+    const opening = { mode: 'monitor', until: '2999-01-01T00:00:00Z', temporary: true } as const;
+    const stored = api.put(POLICY, {
+      ...withPaths('WorkloadPolicy', ['/app'], { mode: 'protect', exceptions: [lasting] }),
+      metadata: { ...WEB, ...withStoredExceptions({}, toStoredExceptions([opening])) },
+    });
+    const key = listExceptions(policyOf(stored), 0)[index]?.key;
+    const action = parseAction({ kind: 'withdrawException', ...WEB, key });
+    const { changes, diff } = await run(action);
+    expect(diff).toContainEqual({
+      change: 'removed',
+      text: expect.stringContaining('mode: monitor') as unknown,
+    });
+    expect((await run(action, { kind: 'apply', changes })).error).toEqual([]);
+    expect(policyOf(api.get(POLICY) ?? stored).spec.exceptions).toEqual(
+      [lasting, opening].toSpliced(index, 1),
+    );
+    expect((await run(action)).error.join()).toContain('no longer has this exception');
   });
 
   it('writes nothing after it was stopped', async () => {

@@ -21,6 +21,7 @@ const KEYWORDS = new Set([
   'default',
   'description',
   'items',
+  'nullable',
   'properties',
   'type',
   'x-kubernetes-list-map-keys',

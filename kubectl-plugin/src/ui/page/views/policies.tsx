@@ -257,7 +257,7 @@ function WithdrawButton({ row }: { row: ExceptionRow }) {
     <ActionButton
       look="quiet"
       label="Withdraw"
-      subject={`the exception ${row.changes.join(', ')}`}
+      subject={`the exception for ${row.workload?.name ?? row.image ?? row.container ?? 'every container'}`}
       action={{ kind: 'withdrawException', ...place, key, trial }}
       explanation="Its containers get the rules of the policy again. Programs that already run are not stopped."
     />

@@ -1,0 +1,328 @@
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { examplePath } from '@runtime-enforcer/agent/testing/policy-example';
+import { API_VERSION, GROUP, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { chartObjects, createAll } from '../../harness/controller/chart-objects.ts';
+import { type SimulatedNode, startSimulatedNode } from '../../harness/plugin/simulated-node.ts';
+import { syncLikeFlux } from './flux-sync.ts';
+
+const TOOL = '/data/tool';
+const SHELL = '/usr/bin/dash';
+const SIDECAR = 'example.org/vault';
+const CLUSTER_PATH = `/apis/${API_VERSION}/clusterworkloadpolicies/base`;
+const OWN_PATH = `/apis/${API_VERSION}/namespaces/shop/workloadpolicies/own`;
+const FROM_GIT = { workload: { kind: 'Deployment', name: 'api' }, executables: { memoryFiles: 'Allow' } };
+const RULES = { imageFiles: 'All', drift: 'Deny', shells: 'Deny' };
+const CLUSTER_POLICY = {
+  apiVersion: API_VERSION,
+  kind: 'ClusterWorkloadPolicy',
+  metadata: { name: 'base' },
+  spec: {
+    mode: 'protect',
+    namespaceSelector: {
+      matchExpressions: [{ key: 'kubernetes.io/metadata.name', operator: 'In', values: ['shop', 'default'] }],
+    },
+    executables: RULES,
+    exceptions: [{ namespace: 'shop', ...FROM_GIT }],
+  },
+};
+const OWN_POLICY = {
+  apiVersion: API_VERSION,
+  kind: 'WorkloadPolicy',
+  metadata: { name: 'own', namespace: 'shop' },
+  spec: {
+    mode: 'protect',
+    binding: { allPods: true },
+    defaultRules: { executables: RULES },
+    exceptions: [FROM_GIT],
+  },
+};
+
+let node: SimulatedNode;
+
+/** Runs a line of the shell, and returns all that it prints. */
+async function run(line: string, expectedCode = 0): Promise<string> {
+  const { code, stdout, stderr } = await node.shell.command(line, { cwd: node.shell.directory });
+  expect(code, `${line}\n${stderr}${stdout}`).toBe(expectedCode);
+  return stderr + stdout;
+}
+
+const plugin = (args: string, expectedCode = 0) => run(`kubectl runtime-enforcer ${args}`, expectedCode);
+const read = async (path: string) => (await node.plane.admin.client.request({ path })) as KubeObject;
+const temporaryOf = async (path: string) =>
+  (await read(path)).metadata.annotations?.[TEMPORARY_EXCEPTIONS_KEY];
+
+async function listed(): Promise<Record<string, unknown>[]> {
+  return JSON.parse(await plugin('policy exceptions -o json')) as Record<string, unknown>[];
+}
+
+/** What the policies say about an exec of a Deployment. */
+async function outcomeOf(args: string): Promise<unknown> {
+  const { stdout } = await node.shell.plugin(`explain -o jsonpath={.outcome} ${args}`);
+  return stdout.trim();
+}
+
+async function apply(object: Readonly<Record<string, unknown>>, expectedCode = 0): Promise<string> {
+  await writeFile(join(node.shell.directory, 'object.yaml'), yamlText(object));
+  return await run('kubectl apply -f object.yaml', expectedCode);
+}
+
+async function deploy(name: string, image: string, metadata: object = {}): Promise<void> {
+  const labels = { app: name };
+  const container = { name: 'app', image, volumeMounts: [{ name: 'data', mountPath: '/data' }] };
+  const template = {
+    metadata: { labels },
+    spec: { containers: [container], volumes: [{ name: 'data', emptyDir: {} }] },
+  };
+  await node.plane.admin.client.request({
+    method: 'POST',
+    path: '/apis/apps/v1/namespaces/shop/deployments',
+    body: { metadata: { name, ...metadata }, spec: { selector: { matchLabels: labels }, template } },
+  });
+  await node.podOf(name);
+}
+
+/** The agent reports that a program of a container has started a shell. */
+async function reportShell(
+  workloadName: string,
+  containerName: string,
+  image: string,
+  caller: string,
+): Promise<void> {
+  const now = new Date().toISOString();
+  node.agent.violations.put(`${workloadName} ${containerName} ${caller}`, {
+    namespace: 'shop',
+    policyName: 'cluster-policy',
+    podName: await node.podOf(workloadName),
+    workloadKind: 'Deployment',
+    workloadName,
+    containerName,
+    image,
+    executablePath: examplePath(SHELL),
+    caller,
+    arguments: ['sh', '-c', 'true'],
+    nodeName: 'node-1',
+    action: 'protect',
+    reason: 'Caller',
+    fileState: 'Image',
+    origin: 'entrypoint',
+    occurrences: 1,
+    firstObservedTimestamp: now,
+    lastObservedTimestamp: now,
+  });
+  node.agent.changed();
+  await expect
+    .poll(async () => (await node.violationsOf('cluster-policy')).violations)
+    .toContainEqual(expect.objectContaining({ workloadName, containerName, caller }));
+}
+
+beforeAll(async () => {
+  node = await startSimulatedNode('shop');
+  const { client } = node.plane.admin;
+  for (const file of ['managed-policy', 'exceptions'])
+    await createAll(client, await chartObjects(`admission/${file}.yaml`));
+  node.loadEveryPolicy();
+  const chart = join(node.shell.directory, 'chart');
+  await mkdir(join(chart, 'templates'), { recursive: true });
+  await writeFile(
+    join(chart, 'Chart.yaml'),
+    yamlText({ apiVersion: 'v2', name: 'policies', version: '1.0.0' }),
+  );
+  await writeFile(
+    join(chart, 'templates', 'git.yaml'),
+    [CLUSTER_POLICY, OWN_POLICY].map((each) => yamlText(each)).join('---\n'),
+  );
+  await Promise.all([deploy('web', 'mirror.example/hub/web:1'), run('helm install policies chart')]);
+  await node.loaded('cluster-policy');
+});
+afterAll(async () => await node.stop());
+
+describe('an opening and an exception with an end', () => {
+  let before: unknown[];
+  const stored = async () => [await temporaryOf(CLUSTER_PATH), await temporaryOf(OWN_PATH)];
+
+  it('leave the spec as git has it, and are confirmed by the nodes', async () => {
+    expect(await outcomeOf(`deploy/web ${TOOL}`)).toBe('denied');
+    const opened = await plugin('unprotect deploy/web --for 1h --reason "incident 4711" --yes');
+    expect(opened).toMatch(/Opened ClusterWorkloadPolicy "base" .* \(in 60 minutes\)/);
+    expect(opened).not.toMatch(/warning/i);
+    await plugin('policy allow base app /data/other --workload deploy/web --for 2h --wait');
+    for (const path of [CLUSTER_PATH, OWN_PATH]) expect((await read(path)).metadata['generation']).toBe(1);
+    expect(await plugin('workloads')).toMatch(/OPENING\n.* web .* monitored .* ends in \d\d minutes\n/);
+    before = await stored();
+  });
+
+  it.each([
+    ['helm upgrade', 'helm upgrade policies chart'],
+    ['kubectl apply', 'kubectl apply -f chart/templates && kubectl apply -f chart/templates'],
+    ['kubectl apply on the server', 'kubectl apply --server-side --force-conflicts -f chart/templates'],
+  ])('outlast %s', async (_, line) => {
+    await run(line);
+    expect([await stored(), await outcomeOf(`deploy/web ${TOOL}`)]).toEqual([before, 'reported']);
+  });
+
+  it("outlast Flux's clean-up of field managers, which removes what kubectl wrote", async () => {
+    await run('kubectl annotate cwp/base wp/own example.com/by-hand=yes');
+    await syncLikeFlux(node.plane.admin.client, CLUSTER_PATH, CLUSTER_POLICY);
+    await syncLikeFlux(node.plane.admin.client, OWN_PATH, OWN_POLICY);
+    for (const path of [CLUSTER_PATH, OWN_PATH])
+      expect((await read(path)).metadata.annotations).not.toHaveProperty(['example.com/by-hand']);
+    expect([await stored(), await outcomeOf(`deploy/web ${TOOL}`)]).toEqual([before, 'reported']);
+  });
+
+  it('are not exported, nor is the record of who granted them', async () => {
+    expect(await listed()).toContainEqual(expect.objectContaining({ mode: 'monitor', grantedBy: 'admin' }));
+    const exported = await plugin('export base own');
+    expect(exported).toMatch(/kind: ClusterWorkloadPolicy[^]*kind: WorkloadPolicy/);
+    expect(exported).not.toMatch(/granted-by|temporary|monitor/);
+  });
+
+  it('cannot be changed without their label, nor by a tenant in a managed policy', async () => {
+    expect(await run(`kubectl annotate wp/own --overwrite ${TEMPORARY_EXCEPTIONS_KEY}=[]`, 1)).toContain(
+      'only together with its label',
+    );
+    await node.plane.serviceAccount('shop', 'tenant', {
+      rules: [{ apiGroups: [GROUP, '', 'apps', 'batch'], resources: ['*'], verbs: ['*'] }],
+    });
+    const asTenant = '--as system:serviceaccount:shop:tenant';
+    const { labels = {}, annotations = {} } = (await read(OWN_PATH)).metadata;
+    const copyOf = (texts: Readonly<Record<string, string>>) => ({
+      [TEMPORARY_EXCEPTIONS_KEY]: texts[TEMPORARY_EXCEPTIONS_KEY],
+    });
+    const patch = JSON.stringify({ metadata: { labels: copyOf(labels), annotations: copyOf(annotations) } });
+    expect(await run(`kubectl patch wp/cluster-policy --type merge -p '${patch}' ${asTenant}`, 1)).toContain(
+      'managed by ClusterWorkloadPolicy "base"',
+    );
+    const closing = await plugin(`unprotect deploy/web --for 0 --yes ${asTenant}`, 1);
+    expect(closing).toMatch(/you may not change ClusterWorkloadPolicy "base"[^]*Closed WorkloadPolicy "own"/);
+  });
+
+  it('are removed after their end, and leave an Event', async () => {
+    await plugin('unprotect deploy/web --for 2s --reason "incident 4712" --yes --no-wait');
+    await expect.poll(() => temporaryOf(OWN_PATH)).toBeUndefined();
+    await expect.poll(() => temporaryOf(CLUSTER_PATH)).not.toContain('monitor');
+    const messages = (reason: string) =>
+      run(`kubectl get events -A --field-selector reason=${reason} -o 'jsonpath={.items[*].message}'`);
+    const scope = 'every container of Deployment web in namespace shop';
+    await expect
+      .poll(() => messages('ExceptionEnded'))
+      .toMatch(
+        new RegExp(
+          `(the exception for ${scope} ended at 20\\S+; granted by admin at 20\\S+; reason: incident 4712.*){2}`,
+        ),
+      );
+    expect(await messages('ExceptionWithdrawn')).toContain('reason: incident 4711');
+    await run('kubectl patch wp/own --type merge -p \'{"spec":{"binding":{"allPods":false}}}\'');
+  });
+});
+
+it('renews, shortens and withdraws an exception', async () => {
+  const grant = `policy allow base app ${TOOL} --workload deploy/web`;
+  const daysLeft = async () =>
+    (await listed())
+      .filter((each) => JSON.stringify(each).includes(TOOL))
+      .map(({ until }) => Math.round((Date.parse(String(until)) - Date.now()) / 86_400_000));
+  expect(await plugin(`${grant} --reason "ticket 17"`)).toContain('in namespace shop: 1 container now.');
+  await plugin(`${grant} --for 2h`);
+  await plugin(`${grant} --for 30d`);
+  expect(await daysLeft()).toEqual([30]);
+  await plugin(`${grant} --for 1h --wait`);
+  expect([await daysLeft(), await outcomeOf(`deploy/web ${TOOL}`)]).toEqual([[0], 'allowed']);
+  expect(await plugin('policy exceptions')).toMatch(/admin +in \d\d minutes +ticket 17 /);
+  expect((await node.shell.plugin('doctor -o jsonpath={[*].check}')).stdout.split(/\s/)).not.toContain(
+    'exceptions',
+  );
+
+  expect(await plugin(`policy deny base app ${TOOL} --workload deploy/web --wait`)).toContain(
+    `Withdrew allowed: ${TOOL}`,
+  );
+  expect([await daysLeft(), await outcomeOf(`deploy/web ${TOOL}`)]).toEqual([[], 'denied']);
+  await plugin('policy allow base app /data/other --workload deploy/web --for 0');
+  expect(await temporaryOf(CLUSTER_PATH)).toBeUndefined();
+});
+
+it('warns of an exception that covers nothing, and marks it in the list', async () => {
+  for (const scope of ['--image example.org/web', '--workload deploy/wbe'])
+    expect(await plugin(`policy allow base app ${TOOL} ${scope}`)).toContain('warning: no container fits');
+  const list = await plugin('policy exceptions');
+  expect(list).toMatch(/image example.org\/web .* none\n.*Deployment wbe .* none\n/);
+
+  const withException = (exception: object) => ({
+    ...CLUSTER_POLICY,
+    spec: { ...CLUSTER_POLICY.spec, exceptions: [{ namespace: 'shop', ...exception }] },
+  });
+  const pattern = { ...FROM_GIT, workload: { kind: 'Deployment', name: 'web-*' } };
+  expect(await apply(withException(pattern))).toContain('no workload can have the name "web-*"');
+  for (const field of ['until', 'workload'])
+    expect(await apply(withException({ mode: 'monitor', [field]: null }), 1)).toContain(
+      'an exception has an empty',
+    );
+  await apply(CLUSTER_POLICY);
+});
+
+it('names the image for a generated Deployment and for an injected sidecar', async () => {
+  const owner = { apiVersion: 'serving.example.org/v1', kind: 'Revision', controller: true };
+  for (const revision of [1, 2]) {
+    const ownerReferences = [{ ...owner, name: `hello-${revision}`, uid: `uid-${revision}` }];
+    await deploy(`hello-${revision}`, `example.org/hello:${revision}`, { ownerReferences });
+  }
+  await reportShell('hello-1', 'app', 'example.org/hello:1', '/bin/node');
+  await reportShell('web', 'vault', `${SIDECAR}:1`, '/bin/agent');
+  await reportShell('web', 'app', 'mirror.example/hub/web:1', '/bin/web');
+  await plugin('policy allow base --from-violations --wait');
+  const scopes = (await listed()).flatMap(({ container, image, workload }) =>
+    container === undefined ? [] : [[container, image ?? workload]],
+  );
+  expect(scopes).toHaveLength(3);
+  expect(scopes).toEqual(
+    expect.arrayContaining([
+      ['app', 'example.org/hello'],
+      ['vault', SIDECAR],
+      ['app', { kind: 'Deployment', name: 'web' }],
+    ]),
+  );
+  expect(await outcomeOf(`deploy/hello-2 ${SHELL} --caller /bin/node -- sh -c true`)).toBe('allowed');
+});
+
+it('reads the violations of all tags and namespaces for an exception in all namespaces', async () => {
+  await reportShell('web', 'mesh', 'example.org/mesh:7', '/bin/mesh');
+  await plugin('policy allow cluster-policy --from-violations --image example.org/mesh -A -n default');
+  const { exceptions } = (await read(CLUSTER_PATH))['spec'] as { exceptions: object[] };
+  expect(exceptions.at(-1)).toEqual({
+    image: 'example.org/mesh',
+    container: 'mesh',
+    executables: expect.anything() as unknown,
+  });
+});
+
+it('prints one command after which a rollback widens no exception', async () => {
+  const wide = { namespace: 'default', executables: { memoryFiles: 'Allow' } };
+  const opening = {
+    namespace: 'shop',
+    workload: FROM_GIT.workload,
+    mode: 'monitor',
+    until: '2020-01-01T00:00:00Z',
+  };
+  await run(
+    `kubectl patch cwp/base --type json -p '${JSON.stringify([wide, opening].map((value) => ({ op: 'add', path: '/spec/exceptions/-', value })))}'`,
+  );
+  await plugin('unprotect deploy/web --for 1h --reason test --yes --no-wait');
+  const commands = (await plugin('doctor --rollback-to 0.2.0', 3)).match(/kubectl runtime-enforcer .*/g);
+  expect(commands).toHaveLength(1);
+  await run(`${commands?.[0] ?? ''} --yes`);
+  expect((await read(CLUSTER_PATH))['spec']).toMatchObject({ exceptions: [wide] });
+  expect(await plugin('doctor --rollback-to 0.2.0', 3)).not.toMatch(/exceptions/i);
+});
+
+it('opens and closes a workload under a cluster policy while no controller runs', async () => {
+  await expect.poll(() => outcomeOf(`deploy/web ${TOOL}`)).toBe('denied');
+  await node.controller.stop();
+  await plugin('unprotect deploy/web --for 1h --reason test --yes --no-wait');
+  expect(await outcomeOf(`deploy/web ${TOOL}`)).toBe('reported');
+  expect(await plugin('workloads')).toMatch(/ web .* not confirmed /);
+  await plugin('unprotect deploy/web --for 0 --yes --no-wait');
+  expect(await outcomeOf(`deploy/web ${TOOL}`)).toBe('denied');
+});
