@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,7 +10,7 @@ import { printProgress } from '../../../tools/host/progress.ts';
 import { createRunDirectory } from '../vm/run-directory.ts';
 import { apiServerCommand, etcdCommand, betaArguments } from './api-server.ts';
 import { type ClusterCredentials, makeClusterCredentials } from './cluster-credentials.ts';
-import { etcdBinaries } from './etcd-binary.ts';
+import { type Etcd, etcdBinaries } from './etcd-binary.ts';
 import { kubernetesBinary, testedKubernetesVersion } from './kubernetes-binary.ts';
 import { freePorts } from './port.ts';
 import { type ServerProcess, startServer } from './server-process.ts';
@@ -59,6 +60,11 @@ export interface ControlPlane {
   restartApiServer(downMs?: number): Promise<void>;
   /** Compacts etcd, so that older resource versions expire. */
   compact(): Promise<void>;
+  /**
+   * Saves a snapshot of etcd. The function that it returns stops the API server and etcd, restores the snapshot without
+   * raising its revision, and waits until both are ready again.
+   */
+  snapshot(): Promise<() => Promise<void>>;
   /** Ends everything and removes every file. May be called again. */
   stop(): Promise<void>;
 }
@@ -96,7 +102,7 @@ export async function startControlPlane(options: ControlPlaneOptions = {}): Prom
 }
 
 async function startOnce(
-  etcd: { readonly server: string; readonly client: string },
+  etcd: Etcd,
   program: string,
   version: string,
   options: ControlPlaneOptions,
@@ -117,7 +123,9 @@ async function startOnce(
     const [etcdPort = 0, peerPort = 0, freePort = 0] = await freePorts(3);
     const apiPort = options.port ?? freePort;
     const etcdUrl = `http://127.0.0.1:${etcdPort}`;
-    servers.push(startServer('etcd', etcdCommand(etcd.server, directory, etcdUrl, peerPort), logOf('etcd')));
+    const startEtcd = () =>
+      startServer('etcd', etcdCommand(etcd.server, directory, etcdUrl, peerPort), logOf('etcd'));
+    servers.push(startEtcd());
     const url = `https://127.0.0.1:${apiPort}`;
     const command = [
       ...apiServerCommand(program, credentials, etcdUrl, apiPort),
@@ -150,6 +158,14 @@ async function startOnce(
       await waitUntilReady('the API server', { port: apiPort, path: '/readyz', ...asAdmin }, servers);
     await ready();
     let controllers: Promise<void> | undefined;
+    const restartAround = async (outage: () => Promise<void>): Promise<void> => {
+      await apiServer.stop();
+      await outage();
+      const place = servers.indexOf(apiServer);
+      apiServer = startServer('kube-apiserver', command, logOf('kube-apiserver'));
+      servers[place] = apiServer;
+      await ready();
+    };
 
     return {
       url,
@@ -170,13 +186,16 @@ async function startOnce(
         controllers ??= startWorkloadControllers({ url, version, directory, credentials, servers });
         await controllers;
       },
-      async restartApiServer(downMs = 0) {
-        await apiServer.stop();
-        await sleep(downMs);
-        const place = servers.indexOf(apiServer);
-        apiServer = startServer('kube-apiserver', command, logOf('kube-apiserver'));
-        servers[place] = apiServer;
-        await ready();
+      restartApiServer: async (downMs = 0) => await restartAround(() => sleep(downMs)),
+      async snapshot() {
+        const file = join(directory, `snapshot-${randomUUID()}.db`);
+        await runHostCommand([etcd.client, `--endpoints=${etcdUrl}`, 'snapshot', 'save', file]);
+        return async () =>
+          await restartAround(async () => {
+            await servers[0]?.stop();
+            await restoreEtcd(etcd.utility, file, join(directory, 'etcd'), peerPort);
+            servers[0] = startEtcd();
+          });
       },
       compact: async () => await compactEtcd(etcd.client, etcdUrl),
       stop,
@@ -192,6 +211,13 @@ async function startOnce(
   function logOf(name: string): string {
     return join(directory, `${name}.log`);
   }
+}
+
+async function restoreEtcd(etcdutl: string, snapshot: string, data: string, peerPort: number): Promise<void> {
+  const peer = `http://127.0.0.1:${peerPort}`;
+  const member = [`--initial-advertise-peer-urls=${peer}`, `--initial-cluster=default=${peer}`];
+  await rm(data, { recursive: true });
+  await runHostCommand([etcdutl, 'snapshot', 'restore', snapshot, `--data-dir=${data}`, ...member]);
 }
 
 async function compactEtcd(etcdctl: string, url: string): Promise<void> {

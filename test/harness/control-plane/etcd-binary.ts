@@ -8,6 +8,8 @@ export interface Etcd {
   readonly server: string;
   /** `etcdctl` */
   readonly client: string;
+  /** `etcdutl`, which etcd 3.4 lacks */
+  readonly utility: string;
 }
 
 /**
@@ -17,5 +19,9 @@ export interface Etcd {
  */
 export async function etcdBinaries(progress: Progress, suite = 'trixie'): Promise<Etcd> {
   const programs = join(await debianRoot({ ...ETCD, suite }, progress), 'usr/bin');
-  return { server: join(programs, 'etcd'), client: join(programs, 'etcdctl') };
+  return {
+    server: join(programs, 'etcd'),
+    client: join(programs, 'etcdctl'),
+    utility: join(programs, 'etcdutl'),
+  };
 }

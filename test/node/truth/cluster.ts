@@ -52,6 +52,8 @@ export interface Cluster {
   startController(): Promise<void>;
   stopController(): Promise<void>;
   controllerMetrics(): Promise<string>;
+  /** Saves a snapshot of etcd. Returns a function that restores it. */
+  snapshot(): Promise<() => Promise<void>>;
 }
 
 /** @param cleanUp receives what the caller must stop, in reverse order, also if this function fails */
@@ -144,6 +146,7 @@ export async function startCluster(cpus: number, cleanUp: AsyncDisposableStack):
       await controllers.stopAll();
       await setReadiness(client, 'controller', 'not ready');
     },
+    snapshot: async () => await plane.snapshot(),
     controllerMetrics: async () => await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text(),
   };
   await createProductPod(client, agent.podName, 'agent', agentAddress(agent.slot));

@@ -14,6 +14,7 @@ import {
 } from './changes.ts';
 import { followExplain, followViolations, runWaitingCommand } from './commands.ts';
 import { LOADER, SHELL } from './node-protocol.ts';
+import { restoreEtcd } from './restore.ts';
 import { checkStep, noteStep, awaitChanges } from './round.ts';
 import { attemptAll, type Fault, listPolicies, type Scene, startPod } from './scene.ts';
 
@@ -108,6 +109,7 @@ export const STEPS: Readonly<Record<string, Step>> = {
       pick(scene.draw, ['controller', 'override'] as const),
       pick(scene.draw, ['agent', 'watch', 'runtime'] as const),
     )(scene),
+  restore: restoreEtcd,
   handover: replaceAgent,
   'starved-handover': replaceStarvedAgent,
 };
