@@ -15,6 +15,9 @@ function source(more: Partial<MetricsSource> = {}): MetricsSource {
     containers: () => new Map([['enforced', 1]]),
     nriConnected: () => true,
     oversizedPods: () => 1,
+    uncheckedContainers: () => [
+      { namespace: 'shop', podName: 'web-0', containerName: 'app', cause: 'policyUnread' },
+    ],
     largestPods: () => [{ namespace: 'shop', podName: 'web-0', environmentBytes: 5_000_000 }],
     containerRuntime: () => ({
       runtime: 'containerd',
@@ -88,6 +91,7 @@ it('renders counters of the agent, of NRI and of the kernel', async () => {
     'runtime_enforcer_override_info{override="none"} 1',
     'runtime_enforcer_nri_connected 1',
     'runtime_enforcer_attached 1',
+    'runtime_enforcer_unchecked_container_info{namespace="shop",pod="web-0",container="app",cause="policyUnread"} 1',
     'runtime_enforcer_oversized_pod_environment_bytes{namespace="shop",pod="web-0"} 5000000',
     'runtime_enforcer_container_runtime_info{runtime="containerd",version="2.1.9",oci_runtime="",cgroup_driver="systemd"} 1',
   ]) {

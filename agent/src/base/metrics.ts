@@ -1,4 +1,5 @@
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
+import type { UncheckedCause } from '@runtime-enforcer/api/status/unchecked-cause';
 import type { RpcServer } from '@runtime-enforcer/rpc/rpc-server';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
@@ -73,6 +74,13 @@ export interface LargePod {
   readonly environmentBytes: number;
 }
 
+export interface UncheckedContainer {
+  readonly namespace: string;
+  readonly podName: string;
+  readonly containerName: string;
+  readonly cause: UncheckedCause;
+}
+
 /** Read at each scrape. */
 export interface MetricsSource {
   outcomes(): Promise<Readonly<Record<string, bigint>>>;
@@ -83,6 +91,7 @@ export interface MetricsSource {
   /** Counts by state. */
   policies(): ReadonlyMap<string, number>;
   containers(): ReadonlyMap<string, number>;
+  uncheckedContainers(): Iterable<UncheckedContainer>;
   nriConnected(): boolean;
   oversizedPods(): number;
   largestPods(): readonly LargePod[];
@@ -230,6 +239,16 @@ function observeEnforcer(add: AddMetric, source: MetricsSource): void {
   add('override_info', 'The mode override of the node.', ['override'], () => [[source.override(), 1]]);
   add('policies', 'Policies, by state.', ['state'], () => source.policies());
   add('containers', 'Containers, by state.', ['state'], () => source.containers());
+  const uncheckedLabels = ['namespace', 'pod', 'container', 'cause'];
+  add(
+    'unchecked_container_info',
+    'A container that one of its policies does not check.',
+    uncheckedLabels,
+    function* () {
+      for (const { namespace, podName, containerName, cause } of source.uncheckedContainers())
+        yield [namespace, podName, containerName, cause, 1];
+    },
+  );
   add('nri_connected', '1 while the agent is connected to the runtime.', [], () => source.nriConnected());
   add('oversized_pods', 'Pods whose environment is too large for NRI.', [], () => source.oversizedPods());
   add('oversized_pod_environment_bytes', 'Size of the largest pod environments.', ['namespace', 'pod'], () =>

@@ -40,6 +40,7 @@ import { createPolicyApplier, type PolicyApplier } from './policy-applier.ts';
 import type { PolicySource } from './policy-source.ts';
 import { createRunningProcessCheck, type RunningProcessCheck } from './running-process-check.ts';
 import { createRuntimeHandlers, type ContainerNotices, type RuntimeHandlers } from './runtime-handlers.ts';
+import { findUncheckedContainers } from './unchecked-containers.ts';
 
 const PLUGIN_NAME = 'runtime-enforcer-agent';
 /** How often the wall clock is compared with the kernel's. Only monitor windows depend on it. */
@@ -154,6 +155,8 @@ export class NodeAgent {
       override: () => enforcer.override(),
       policies: () => countStates(table.states().values(), ['ready', 'failed', 'retained']),
       containers: () => countStates(binder.containers(), CONTAINER_STATES),
+      uncheckedContainers: () =>
+        findUncheckedContainers(binder.containers(), this.#parts.policies, this.#ownPod),
       nriConnected: () => this.synchronized,
       oversizedPods: () => this.#oversizedPods.pods,
       largestPods: () => this.#oversizedPods.largest,

@@ -261,7 +261,7 @@ interface Sample {
 const LINE = /^runtime_enforcer_([\w:]*)(?:\{(.*)\})? (\S+)/;
 const LABEL = /([a-zA-Z_]\w*)="((?:\\.|[^"\\])*)"/g;
 
-function parseMetrics(metrics: Known<string> | undefined): Known<readonly Sample[]> {
+export function parseMetrics(metrics: Known<string> | undefined): Known<readonly Sample[]> {
   if (metrics?.ok === false) return metrics;
   const samples = (metrics?.value ?? '').split('\n').flatMap((line): readonly Sample[] => {
     const [, name, labelText = '', value = ''] = LINE.exec(line) ?? [];

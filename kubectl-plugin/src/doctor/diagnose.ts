@@ -11,6 +11,7 @@ import { checkWebhookCall } from './platform-checks.ts';
 import { checkRollouts } from './rollout-checks.ts';
 import { checkResources } from './resource-checks.ts';
 import { checkStartupTaints } from './startup-checks.ts';
+import { checkUncheckedContainers } from './unchecked-containers.ts';
 
 const INSTALLATION_CHECKS = [
   checkCustomResources,
@@ -61,7 +62,7 @@ export function diagnose(facts: ClusterFacts): readonly Finding[] {
   const installation = isAbsent(facts)
     ? [NOT_INSTALLED]
     : INSTALLATION_CHECKS.flatMap((check) => check(facts));
-  const others = [...checkRuntimes(facts), ...checkResources(facts)];
+  const others = [...checkRuntimes(facts), ...checkResources(facts), ...checkUncheckedContainers(facts)];
   return [...installation, ...checkRollouts(facts, installation), ...others, ...blind].toSorted(bySeverity);
 }
 

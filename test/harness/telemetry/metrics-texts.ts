@@ -32,6 +32,9 @@ export async function agentMetricsText(): Promise<string> {
       containers: () => new Map([['enforced', 1]]),
       nriConnected: () => true,
       oversizedPods: () => 1,
+      uncheckedContainers: () => [
+        { namespace: 'shop', podName: 'web-0', containerName: 'app', cause: 'policyUnread' },
+      ],
       largestPods: () => [{ namespace: 'shop', podName: 'web-0', environmentBytes: 5_000_000 }],
       containerRuntime: () => ({
         runtime: 'containerd',

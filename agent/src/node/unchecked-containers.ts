@@ -1,0 +1,30 @@
+import type { UncheckedCause } from '@runtime-enforcer/api/status/unchecked-cause';
+import type { BoundContainer } from '../base/bound-container.ts';
+import type { UncheckedContainer } from '../base/metrics.ts';
+import { type AgentPodIdentity, isOwnPod } from '../containers/own-pods.ts';
+import type { PolicySource } from './policy-source.ts';
+
+/** The containers that the kernel does not check against one of their policies. */
+export function* findUncheckedContainers(
+  containers: Iterable<BoundContainer>,
+  policies: Pick<PolicySource, 'unreadIn'>,
+  ownPod: AgentPodIdentity,
+): Generator<UncheckedContainer> {
+  for (const container of containers) {
+    if (isOwnPod(container, ownPod)) continue;
+    const { namespace, podName, containerName } = container;
+    const cause = findCause(container, policies);
+    if (cause !== undefined) yield { namespace, podName, containerName, cause };
+  }
+}
+
+function findCause(
+  { state, slot, namespace }: BoundContainer,
+  policies: Pick<PolicySource, 'unreadIn'>,
+): UncheckedCause | undefined {
+  // With a slot, all of its execs are denied.
+  if (state === 'refused') return slot === 0 ? 'refused' : undefined;
+  if (state === 'notEnforceable') return 'notEnforceable';
+  if (policies.unreadIn(namespace).length > 0) return 'policyUnread';
+  return state === 'waiting' ? 'policyNotLoaded' : undefined;
+}

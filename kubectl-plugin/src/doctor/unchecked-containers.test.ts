@@ -1,0 +1,60 @@
+import { expect, it } from 'vitest';
+import type { ClusterFacts } from './facts.ts';
+import { checkUncheckedContainers } from './unchecked-containers.ts';
+
+const known = (...value: object[]) => ({ ok: true, value });
+const agent = (status: string) => ({
+  metadata: { namespace: 'system', name: 'agent-1' },
+  spec: { nodeName: 'node-1' },
+  status: {
+    phase: 'Running',
+    conditions: [{ type: 'Ready', status, lastTransitionTime: '2026-01-01T10:00:00Z' }],
+  },
+});
+const sample = (pod: string, cause: string): string =>
+  `runtime_enforcer_unchecked_container_info{namespace="shop",pod="${pod}",container="app",cause="${cause}"} 1`;
+
+function check(metrics: readonly string[] | undefined, more: object = {}) {
+  const agentMetrics = new Map(metrics && [['system/agent-1', { ok: true, value: metrics.join('\n') }]]);
+  const facts = { agents: known(agent('False')), agentMetrics, pods: known(), boundPods: known(), ...more };
+  return checkUncheckedContainers(facts as unknown as ClusterFacts);
+}
+
+it('names the containers that an agent reports, also one that is not ready, with a finding for each cause', () => {
+  const samples = [sample('dns', 'policyUnread'), sample('a', 'other'), sample('b', 'other')];
+  expect(check(samples)).toEqual([
+    {
+      check: 'unchecked-containers',
+      severity: 'error',
+      subject: 'container shop/dns/app on node node-1',
+      message: 'it runs unchecked: the agent could not get a policy of the namespace from the API server',
+      repair: expect.stringMatching(/^kubectl logs .*agent-1/) as unknown,
+    },
+    expect.objectContaining({
+      subject: expect.stringMatching(/^2 containers: shop\/a\/app on node node-1.* shop\/b\/app/) as unknown,
+      message: 'they run unchecked: the agent reports the cause other',
+    }),
+  ]);
+});
+
+it('omits a pod that has a finding of its own', () => {
+  const pods = known({ namespace: 'shop', podName: 'web', enforcement: { state: 'notEnforced' } });
+  expect(check([sample('web', 'policyNotLoaded')], { pods })).toEqual([]);
+});
+
+it('names the containers that started after the agent of their node failed', () => {
+  const running = (name: string, time: string) => ({
+    name,
+    state: { running: { startedAt: `2026-01-01T${time}Z` } },
+  });
+  const boundPods = known({
+    metadata: { namespace: 'shop', name: 'web' },
+    spec: { nodeName: 'node-1' },
+    status: { containerStatuses: [running('old', '09:00:00'), running('new', '10:05:00')] },
+  });
+  expect(check(undefined, { boundPods })).toMatchObject([
+    { subject: 'container shop/web/new on node node-1' },
+  ]);
+  expect(check([], { boundPods })).toEqual([]);
+  expect(check(undefined, { boundPods, agents: known(agent('True')) })).toEqual([]);
+});
