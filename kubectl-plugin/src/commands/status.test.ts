@@ -119,7 +119,7 @@ describe('status', () => {
       /shop\/backup +CronJob +backup +Protect/,
     );
     expect((await cluster.run('policy protect backup --wait')).stdout).toContain(
-      'loaded on the only node. No pod uses it.',
+      'known on the only node. No pod uses it.',
     );
   });
 

@@ -75,7 +75,7 @@ export function awaitPolicy(
       const nodes = status.totalNodes === 1 ? 'on the only node' : `on all ${total}`;
       const isUnused =
         (await fetchPodCounts(client, namespace))?.has(toPolicyKey({ namespace, name })) === false;
-      return { done: [`${title} is ${isUnused ? `loaded ${nodes}. No pod uses it` : `in force ${nodes}`}.`] };
+      return { done: [`${title} is ${isUnused ? `known ${nodes}. No pod uses it` : `in force ${nodes}`}.`] };
     },
   };
 }

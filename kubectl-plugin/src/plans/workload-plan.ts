@@ -263,7 +263,7 @@ async function roll(connection: Connection, row: Row, rollout: Rollout): Promise
   }
   return [
     ...steps.map((step) => ({ ...step, isRequired: true })),
-    // A node refuses the containers of a policy that it has not loaded.
+    // A node refuses the containers of a policy that it cannot load. The nodes of the workload load it ahead.
     ...(has(row, 'bind') ? awaitNodes(connection, row) : []),
     // A dry run prints a change that belongs in git, although admission then warns of the missing policy.
     { write, isDependent: has(row, 'promote') && object?.tool === undefined && !previewsBindings },

@@ -95,7 +95,7 @@ describe('policy protect and monitor', () => {
     const { code, stdout, stderr } = await waiting;
     expect(stderr).toBe('Waiting: no node has reported the change.\n');
     expect(stdout).toContain(
-      'WorkloadPolicy "waited" in namespace "shop" is loaded on the only node. No pod uses it.\n',
+      'WorkloadPolicy "waited" in namespace "shop" is known on the only node. No pod uses it.\n',
     );
     expect(code).toBe(0);
     const late = await shell.plugin('policy allow waited app /b --wait --timeout 1s');
