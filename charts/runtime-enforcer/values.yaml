@@ -300,6 +300,10 @@ openReports:
 rbac:
   userRoles: true
 
+flowControl:
+  enabled: true
+  nominalConcurrencyShares: 20
+
 priorityClass:
   enabled: true
   name: runtime-enforcer-priorityclass

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { subscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { createConfirmedPolicies } from '@runtime-enforcer/agent/cluster/confirmed-policies';
-import { createOwnDaemonSet } from '@runtime-enforcer/agent/cluster/daemon-set';
+import { OwnDaemonSet } from '@runtime-enforcer/agent/cluster/daemon-set';
 import { PolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
 import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/policy-choice';
 import { createClusterLearner } from '@runtime-enforcer/agent/learning/cluster-learner';
@@ -30,6 +30,7 @@ import {
   DAEMON_SETS,
   namespaceOf,
   POLICY,
+  TENANTS,
   tenantsOf,
   type Traffic,
 } from './cluster-order.ts';
@@ -37,15 +38,22 @@ import { createViolator, runStorm } from './violation-storm.ts';
 
 /** Agents with the agent's own watches, requests and gRPC server, and without a kernel. */
 
+/** The part of containerd's default deadline in which a container can wait for its policies. */
+const CREATE_LIMIT_MS = 750;
+
 const ignore = (): void => undefined;
 const fail = (_fields: object, message: string): void => console.error(message);
 const log = { debug: ignore, info: ignore, warn: fail, error: fail };
 
 const agents = new Map<number, SimulatedAgent>();
+/** By the index of the agent. */
+const watches = new Map<number, PolicyWatch>();
 const sockets = new Set<Socket>();
 const violate = createViolator();
 let requests = 0;
 let closedBytes = 0;
+let firstPods = 0;
+let refusedPods = 0;
 let kubeconfig = '';
 /** Serves all agents until the rollout. */
 let sharedWatch: Reflector | undefined;
@@ -102,8 +110,21 @@ async function startCurrent(client: ApiClient, agent: SimulatedAgent, index: num
   await watch.prepareRunning(pods);
   watch.onPodsKnown();
   await watch.complete;
+  watches.set(index, watch);
   const ownPod = { namespace: CONTROLLER_NAMESPACE, name: agent.podName };
-  createOwnDaemonSet({ client, ownPod, log, failures: ignore }).start();
+  new OwnDaemonSet({ client, ownPod, log, failures: ignore }).start();
+}
+
+/** Asks for the policies of a pod, as CreateContainer does, in a namespace of which the node has no policy. */
+async function startFirstPod(index: number): Promise<void> {
+  const watch = watches.get(index);
+  if (watch === undefined) return;
+  const namespaces = Array.from({ length: TENANTS }, (_, step) => namespaceOf((index + step) % TENANTS));
+  const namespace = namespaces.find((each) => watch.policy(`${each}/${POLICY}`) === undefined) ?? '';
+  await watch.prepare({ namespace, labels: new Map([[POLICY_LABEL, POLICY]]) }, CREATE_LIMIT_MS);
+  firstPods++;
+  if (watch.existence(`${namespace}/${POLICY}`) !== 'exists' || watch.unreadIn(namespace).length > 0)
+    refusedPods++;
 }
 
 /** The agents of a process parse each version once. */
@@ -191,9 +212,16 @@ async function obey(order: ClusterOrder): Promise<Traffic> {
       break;
     case 'replace': {
       const agent = agents.get(order.index);
-      if (agent !== undefined) await replace(agent, order.index, order.version);
+      // The previous node starts a pod while this agent lists the policies.
+      await Promise.all([
+        agent && replace(agent, order.index, order.version),
+        startFirstPod(order.index - 1),
+      ]);
       break;
     }
+    case 'firstPod':
+      await startFirstPod(order.index);
+      break;
     case 'storm':
       await runStorm(order, [...agents], ([index, agent], path) => {
         const namespace = namespaceOf(tenantsOf(index)[0] ?? 0);
@@ -202,7 +230,8 @@ async function obey(order: ClusterOrder): Promise<Traffic> {
       break;
     case 'count':
   }
-  return { requests, bytes: sockets.values().reduce((sum, { bytesRead }) => sum + bytesRead, closedBytes) };
+  const bytes = sockets.values().reduce((sum, { bytesRead }) => sum + bytesRead, closedBytes);
+  return { requests, bytes, firstPods, refusedPods };
 }
 
 process.on('message', (order: ClusterOrder) => void obey(order).then((traffic) => process.send?.(traffic)));

@@ -22,6 +22,7 @@ export type ClusterOrder =
       readonly indexes: readonly number[];
     }
   | { readonly kind: 'replace'; readonly index: number; readonly version: 'current' | 'baseline' }
+  | { readonly kind: 'firstPod'; readonly index: number }
   | ({ readonly kind: 'storm' } & Storm)
   | { readonly kind: 'count' };
 
@@ -29,6 +30,9 @@ export type ClusterOrder =
 export interface Traffic {
   readonly requests: number;
   readonly bytes: number;
+  /** The pods that were the first of their namespace on a node, and those of them whose policies came too late. */
+  readonly firstPods: number;
+  readonly refusedPods: number;
 }
 
 export function namespaceOf(tenant: number): string {

@@ -28,6 +28,8 @@ const BUDGET_MS = 900_000;
 const INTERVAL_SECONDS = 15;
 const IDLE_MS = 60_000;
 const STORM = { perSecond: 1_000, seconds: 15 };
+/** Each node starts one pod within this time from the start of a mode change. */
+const FIRST_PODS_MS = 10_000;
 const STATUS_WRITES = 20;
 const COMPARED = /^(status_write|(rollout|mode_change)_(mb|cpu_s))/;
 /** Agents that receive fewer bytes in a second have received everything. They still get bookmarks. */
@@ -85,6 +87,10 @@ async function measure(
     figure(`${name}_mb`, (after.bytes - before.bytes) / 1e6, 'MB');
     figure(`${name}_requests`, after.requests - before.requests, 'requests');
     figure(`${name}_writes`, (await writes(plane)) - written, 'writes');
+    if (name === 'rollout') figure('rollout_node_mb', (after.bytes - before.bytes) / 1e6 / agents, 'MB');
+    if (after.firstPods === before.firstPods) return;
+    figure(`${name}_first_pods`, after.firstPods - before.firstPods, 'pods');
+    figure(`${name}_refused_pods`, after.refusedPods - before.refusedPods, 'pods');
   };
 
   await phase('rollout', async () => {
@@ -98,8 +104,14 @@ async function measure(
     const bytes = (await quiet()).bytes - before.bytes;
     figure(`status_write_${records}_bytes`, bytes / STATUS_WRITES / agents, 'bytes');
   }
+  const startFirstPods = async (): Promise<void> => {
+    for (let index = 0; index < agents; index++) {
+      await sleep(FIRST_PODS_MS / agents);
+      await ask({ kind: 'firstPod', index });
+    }
+  };
   await phase('mode_change', async () => {
-    await scene.setMode('protect');
+    await Promise.all([scene.setMode('protect'), startFirstPods()]);
     await settled('protect');
   });
   await awaitNoWrites(plane);

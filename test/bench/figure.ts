@@ -73,6 +73,8 @@ const BARS: Readonly<Record<string, Bar>> = {
   'cluster.status_write_100_bytes_ratio': { bound: 'at most', must: 0.05 },
   'cluster.mode_change_mb_ratio': { bound: 'at most', must: 0.5 },
   'cluster.mode_change_cpu_s_ratio': { bound: 'at most', must: 1 },
+  'cluster.mode_change_refused_pods': { bound: 'at most', must: 0 },
+  'cluster.rollout_refused_pods': { bound: 'at most', must: 0 },
   'cluster.rollout_mb_ratio': { bound: 'at most', must: 0.5 },
   'cluster.rollout_cpu_s_ratio': { bound: 'at most', must: 1 },
   'cluster_policy.mode_change_s': { bound: 'at most', must: 30 },

@@ -3,9 +3,9 @@ import {
   startFakeApiServer,
   type FakeApiServer,
 } from '@runtime-enforcer/kube/testing/fake-api-server';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { fakeReporting } from '../testing/fake-kernel.ts';
-import { createOwnDaemonSet, type OwnDaemonSet } from './daemon-set.ts';
+import { OwnDaemonSet } from './daemon-set.ts';
 
 const OWNER = { kind: 'DaemonSet', name: 'agent', controller: true };
 
@@ -13,6 +13,8 @@ let owners: readonly object[];
 let daemonSet: { readonly deletionTimestamp?: string } | undefined;
 let broken: number | undefined;
 let emit: ((type: string, object: unknown) => void) | undefined;
+let services: readonly object[] | 'forbidden';
+let emitOfService: typeof emit;
 let server: FakeApiServer;
 let own: OwnDaemonSet;
 
@@ -22,6 +24,7 @@ const object = () => ({
 
 beforeEach(async () => {
   [owners, daemonSet, broken, emit] = [[OWNER], {}, undefined, undefined];
+  [services, emitOfService] = [[], undefined];
   server = await startFakeApiServer(({ url, reply, watch }) => {
     if (broken !== undefined) reply(broken, fakeStatus(broken, 'Broken'));
     else if (url.pathname.endsWith('/pods/agent-x')) {
@@ -30,10 +33,14 @@ beforeEach(async () => {
       if (daemonSet === undefined) reply(404, fakeStatus(404, 'NotFound'));
       else reply(200, object());
     } else if (url.searchParams.get('sendInitialEvents') !== null) reply(400, fakeStatus(400, 'BadRequest'));
-    else if (url.searchParams.get('watch') !== null) emit = watch();
+    else if (url.pathname.endsWith('/services')) {
+      if (services === 'forbidden') reply(403, fakeStatus(403, 'Forbidden'));
+      else if (url.searchParams.get('watch') !== null) emitOfService = watch();
+      else reply(200, { metadata: { resourceVersion: '8' }, items: services });
+    } else if (url.searchParams.get('watch') !== null) emit = watch();
     else reply(200, { metadata: { resourceVersion: '8' }, items: [object()] });
   });
-  own = createOwnDaemonSet({
+  own = new OwnDaemonSet({
     client: server.client,
     ownPod: { name: 'agent-x', namespace: 'system' },
     log: fakeReporting().log,
@@ -84,6 +91,44 @@ it('reports unknown if the API server fails and no deletion was seen', async () 
   expect(await state()).toBe('unknown');
   await server.stop();
   expect(await own.state(AbortSignal.timeout(100))).toBe('unknown');
+});
+
+it('watches the DaemonSet if it may not watch the Service', async () => {
+  services = 'forbidden';
+  own.start();
+  await followed();
+  expect(await state()).toBe('present');
+});
+
+describe('with the Service of the chart', () => {
+  const SERVICE = {
+    metadata: { name: 'agent-metrics', namespace: 'system', uid: 's', resourceVersion: '7' },
+  };
+  beforeEach(async () => {
+    services = [SERVICE];
+    own.start();
+    await expect.poll(() => emitOfService).toBeDefined();
+  });
+
+  it('does not watch the DaemonSet, whose status changes with each step of a rollout', async () => {
+    expect(await state()).toBe('present');
+    expect(server.requests.filter((each) => each.includes('/daemonsets?'))).toEqual([]);
+  });
+
+  it.each([401, 403])('reports deleted when the Service is deleted and requests get %d', async (code) => {
+    broken = code;
+    expect(await state()).toBe('unknown');
+    emitOfService?.('DELETED', SERVICE);
+    await expect.poll(state).toBe('deleted');
+  });
+
+  it('keeps enforcing if only the Service is deleted', async () => {
+    emitOfService?.('DELETED', SERVICE);
+    await followed();
+    expect(await state()).toBe('present');
+    broken = 503;
+    expect(await state()).toBe('unknown');
+  });
 });
 
 it('known gap: is unknown before our own pod could be read', async () => {

@@ -13,7 +13,7 @@ import type { AgentIdentity } from '../node/handover.ts';
 import type { probeSupportedNode } from '../node/kernel-side.ts';
 import { ensureDirectory } from '../base/writable-directory.ts';
 import { readReleaseMark } from '../node/release-mark.ts';
-import { createOwnDaemonSet } from './daemon-set.ts';
+import { OwnDaemonSet } from './daemon-set.ts';
 import { enforce, TERM_STOP_MS, type OwnerDependencies, waitReleased } from './ownership-term.ts';
 import { createNodeHealth } from './node-health.ts';
 import { createOwnershipLoop } from './ownership-loop.ts';
@@ -64,7 +64,7 @@ export async function runCluster(
   await startMetricsEndpoint(context, certificates);
 
   const daemonSet =
-    cluster.ownPod && createOwnDaemonSet({ client, ownPod: cluster.ownPod, log, failures: metrics.failures });
+    cluster.ownPod && new OwnDaemonSet({ client, ownPod: cluster.ownPod, log, failures: metrics.failures });
   if (daemonSet !== undefined) {
     daemonSet.start();
     stops.add('own DaemonSet', CLIENT_STOP_MS, () => daemonSet.stop());

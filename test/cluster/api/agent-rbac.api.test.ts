@@ -1,4 +1,5 @@
-import { createOwnDaemonSet } from '@runtime-enforcer/agent/cluster/daemon-set';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { OwnDaemonSet } from '@runtime-enforcer/agent/cluster/daemon-set';
 import { createPodReader } from '@runtime-enforcer/agent/cluster/pod-reader';
 import { createPodNotices } from '@runtime-enforcer/agent/cluster/pod-notices';
 import { PolicyWatch } from '@runtime-enforcer/agent/cluster/policy-watch';
@@ -188,13 +189,17 @@ async function countRefusalEvents(): Promise<number> {
   return Math.max(0, ...items.map(({ count }) => count));
 }
 
+const SERVICES = { group: '', version: 'v1', plural: 'services' };
+
 /** The state of the agent's DaemonSet. */
-async function ownDaemonSet(before: 'there' | 'deleted without rights'): Promise<boolean> {
+async function ownDaemonSet(before: 'there' | 'deleted without rights' | 'uninstalled'): Promise<boolean> {
   const name = fresh();
   const daemonSet = await create(DAEMON_SETS, { metadata: { name }, spec: selecting(name) }, OWN);
   const metadata = { name: `${name}-x`, ...ownedBy('apps/v1', 'DaemonSet', daemonSet) };
   await create(PODS, { ...podTemplate(name), metadata }, OWN);
-  const own = createOwnDaemonSet({
+  const service = { metadata: { name: `${name}-metrics` }, spec: { clusterIP: 'None' } };
+  if (before === 'uninstalled') await create(SERVICES, service, OWN);
+  const own = new OwnDaemonSet({
     client: account.client,
     ownPod: { name: metadata.name, namespace: OWN },
     log: fakeReporting().log,
@@ -206,9 +211,18 @@ async function ownDaemonSet(before: 'there' | 'deleted without rights'): Promise
   try {
     if (before === 'there') return await succeeds(async () => (await state()) === 'present');
     await expect.poll(state).toBe('present');
-    await expect
-      .poll(() => proxy.requests.some((each) => each.includes(name) && each.includes('watch=true')))
-      .toBe(true);
+    const watched = before === 'uninstalled' ? '/services?' : '/daemonsets?';
+    const isWatch = (request: string) =>
+      [watched, name, 'watch=true'].every((each) => request.includes(each));
+    await expect.poll(() => proxy.requests.some(isWatch)).toBe(true);
+    if (before === 'uninstalled') {
+      // Helm deletes the Service first, and the RBAC rules before the agent can ask for its DaemonSet.
+      await sleep(1_000);
+      proxy.setFault((request) => (request.includes('/daemonsets') ? { status: 403 } : undefined));
+      const path = objectPath({ resource: SERVICES, namespace: OWN, ...service.metadata });
+      await plane.admin.client.request({ method: 'DELETE', path });
+      return await succeeds(async () => (await state()) === 'deleted');
+    }
     const path = objectPath({ resource: DAEMON_SETS, namespace: OWN, name });
     // The RBAC rules are deleted with the DaemonSet.
     proxy.setFault((request) => (request === `GET ${path}` ? { status: 403 } : undefined));
@@ -268,6 +282,11 @@ const FUNCTIONS: readonly VisibleFunction[] = [
     'an uninstalled product denies nothing, also when its rights went first',
     'list,watch daemonsets',
     async () => await ownDaemonSet('deleted without rights'),
+  ],
+  [
+    'an uninstallation is detected without a watch of the DaemonSet',
+    'list,watch services',
+    async () => await ownDaemonSet('uninstalled'),
   ],
 ];
 

@@ -421,6 +421,18 @@ export const VALUE_CASES: readonly ValueCase[] = [
     [],
   ],
   [
+    'flowControl.enabled',
+    { flowControl: { enabled: false } },
+    (all) => [hasKind('FlowSchema')(all), hasKind('PriorityLevelConfiguration')(all)],
+    [false, false],
+  ],
+  [
+    'flowControl.nominalConcurrencyShares',
+    { flowControl: { nominalConcurrencyShares: 7 } },
+    specOf('PriorityLevelConfiguration', 'runtime-enforcer-agent'),
+    { type: 'Limited', limited: expect.objectContaining({ nominalConcurrencyShares: 7 }) as unknown },
+  ],
+  [
     'priorityClass.enabled',
     { priorityClass: { enabled: false } },
     (all) => [hasKind('PriorityClass')(all), podOf('agent', 'priorityClassName')(all)],

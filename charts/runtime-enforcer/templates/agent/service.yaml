@@ -1,4 +1,4 @@
-# Each agent is scraped individually.
+# Each agent is scraped individually. Agents also watch this Service, by its name, to detect an uninstallation.
 apiVersion: v1
 kind: Service
 metadata:
