@@ -11,6 +11,8 @@ import { ColumnsChangedError, listRows, type RowReader, ROWS_ONLY, type TableVie
 import { SilentWatchError, watch } from './watch.ts';
 
 const INITIAL_EVENTS_END = 'k8s.io/initial-events-end';
+/** A restore of etcd takes longer. A whole outage can pass unnoticed during a longer backoff. */
+const SHORTEST_RESTORE_MS = 4_000;
 
 export interface ReflectorTimings {
   /** The server ends a watch after one to two times this long. */
@@ -247,6 +249,7 @@ export function createReflector<Value, IndexName extends string = never>(
       failures++;
       const asked = failure instanceof ApiError ? failure.retryAfterMs : undefined;
       const waitMs = backOffMs(timings.backOff, failures, Math.random(), asked);
+      if (waitMs > SHORTEST_RESTORE_MS && asked === undefined) requireList();
       if (failure !== undefined) onError?.(failure, waitMs);
       await sleep(waitMs, undefined, { signal }).catch(() => undefined);
     }
@@ -274,7 +277,7 @@ export function createReflector<Value, IndexName extends string = never>(
  */
 function isOutage(error: unknown, hasHeard: boolean): boolean {
   if (error instanceof SilentWatchError) return true;
-  return !hasHeard && (error instanceof ConnectionError || (error instanceof ApiError && error.code >= 500));
+  return !hasHeard && (error instanceof ConnectionError || (error instanceof ApiError && error.code !== 429));
 }
 
 /** A server without this feature rejects its parameters as invalid. */

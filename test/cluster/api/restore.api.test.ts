@@ -13,7 +13,7 @@ import { createAgentPod, createSimulatedAgent } from '../../harness/controller/s
 
 const NAMESPACE = 'shop';
 const KEY = `${NAMESPACE}/web`;
-const BUDGET = { timeout: 120_000, interval: 200 };
+const BUDGET = { timeout: 90_000, interval: 200 };
 
 it('after a restore of etcd, the node, the controller and the waits follow the lower generation', async () => {
   const cleanUp = new AsyncDisposableStack();

@@ -19,6 +19,8 @@ import { ensureServiceAccount, type Grants, requestToken } from './service-accou
 import { startWorkloadControllers } from './workload-controllers.ts';
 
 const PORT_ATTEMPTS = 3;
+/** A real control plane is down for at least this long. */
+const RESTORE_OUTAGE_MS = 5_000;
 
 /** A client with its credentials and connections. */
 export interface ClusterClient extends PooledConfig {
@@ -195,6 +197,7 @@ async function startOnce(
             await servers[0]?.stop();
             await restoreEtcd(etcd.utility, file, join(directory, 'etcd'), peerPort);
             servers[0] = startEtcd();
+            await sleep(RESTORE_OUTAGE_MS);
           });
       },
       compact: async () => await compactEtcd(etcd.client, etcdUrl),
