@@ -41,6 +41,10 @@ afterAll(async () => {
   await plane.stop();
 });
 
+function ownedBy(apiVersion: string, kind: string, name: string) {
+  return { ownerReferences: [{ apiVersion, kind, name, uid: `uid-${name}`, controller: true }] };
+}
+
 const templateLabels = async (name: string) => {
   const deployment = (await cluster.get(DEPLOYMENTS, name)) as unknown as {
     readonly spec: {
@@ -163,9 +167,9 @@ describe('simulate', () => {
 describe('protection status', () => {
   beforeAll(async () => {
     const labels = { [POLICY_LABEL]: 'web' };
-    await cluster.pod('job-a-1', { labels: { ...labels, 'job-name': 'same' } });
-    await cluster.pod('same-0', { labels: { ...labels, 'statefulset.kubernetes.io/pod-name': 'same-0' } });
-    await cluster.pod('same-1', { labels: { ...labels, 'statefulset.kubernetes.io/pod-name': 'same-1' } });
+    await cluster.pod('job-a-1', { labels, metadata: ownedBy('batch/v1', 'Job', 'same') });
+    await cluster.pod('same-0', { labels, metadata: ownedBy('apps/v1', 'StatefulSet', 'same') });
+    await cluster.pod('same-1', { labels, metadata: ownedBy('apps/v1', 'StatefulSet', 'same') });
     await cluster.pod('lost', { labels: { [POLICY_LABEL]: 'absent' } });
   });
 
@@ -280,7 +284,7 @@ describe('doctor', () => {
   it('repairs a workload with a missing policy by unbinding it', async () => {
     const hash = { 'pod-template-hash': 'abcdef' };
     await cluster.deployment('astray', { template: { [POLICY_LABEL]: 'absent' } });
-    await cluster.pod('astray-abcdef-x2x4l', { labels: { [POLICY_LABEL]: 'absent', ...hash } });
+    await cluster.pod('astray-abcdef-x2x4l', { labels: { [POLICY_LABEL]: 'absent', ...hash }, metadata: ownedBy('apps/v1', 'ReplicaSet', 'astray-abcdef') });
     const finding = await about('unbound-pods', 'bound/astray-abcdef-x2x4l');
     expect(finding?.repair).toBe('kubectl runtime-enforcer unbind deployment/astray -n bound');
     expect((await shell.command(`${finding?.repair ?? 'false'} --yes`)).code).toBe(0);

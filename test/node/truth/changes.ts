@@ -2,7 +2,8 @@ import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { type Draw, pick } from '../kernel/draw.ts';
 import { mergePatch } from './cluster.ts';
-import { CONTAINER, LOADER, SHELL } from './node-protocol.ts';
+import { exceptedNamesOf } from './identities.ts';
+import { CONTAINER, LOADER, MIRRORED_IMAGE, SHELL } from './node-protocol.ts';
 import {
   ATTEMPTS,
   beginChange,
@@ -145,8 +146,8 @@ export async function editExceptions(scene: Scene, openUntil?: string): Promise<
   const drawScope = () => ({
     ...(scope === 'cluster' && { namespace }),
     ...pick(draw, [
-      ...Array.from(scene.pods.keys(), (name) => ({ workload: { kind: 'Pod', name } })),
-      ...[repositoryOf(TOOLBOX_IMAGE), 'other'].map((image) => ({ image })),
+      ...Array.from(scene.identities.values(), (each) => ({ workload: pick(draw, exceptedNamesOf(each)) })),
+      ...[repositoryOf(TOOLBOX_IMAGE), repositoryOf(MIRRORED_IMAGE), 'other'].map((image) => ({ image })),
     ]),
   });
   const until = openUntil ?? pick(draw, ['2020-01-01T00:00:00Z', '2999-01-01T00:00:00Z']);

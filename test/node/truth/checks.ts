@@ -12,13 +12,17 @@ interface NamedState {
   readonly state: string;
 }
 
+interface WorkloadState extends NamedState {
+  readonly kind: string;
+}
+
 const POD_STATES = ['protected', 'monitored', 'withoutPolicy', 'notEnforceable', 'unknown'];
 
 /** The checks of the tools that show a state for each pod. */
 export const STATE_CHECKS: readonly Check[] = [
   async (scene) => {
-    const rows = await scene.cluster.plugin.json<NamedState[]>(`workloads -n ${scene.namespace}`);
-    return compareStates(scene, 'workloads', rows);
+    const rows = await scene.cluster.plugin.json<WorkloadState[]>(`workloads -n ${scene.namespace}`);
+    return compareStates(scene, 'workloads', byPod(scene, rows));
   },
   async (scene) => {
     const pods = await scene.cluster.plugin.json<{ podName: string; state: string }[]>(
@@ -32,7 +36,7 @@ export const STATE_CHECKS: readonly Check[] = [
   },
   async (scene) => {
     const view = await scene.cluster.plugin.view(`view=overview&namespace=${scene.namespace}`);
-    return compareStates(scene, 'the page', view.kind === 'overview' ? view.workloads.rows : []);
+    return compareStates(scene, 'the page', byPod(scene, view.kind === 'overview' ? view.workloads.rows : []));
   },
   checkSummary,
   checkGauge,
@@ -111,6 +115,14 @@ function verdict({ faults }: Scene, rule: string, example: string): Finding {
 
 function intruderResults({ results, intruder }: Scene): readonly Result[] {
   return results.filter(({ attempt }) => attempt === intruder);
+}
+
+/** The state of each pod whose workload is listed under its real name. */
+function byPod({ identities }: Scene, rows: readonly WorkloadState[]): readonly NamedState[] {
+  return Array.from(identities.values()).flatMap(({ name, workload }) => {
+    const row = rows.find((each) => each.kind === workload.kind && each.name === workload.name);
+    return row === undefined ? [] : [{ name, state: row.state }];
+  });
 }
 
 function compareStates(scene: Scene, tool: string, rows: readonly NamedState[]): readonly Finding[] {

@@ -33,6 +33,31 @@ export async function runWaitingCommand(scene: Scene): Promise<void> {
     addFinding(scene, { kind: 'wait', rule: `${name} returns too early`, example: resultKey(late) });
 }
 
+/** Opens each workload under its listed name. Its pod must then run everything, and no other pod may change. */
+export async function openWorkloads(scene: Scene): Promise<void> {
+  const { cluster, namespace } = scene;
+  noteStep(scene, await writePolicy(scene, 'cluster', 'protect', drawRules(scene.draw)));
+  await awaitChanges(scene);
+  for (const { name, workload } of scene.identities.values()) {
+    const before = await attemptAll(scene);
+    const operand = `${workload.kind.toLowerCase()}/${workload.name}`;
+    beginChange(scene);
+    const line = `unprotect ${operand} -n ${namespace} --for 1h --reason test --yes`;
+    const { code, stderr } = await cluster.plugin.run(line);
+    if (code !== 0) addFinding(scene, { kind: 'wait', rule: 'an opening fails', example: stderr.trim() });
+    const wrong = (await attemptAll(scene)).find(
+      ({ pod, outcome }, index) => outcome !== (pod === name ? 'ran' : before[index]?.outcome),
+    );
+    if (wrong !== undefined)
+      addFinding(scene, { kind: 'wait', rule: 'an opening misses its pods', example: resultKey(wrong) });
+    await checkStep(scene, `run ${line}`);
+    beginChange(scene);
+    await cluster.plugin.run(`unprotect ${operand} -n ${namespace} --for 0 --yes`);
+    await awaitChanges(scene);
+  }
+  await checkStep(scene, 'close the openings');
+}
+
 async function drawCommand(scene: Scene): Promise<string> {
   const { draw, namespace } = scene;
   const { workload } = POLICY_NAMES;

@@ -11,6 +11,9 @@ export type AgentSlot = 0 | 1;
 /** The guest prints this line when it accepts calls. */
 export const LISTENING = 'the node accepts calls';
 
+/** A second name of the toolbox image on the node. */
+export const MIRRORED_IMAGE = 'mirror.test.local/hub/toolbox:1';
+
 export const CONTAINER = 'app';
 /** The first program of each container. It makes the attempts, which costs far less than an exec by the runtime. */
 export const SHELL = '/bin/sh';
@@ -42,6 +45,7 @@ export interface NodePod {
   readonly namespace: string;
   readonly uid: string;
   readonly labels: Readonly<Record<string, string>>;
+  readonly image: string;
 }
 
 /** What the host can do on the node. Functions that start a container return its ID. */

@@ -4,6 +4,7 @@ import { copyFile, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promi
 import { createServer as createHttpServer } from 'node:http';
 import { createConnection, createServer, type Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
+import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { type AgentProcess, runAgentCommand, spawnAgent } from '../../harness/runtime/agent-process.ts';
 import { openCri } from '../../harness/runtime/cri.ts';
@@ -31,6 +32,7 @@ import {
   CONTROL_PORT,
   LISTENING,
   LOADER,
+  MIRRORED_IMAGE,
   type NodeCalls,
   type Outcome,
   PROGRAMS_IN_GUEST,
@@ -95,7 +97,7 @@ const calls: NodeCalls = {
     if (isRuntimeCut) for (const socket of relayed) socket.destroy();
     return Promise.resolve();
   },
-  async startPod(spec) {
+  async startPod({ image, ...spec }) {
     const directory = `${VOLUME_ROOT}/${spec.uid}`;
     for (const { name } of VOLUMES) {
       await mkdir(`${directory}/${name}`, { recursive: true });
@@ -108,7 +110,7 @@ const calls: NodeCalls = {
       containerPath: mountPath,
       readonly: readOnly,
     }));
-    const container = { name: CONTAINER, command: [SHELL, '-c', READ_COMMANDS], mounts };
+    const container = { name: CONTAINER, image, command: [SHELL, '-c', READ_COMMANDS], mounts };
     return await prepare(await runPod(cri, { ...spec, containers: [container] }));
   },
   async restartContainer(uid) {
@@ -187,6 +189,7 @@ function relayToRuntime(socket: Socket): void {
   }
 }
 
+execFileSync('ctr', ['--namespace', 'k8s.io', 'images', 'tag', TOOLBOX_IMAGE, MIRRORED_IMAGE]);
 await forwardHostPorts([Number(process.argv[2])]);
 await mkdir('/var/log/containers', { recursive: true });
 await once(createServer(relayToRuntime).listen(RELAY_SOCKET), 'listening');

@@ -5,6 +5,7 @@ import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { NODE_NAME } from '../cluster-agent/guest-files.ts';
 import { type Draw, drawFrom } from '../kernel/draw.ts';
 import { type Cluster, deletePod, mergePatch } from './cluster.ts';
+import { drawIdentity, type PodIdentity } from './identities.ts';
 import { type Attempt, CONTAINER, VOLUMES } from './node-protocol.ts';
 import { createRecordLedger, type RecordLedger, type Result } from './record-ledger.ts';
 
@@ -54,6 +55,8 @@ export interface Scene {
   readonly draw: Draw;
   /** UIDs by name. */
   readonly pods: Map<string, string>;
+  /** By the name of the pod. No two pods have the same workload. */
+  readonly identities: Map<string, PodIdentity>;
   readonly faults: Set<Fault>;
   readonly ledger: RecordLedger;
   readonly steps: string[];
@@ -76,6 +79,7 @@ export async function createScene(cluster: Cluster, seed: string, namespace: str
     namespace,
     draw: drawFrom(seed),
     pods: new Map(),
+    identities: new Map(),
     faults: new Set(),
     ledger: createRecordLedger(),
     steps: [],
@@ -135,18 +139,20 @@ export function isManaged({ metadata }: PolicyObject): boolean {
 /** Creates a pod and runs it as the kubelet does. Returns its name. */
 export async function startPod(scene: Scene, policy: string | undefined): Promise<string> {
   const { cluster, namespace } = scene;
-  const name = `${policy ?? 'plain'}-${++scene.startedPods}`;
-  const labels = policy === undefined ? {} : { [POLICY_LABEL]: policy };
+  const identity = await drawIdentity(scene, `${policy ?? 'plain'}-${++scene.startedPods}`);
+  const { name, image, ownerReferences } = identity;
+  const labels = policy === undefined ? identity.labels : { ...identity.labels, [POLICY_LABEL]: policy };
+  scene.identities.set(name, identity);
   const spec = {
     nodeName: NODE_NAME,
     automountServiceAccountToken: false,
-    containers: [{ name: CONTAINER, image: TOOLBOX_IMAGE, volumeMounts: VOLUMES }],
+    containers: [{ name: CONTAINER, image, volumeMounts: VOLUMES }],
     volumes: VOLUMES.map((volume) => ({ name: volume.name, emptyDir: {} })),
   };
-  const body = { metadata: { name, labels }, spec };
+  const body = { metadata: { name, labels, ownerReferences }, spec };
   const created = await cluster.client.request({ method: 'POST', path: podPath(scene, ''), body });
   const { uid = '' } = (created as KubeObject).metadata;
-  await reportRunning(scene, name, await cluster.node.call('startPod', { name, namespace, uid, labels }));
+  await reportRunning(scene, name, await cluster.node.call('startPod', { name, namespace, uid, labels, image }));
   scene.pods.set(name, uid);
   return name;
 }
@@ -160,11 +166,13 @@ export async function stopPod(scene: Scene, name: string): Promise<void> {
   await scene.cluster.node.call('removePod', scene.pods.get(name) ?? '');
   await deletePod(scene.cluster.client, podPath(scene, name));
   scene.pods.delete(name);
+  scene.identities.delete(name);
 }
 
 async function reportRunning(scene: Scene, name: string, containerId: string): Promise<void> {
   const container = {
     name: CONTAINER,
+    // A runtime reports any name of the image.
     image: TOOLBOX_IMAGE,
     imageID: '',
     containerID: `containerd://${containerId}`,

@@ -12,7 +12,7 @@ import {
   toggleTrial,
   writePolicy,
 } from './changes.ts';
-import { followExplain, followViolations, runWaitingCommand } from './commands.ts';
+import { followExplain, followViolations, openWorkloads, runWaitingCommand } from './commands.ts';
 import { LOADER, SHELL } from './node-protocol.ts';
 import { restoreEtcd } from './restore.ts';
 import { checkStep, noteStep, awaitChanges } from './round.ts';
@@ -97,6 +97,7 @@ export const STEPS: Readonly<Record<string, Step>> = {
   exceptions: checked(editExceptions),
   ending: endException,
   wait: runWaitingCommand,
+  opening: openWorkloads,
   'explain-remedy': followExplain,
   'violations-remedy': followViolations,
   agent: during('agent'),
