@@ -1,7 +1,7 @@
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import type { Workload } from '@runtime-enforcer/api/resources/workload';
+import type { PodWorkload, Workload } from '@runtime-enforcer/api/resources/workload';
 
 /**
  * - `enforced`: execs are checked against each of its policies.
@@ -30,13 +30,14 @@ export interface ContainerFacts {
   readonly podName: string;
   readonly namespace: string;
   readonly labels: ReadonlyMap<string, string>;
-  /** Empty if the runtime does not report it. */
+  /** As the pod's spec names it, or else the runtime. Empty if neither is known. */
   readonly image: string;
   /** The variable `PATH`, if the runtime reports it. */
   readonly searchPath?: string;
   /** This agent bound it before its entrypoint ran. */
   readonly boundAtStart?: true;
-  readonly workload: Workload;
+  /** Derived from the pod's name until its owners are known. */
+  readonly workload: PodWorkload | Workload;
   readonly cgroupId: bigint;
   /** Below the root of the cgroup tree, beginning with `/`. */
   readonly cgroupPath: string;
@@ -47,6 +48,15 @@ export interface ContainerFacts {
   /** As the runtime reported them. They locate a container that gets a policy while it runs. */
   readonly runtime?: { readonly cgroupsPath: string; readonly handler: string; readonly sandboxPid: number };
 }
+
+/** What exceptions can name of a container, besides its own name. */
+export type ContainerIdentity = Pick<ContainerFacts, 'workload' | 'image'>;
+
+/** What the identity of a container is looked up by. */
+export type IdentifiedContainer = Pick<
+  ContainerFacts,
+  'containerId' | 'containerName' | 'podUid' | 'podName' | 'namespace' | 'labels' | 'image'
+>;
 
 /** A policy that applies to a container. */
 export interface ContainerPolicy {

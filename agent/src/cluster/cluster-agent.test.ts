@@ -29,6 +29,8 @@ const BACK_OFF = { baseMs: 10, maxMs: 50, jitter: 0 };
 let directory: string;
 let api: FakePolicyApi;
 let server: FakeApiServer;
+/** The pod that the API server returns, if any. */
+let storedPod: object | undefined;
 let events: { readonly reason: string; readonly message: string }[];
 let runtime: FakeRuntime;
 let kernel: FakeKernel;
@@ -42,12 +44,15 @@ let announced: NodeState[];
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cluster-agent-'));
   api = createFakePolicyApi();
+  storedPod = undefined;
   [events, exported, announced] = [[], [], []];
   server = await startFakeApiServer((request) => {
     if (api.answer(request)) return;
     if (request.method === 'POST' && request.url.pathname.endsWith('/events')) {
       events.push(JSON.parse(request.body) as (typeof events)[number]);
       request.reply(201, {});
+    } else if (storedPod !== undefined && request.url.pathname.endsWith('/pods/web-1')) {
+      request.reply(200, storedPod);
     } else {
       request.reply(404, fakeStatus(404, 'NotFound'));
     }
@@ -258,4 +263,28 @@ it('loads a policy for its first pod, and refuses the containers that it may pro
   await expect.poll(() => agent.sources.policies().get('shop/db')?.state, POLL).toBe('ready');
   await plugin.startContainer(pod('db'), container('c1'));
   expect(kernel.binder.container('c1')?.state).toBe('enforced');
+});
+
+it("starts a container with its owner and its spec's image if an exception may name them", async () => {
+  const owner = {
+    apiVersion: 'example.org/v1',
+    kind: 'Cluster',
+    name: 'orders',
+    uid: 'u1',
+    controller: true,
+  };
+  const containers = [{ name: 'main', image: 'mirror.example/web:1' }];
+  storedPod = { metadata: { name: 'web-1', uid: UID, ownerReferences: [owner] }, spec: { containers } };
+  api.put('web', { ...policySpec('/bin/server'), exceptions: [{ image: 'shop/web', mode: 'monitor' }] });
+  const starting = agent.start();
+  const plugin = await runtime.accept();
+  await plugin.configure();
+  await plugin.synchronize([], []);
+  await starting;
+  await plugin.createContainer(pod('web'), container('c1'));
+  await plugin.startContainer(pod('web'), container('c1'));
+  expect(kernel.binder.container('c1')).toMatchObject({
+    workload: { kind: 'Cluster', name: 'orders' },
+    image: 'mirror.example/web:1',
+  });
 });

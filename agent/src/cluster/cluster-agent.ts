@@ -21,10 +21,11 @@ import type { NodeViolation } from '../violations/node-violation.ts';
 import { createViolationLog } from '../violations/violation-log.ts';
 import { createViolationSource, createViolationTracker } from '../violations/violation-tracker.ts';
 import { createConfirmedPolicies } from './confirmed-policies.ts';
+import { ContainerIdentities } from './container-identities.ts';
 import { createImplicitPolicyStore } from './implicit-policy-store.ts';
 import type { HealthSubjects } from './node-health.ts';
 import { createPodNotices } from './pod-notices.ts';
-import { createPodReader } from './pod-reader.ts';
+import { createPodReader, PodSpecReader } from './pod-reader.ts';
 import { createPolicyComparison } from './policy-comparison.ts';
 import { PolicyWatch } from './policy-watch.ts';
 
@@ -127,11 +128,27 @@ export function createClusterAgent(parts: {
     implicit: binder.implicit,
     // The watch gives the node its policies, and the node loads those of the watch.
     applier: {
-      apply: (policy, origin) => node.applier.apply(policy, origin),
+      apply(policy, origin) {
+        identities.onPolicy(policy);
+        return node.applier.apply(policy, origin);
+      },
       reject: (key, message, origin) => node.applier.reject(key, message, origin),
-      remove: (key) => node.applier.remove(key),
+      remove(key) {
+        identities.onPolicyRemoved(key);
+        return node.applier.remove(key);
+      },
     },
   });
+  const identities: ContainerIdentities = new ContainerIdentities({
+    reader: new PodSpecReader(client),
+    stateDirectory: options.stateDirectory,
+    onChange: (containerIds) => node.identitiesChanged(containerIds),
+    onDoubt: confirmed.setInDoubt,
+    isBound: (containerId) => binder.container(containerId) !== undefined,
+    log,
+    failures,
+  });
+  binder.identifyBy((container) => identities.identify(container));
   const watch = new PolicyWatch({
     client,
     table,
@@ -153,6 +170,7 @@ export function createClusterAgent(parts: {
     policies: watch,
     onImplicitChanged: (namespace) => store.update(namespace),
     onStateChange: parts.onNodeChange,
+    identities,
     podSource: { readPod: createPodReader(client) },
   });
   const comparison = createPolicyComparison({ watch, log, failures });
@@ -183,6 +201,7 @@ export function createClusterAgent(parts: {
     async start() {
       node.observe();
       Object.assign(health, { node, policies: watch });
+      await identities.start();
       await watch.restore(await store.read());
       if (isStopped) return;
       watch.start();
@@ -205,6 +224,7 @@ export function createClusterAgent(parts: {
     async stop() {
       isStopped = true;
       await Promise.all([eventRenewal.stop(), comparison.stop(), watch.stop()]);
+      await identities.stop();
       await Promise.all([node.stop(), store.stop()]);
       await learner?.stop();
       await notices.stop();

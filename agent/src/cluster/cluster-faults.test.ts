@@ -32,7 +32,7 @@ const ONE_PRINTABLE_LINE = /^[^\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]*$/u;
 const WITHIN = { timeout: 60_000 };
 /** The expected requests for policies and Events. */
 const KNOWN_REQUEST =
-  /^(GET \/apis\/runtimeenforcer\.kubewarden\.io\/v1alpha1\/workloadpolicies\?|(POST|PATCH) \/api\/v1\/namespaces\/[a-z0-9-]{1,63}\/events(\/[a-z0-9.-]+)?$)/;
+  /^(GET \/apis\/runtimeenforcer\.kubewarden\.io\/v1alpha1\/workloadpolicies\?|GET \/api\/v1\/namespaces\/[a-z0-9-]{1,63}\/pods\/[a-z0-9][a-z0-9.-]*$|(POST|PATCH) \/api\/v1\/namespaces\/[a-z0-9-]{1,63}\/events(\/[a-z0-9.-]+)?$)/;
 
 let directory: string;
 let api: FakePolicyApi;

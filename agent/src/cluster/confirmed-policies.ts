@@ -1,8 +1,11 @@
 import { isImplicit, type NamespacePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { rolesOf, selectedKeys } from '@runtime-enforcer/api/policy/policy-digest';
+import { POLICY_DIGEST_BYTES, rolesOf, selectedKeys } from '@runtime-enforcer/api/policy/policy-digest';
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { PolicyApplier } from '../node/policy-applier.ts';
 import { type PolicyState, PolicyStateMap, type PolicyStates } from '../policies/policy-state.ts';
+
+/** The digest of no policy. An empty one would stand for an agent that reports none. */
+const NO_VERSION = '0'.repeat(2 * POLICY_DIGEST_BYTES);
 
 /**
  * What the node confirms to the controller. A change is in force when the allow-lists are loaded and the running
@@ -14,6 +17,8 @@ export interface ConfirmedPolicies {
   readonly states: PolicyStates;
   /** Sets or removes the state that a policy has while it is not in the kernel. */
   readonly setUnloaded: (key: string, state: PolicyState | undefined) => void;
+  /** While it is in doubt to which containers the exceptions of a policy apply, no version of it is confirmed. */
+  readonly setInDoubt: (key: string, isInDoubt: boolean) => void;
 }
 
 export function createConfirmedPolicies(parts: {
@@ -24,6 +29,7 @@ export function createConfirmedPolicies(parts: {
   const { loaded, implicit, applier } = parts;
   const states = new PolicyStateMap();
   const unloaded = new Map<string, PolicyState>();
+  const inDoubt = new Set<string>();
   /** The number of changes in progress by policy, and of those that can change roles by namespace. */
   const changing = new Map<string, number>();
   /** By namespace, the selection to which its containers are bound. */
@@ -31,7 +37,8 @@ export function createConfirmedPolicies(parts: {
 
   function confirm(key: string): void {
     if (changing.has(key)) return;
-    const state = loaded.get(key) ?? unloaded.get(key);
+    let state = loaded.get(key) ?? unloaded.get(key);
+    if (state?.state === 'ready' && inDoubt.has(key)) state = { ...state, digest: NO_VERSION };
     const { namespace, name } = parsePolicyKey(key);
     const roles = rolesOf(name, bound.get(namespace) ?? {});
     if (state === undefined) states.delete(key);
@@ -77,6 +84,12 @@ export function createConfirmedPolicies(parts: {
     setUnloaded(key, state) {
       if (state === undefined) unloaded.delete(key);
       else unloaded.set(key, state);
+      confirm(key);
+    },
+    setInDoubt(key, isInDoubt) {
+      if (isInDoubt === inDoubt.has(key)) return;
+      if (isInDoubt) inDoubt.add(key);
+      else inDoubt.delete(key);
       confirm(key);
     },
     applier: {

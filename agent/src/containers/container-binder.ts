@@ -1,6 +1,6 @@
 import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
-import type { BoundContainer } from '../base/bound-container.ts';
+import type { BoundContainer, ContainerIdentity, IdentifiedContainer } from '../base/bound-container.ts';
 import type { SandboxedRuntimeError } from './sandboxed-runtime.ts';
 import type { ImplicitPolicies } from './policy-choice.ts';
 import type { RunningPrograms } from './running-programs.ts';
@@ -89,6 +89,10 @@ export interface ContainerBinder {
   unbind(containerId: string): Promise<void>;
   /** Call after a policy is applied or removed. */
   policyChanged(namespacedName: string): Promise<ReconcileReport>;
+  /** From now on, `identify` names the workload and the image of each container, in place of the runtime. */
+  identifyBy(identify: (container: IdentifiedContainer) => ContainerIdentity): void;
+  /** Binds those of these containers again whose workload or image has changed. Waits for a bind in progress. */
+  identitiesChanged(containerIds: readonly string[]): Promise<ReconcileReport>;
   /**
    * Reconciles the BPF maps with the runtime's containers. A container that the runtime omits stays bound until
    * its last process ends. Failures of single containers are in the report.

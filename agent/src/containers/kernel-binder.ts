@@ -1,6 +1,12 @@
+import { isDeepStrictEqual } from 'node:util';
 import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { namedPolicy, type ContainerFacts } from '../base/bound-container.ts';
+import {
+  namedPolicy,
+  type ContainerFacts,
+  type ContainerIdentity,
+  type IdentifiedContainer,
+} from '../base/bound-container.ts';
 import { forEachPaced } from '../base/pacer.ts';
 import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 import type { NriContainer } from '../nri/messages.ts';
@@ -30,7 +36,10 @@ export function createKernelBinder(
       implicit.keys(known.namespace).length > 0 ||
       mayBeOrphan(known),
   );
-  const converge = createConvergence(parts, bindings, { locator, inherited, implicit });
+  const convergeIdentified = createConvergence(parts, bindings, { locator, inherited, implicit });
+  let identify: ((container: IdentifiedContainer) => ContainerIdentity) | undefined;
+  const converge: typeof convergeIdentified = (facts, phase, report) =>
+    convergeIdentified({ ...facts, ...identify?.(facts) }, phase, report);
   const turns = new Map<string, Promise<unknown>>();
 
   /** Runs `action` after the earlier operations on the container. */
@@ -135,6 +144,22 @@ export function createKernelBinder(
             namedPolicy(facts) === key) ||
           policies.some((each) => each.key === key));
       return convergeAll(Array.from(entries.values()).filter(isConcerned), createReport());
+    },
+    identifyBy(source) {
+      identify = source;
+    },
+    async identitiesChanged(containerIds) {
+      const report = createReport();
+      await forEachPaced(containerIds, (containerId) =>
+        serialized(containerId, async () => {
+          const facts = entries.get(containerId)?.facts;
+          if (facts === undefined || identify === undefined) return;
+          const { workload, image } = facts;
+          if (!isDeepStrictEqual(identify(facts), { workload, image }))
+            await converge(facts, 'running', report);
+        }),
+      );
+      return report;
     },
     async reconcile(pods, containers) {
       const reported = new Map(containers.map((container) => [container.id, container]));

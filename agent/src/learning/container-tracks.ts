@@ -2,6 +2,7 @@ import type { ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { mergeTraits, type ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
 import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
+import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { AgentCounters } from '../base/metrics.ts';
 import type { Execs } from './learning-output.ts';
@@ -95,7 +96,7 @@ export function createContainerTracks({ counters }: { readonly counters: AgentCo
         podName,
         podUid,
         podKey: podKey(container),
-        isOfJob: workload.kind === 'Job' || workload.kind === 'CronJob',
+        isOfJob: isOfJob(workload),
         pid: container.pid,
         mountNamespace: container.mountNamespace,
         ...(container.searchPath !== undefined && { searchPath: container.searchPath }),
@@ -171,4 +172,9 @@ export function createContainerTracks({ counters }: { readonly counters: AgentCo
 
 function sizeOf(path: ExecutablePath, { callers, loads }: ExecTraits): number {
   return [callers, loads].reduce((sum, each) => sum + (each ? JSON.stringify(each).length : 0), path.length);
+}
+
+/** The alias shows a Job that an operator controls. */
+function isOfJob({ kind, alias }: PodWorkload): boolean {
+  return [kind, alias?.kind].some((each) => each === 'Job' || each === 'CronJob');
 }

@@ -14,7 +14,7 @@ import {
 } from '@runtime-enforcer/api/learning/learned-paths';
 import { MAX_LEARNED_PATHS } from '@runtime-enforcer/api/resources/limits';
 import { isCovered } from '@runtime-enforcer/api/policy/matcher';
-import { proposalName, type Workload } from '@runtime-enforcer/api/resources/workload';
+import { proposalName, workloadFromPod, type Workload } from '@runtime-enforcer/api/resources/workload';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
@@ -75,7 +75,8 @@ export function createFileOutput(options: FileOutputOptions): LearningOutput {
 
   /** Returns the proposal of a container, or the reason why it cannot have one. */
   const proposalOf = (container: BoundContainer): Proposal | string => {
-    const { namespace, workload, podName } = container;
+    const { namespace, podName, labels } = container;
+    const workload = workloadFromPod(podName, labels);
     const name = proposalName(workload, 'accept');
     if (!name.ok) return name.errors.map(formatFieldError).join('; ');
     const key = `${namespace}/${name.value}`;

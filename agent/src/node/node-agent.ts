@@ -19,6 +19,7 @@ import {
   ownPolicy,
 } from '../base/bound-container.ts';
 import type { LateContainer } from '../containers/container-binder.ts';
+import { describeContainer } from '../containers/container-locator.ts';
 import { CONTAINER_LOG_DIRECTORY } from '../containers/kubelet-discovery.ts';
 import { isOwnPod, readAgentPod } from '../containers/own-pods.ts';
 import { readMounts } from '../kernel/mount-info.ts';
@@ -33,6 +34,7 @@ import type { AgentStatus } from './agent-status.ts';
 import { ContainerWatch, type PodSource } from './container-watch.ts';
 import { type CounterReading, createCounterReading } from './counter-reading.ts';
 import { createEnforcementWatch, type EnforcementWatch } from './enforcement-watch.ts';
+import { needsIdentities, type IdentitySource, type PodNames } from './identity-source.ts';
 import type { KernelHandles } from './kernel-side.ts';
 import { createMovableVolumeCheck } from './movable-volumes.ts';
 import { createOversizedPods, type OversizedPods } from './oversized-list.ts';
@@ -45,6 +47,10 @@ import { findUncheckedContainers } from './unchecked-containers.ts';
 const PLUGIN_NAME = 'runtime-enforcer-agent';
 /** How often the wall clock is compared with the kernel's. Only monitor windows depend on it. */
 const CLOCK_MS = { withWindows: 3_000, otherwise: 60_000 };
+/** The share of the time for a reply to CreateContainer after which a container no longer waits for its identity. */
+const IDENTITY_SHARE = 0.75;
+/** How long a synchronization waits for the owners of running pods. */
+const RUNNING_IDENTITIES_MS = 500;
 
 interface NodeAgentParts {
   readonly options: RunOptions;
@@ -53,6 +59,7 @@ interface NodeAgentParts {
   readonly learner: Learner | undefined;
   readonly policies: PolicySource;
   readonly podSource: PodSource;
+  readonly identities?: IdentitySource;
   readonly notices?: ContainerNotices;
   readonly onImplicitChanged?: (namespace: string) => void;
   /** Called when `synchronized`, `attached`, `notCalled`, the override or the active program has changed. */
@@ -347,7 +354,7 @@ export class NodeAgent {
 
   /** Adds to the handlers what the other components must know of each event. */
   #createNriHandlers(): NriHandlers {
-    const { policies, options } = this.#parts;
+    const { policies, identities, options } = this.#parts;
     const { binder } = this.#parts.kernel;
     const handlers: NriHandlers = {
       ...this.#handlers,
@@ -360,14 +367,18 @@ export class NodeAgent {
       synchronize: async (pods, containers, runtime) => {
         this.#runtimeLabels.connected(runtime);
         this.#containerWatch.remember(pods);
-        await policies.prepareRunning(pods);
+        await Promise.all([policies.prepareRunning(pods), this.#identifyRunning(pods)]);
         policies.onPodsKnown();
         await this.#handlers.synchronize(pods, containers, runtime);
         policies.anticipate(binder.containers());
       },
       createContainer: async (pod, container, budgetMs) => {
         this.#containerWatch.remember([pod], container);
+        const identifiedByMs = performance.now() + IDENTITY_SHARE * budgetMs;
+        identities?.identify(describeContainer(pod, container));
         await policies.prepare(pod, budgetMs / 2);
+        if (this.#select(pod, container).applied.some(({ policy }) => needsIdentities(policy)))
+          await identities?.awaitPods([pod.uid], Math.max(0, identifiedByMs - performance.now()));
         this.#handlers.createContainer(pod, container);
       },
       startContainer: async (pod, container, deadline) => {
@@ -380,8 +391,35 @@ export class NodeAgent {
       },
     };
     // Without an API server there is nothing to ask for ahead, and the runtime need not send the event.
-    if (options.cluster !== undefined) handlers.runPod = (pod) => void policies.prepare(pod);
+    if (options.cluster !== undefined) {
+      handlers.runPod = (pod) => {
+        identities?.request(toPodNames(pod));
+        void policies.prepare(pod);
+      };
+    }
     return handlers;
+  }
+
+  /** Without its owners, a pod whose name Kubernetes has cut would lose the exceptions that it has in the kernel. */
+  async #identifyRunning(pods: readonly NriPodSandbox[]): Promise<void> {
+    const { identities } = this.#parts;
+    const unnamed = pods.filter(({ name, labels }) => workloadFromPod(name, labels).truncated);
+    for (const pod of unnamed) identities?.request(toPodNames(pod));
+    await identities?.awaitPods(
+      unnamed.map(({ uid }) => uid),
+      RUNNING_IDENTITIES_MS,
+    );
+  }
+
+  /** Binds containers again whose workload or image has become known. Never rejects. */
+  async identitiesChanged(containerIds: readonly string[]): Promise<void> {
+    const { kernel, log, metrics } = this.#parts;
+    try {
+      this.#handlers.reportProblems(await kernel.binder.identitiesChanged(containerIds));
+    } catch (err) {
+      metrics.failures('pod_identity');
+      log.error({ err, containerIds }, 'failed to bind containers to the exceptions of their workload');
+    }
   }
 
   #createContainerWatch(): ContainerWatch {
@@ -426,6 +464,10 @@ export class NodeAgent {
       onRebound: this.#handlers.reportProblems,
     });
   }
+}
+
+function toPodNames({ namespace, name, uid }: NriPodSandbox): PodNames {
+  return { namespace, podName: name, podUid: uid };
 }
 
 function countStates<T extends string>(

@@ -110,7 +110,7 @@ export class RuleSet {
 
 /** Equal for containers that no exception can distinguish. */
 export function subjectKey({ container, workload, image = '' }: ExceptionSubject): string {
-  return JSON.stringify([container, workload?.kind, workload?.name, repositoryOf(image)]);
+  return JSON.stringify([container, workload?.kind, workload?.name, workload?.alias, repositoryOf(image)]);
 }
 
 /** The scope of a rule that has this name in the digest of its policy. */

@@ -58,6 +58,7 @@ export interface FakeKernel {
 export function createFakeKernel(): FakeKernel {
   const containers = new Map<string, BoundContainer>();
   const states = new PolicyStateMap();
+  let identify: Parameters<ContainerBinder['identifyBy']>[0] | undefined;
   let slots = 0;
   let override: Override = 'none';
   let onBatch: ((events: readonly ExecEvent[]) => void) | undefined;
@@ -71,8 +72,9 @@ export function createFakeKernel(): FakeKernel {
     const policy = label === undefined || label === '' ? undefined : (`${pod.namespace}/${label}` as const);
     const known = containers.get(container.id);
     if (known !== undefined) return known;
-    const bound = fakeContainer({
+    const described = fakeContainer({
       slot: ++slots,
+      podUid: pod.uid,
       containerId: container.id,
       containerName: container.name,
       podName: pod.name,
@@ -83,6 +85,7 @@ export function createFakeKernel(): FakeKernel {
       state: stateOf(policy),
       ...(policy !== undefined && { policy }),
     });
+    const bound = { ...described, ...identify?.(described) };
     containers.set(container.id, bound);
     return bound;
   };
@@ -180,6 +183,16 @@ export function createFakeKernel(): FakeKernel {
           if (container.state === 'waiting') report.boundLate.push(asLate(bound));
         }
         return Promise.resolve(report);
+      },
+      identifyBy(source) {
+        identify = source;
+      },
+      identitiesChanged(containerIds) {
+        for (const containerId of containerIds) {
+          const known = containers.get(containerId);
+          if (known !== undefined) containers.set(containerId, { ...known, ...identify?.(known) });
+        }
+        return Promise.resolve(createReport());
       },
       reconcile: (pods, reported) => fake.binder.bindRunning(pods, reported),
       verify: () => Promise.resolve(createReport()),

@@ -8,7 +8,8 @@ import {
 } from '@runtime-enforcer/api/status/node-status';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { reasonOf, type WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { type NodeState, ROLES_FEATURE } from '@runtime-enforcer/rpc/reported';
+import { type NodeState, OWNERS_FEATURE, ROLES_FEATURE } from '@runtime-enforcer/rpc/reported';
+import { isKnownOnlyByOwners } from '@runtime-enforcer/api/resources/workload';
 import type { AgentStream } from './agent-stream.ts';
 import { type KnownPolicy, statusOf } from './known-policy.ts';
 import type { StatusContext } from './status-writer.ts';
@@ -17,6 +18,11 @@ const ROLES_UNCONFIRMED: NodeVerdict = {
   code: 'Transitioning',
   reason: 'AgentTooOld',
   message: 'the agent is too old to confirm a change of binding; upgrade or restart it',
+};
+const OWNERS_UNKNOWN: NodeVerdict = {
+  code: 'Transitioning',
+  reason: 'AgentTooOld',
+  message: 'the agent cannot apply an exception for this kind of workload; upgrade it',
 };
 
 /** A policy whose nodes are judged. */
@@ -107,6 +113,8 @@ function createJudge(
   );
   const rulesAlone = { mode: spec.mode, digest: known.digest, denies, isNew };
   const wanted = { ...rulesAlone, digest: digestWithRoles(known.digest, roles) };
+  const needsOwners =
+    spec.exceptions?.some(({ workload }) => workload && isKnownOnlyByOwners(workload)) === true;
   let rolesChangedMs: number | undefined;
 
   return (nodeName, agent) => {
@@ -126,7 +134,11 @@ function createJudge(
     }
     const policy = stateOn(agent.policies);
     const facts = { kind: 'reported', node, ...(policy && { policy }) } as const;
-    if (confirmsRoles(node) || policy?.digest === '') return nodeVerdict(wanted, facts);
+    if (confirmsRoles(node) || policy?.digest === '') {
+      const verdict = nodeVerdict(wanted, facts);
+      const lacksOwners = needsOwners && node.features?.includes(OWNERS_FEATURE) !== true;
+      return lacksOwners && verdict.code === 'Ready' ? OWNERS_UNKNOWN : verdict;
+    }
     const verdict = nodeVerdict(rulesAlone, facts);
     rolesChangedMs ??= findRolesChange(stored(), roles);
     // An agent reads all policies at its start.

@@ -47,8 +47,10 @@ export interface NodeState {
 export const FOREIGN_ROOT_FEATURE = 'foreignRoot';
 /** The agent honours {@link WatchRequest.withRoles}. */
 export const ROLES_FEATURE = 'roles';
+/** The agent names the workload of a pod by its owners. */
+export const OWNERS_FEATURE = 'owners';
 /** The features of this version. */
-export const FEATURES: readonly string[] = [FOREIGN_ROOT_FEATURE, ROLES_FEATURE];
+export const FEATURES: readonly string[] = [FOREIGN_ROOT_FEATURE, ROLES_FEATURE, OWNERS_FEATURE];
 
 /** The state of a policy in a node's kernel. Values of a newer agent are `unknown`. */
 export interface ReportedPolicy {

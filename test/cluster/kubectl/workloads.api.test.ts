@@ -284,7 +284,10 @@ describe('doctor', () => {
   it('repairs a workload with a missing policy by unbinding it', async () => {
     const hash = { 'pod-template-hash': 'abcdef' };
     await cluster.deployment('astray', { template: { [POLICY_LABEL]: 'absent' } });
-    await cluster.pod('astray-abcdef-x2x4l', { labels: { [POLICY_LABEL]: 'absent', ...hash }, metadata: ownedBy('apps/v1', 'ReplicaSet', 'astray-abcdef') });
+    await cluster.pod('astray-abcdef-x2x4l', {
+      labels: { [POLICY_LABEL]: 'absent', ...hash },
+      metadata: ownedBy('apps/v1', 'ReplicaSet', 'astray-abcdef'),
+    });
     const finding = await about('unbound-pods', 'bound/astray-abcdef-x2x4l');
     expect(finding?.repair).toBe('kubectl runtime-enforcer unbind deployment/astray -n bound');
     expect((await shell.command(`${finding?.repair ?? 'false'} --yes`)).code).toBe(0);

@@ -34,7 +34,7 @@ export interface SimulatedNode extends WorkloadCluster {
     workload: string,
     executablePath: string,
     action: PolicyMode,
-    owner?: { readonly workloadKind: 'Deployment'; readonly workloadName: string },
+    owner?: { readonly workloadKind: string; readonly workloadName: string },
   ) => Promise<void>;
   readonly violationsOf: (name: string) => Promise<ReturnType<typeof statusOf>>;
   /** Waits until no violation is active. */

@@ -36,7 +36,11 @@ export const STATE_CHECKS: readonly Check[] = [
   },
   async (scene) => {
     const view = await scene.cluster.plugin.view(`view=overview&namespace=${scene.namespace}`);
-    return compareStates(scene, 'the page', byPod(scene, view.kind === 'overview' ? view.workloads.rows : []));
+    return compareStates(
+      scene,
+      'the page',
+      byPod(scene, view.kind === 'overview' ? view.workloads.rows : []),
+    );
   },
   checkSummary,
   checkGauge,

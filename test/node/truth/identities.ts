@@ -68,7 +68,12 @@ function longDeployment(scene: Scene, start: string): OwnedPod {
 async function manualJob(scene: Scene, name: string): Promise<OwnedPod> {
   const job = `${name}-manual`;
   const spec = { template: { spec: { restartPolicy: 'Never', containers: containers() } } };
-  const owner = await createOwner(scene, ownedBy('batch/v1', 'Job', job), ownedBy('batch/v1', 'CronJob', name), spec);
+  const owner = await createOwner(
+    scene,
+    ownedBy('batch/v1', 'Job', job),
+    ownedBy('batch/v1', 'CronJob', name),
+    spec,
+  );
   return {
     name: `${job}-x7x9z`,
     labels: { 'job-name': job },

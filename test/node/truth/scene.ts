@@ -152,7 +152,11 @@ export async function startPod(scene: Scene, policy: string | undefined): Promis
   const body = { metadata: { name, labels, ownerReferences }, spec };
   const created = await cluster.client.request({ method: 'POST', path: podPath(scene, ''), body });
   const { uid = '' } = (created as KubeObject).metadata;
-  await reportRunning(scene, name, await cluster.node.call('startPod', { name, namespace, uid, labels, image }));
+  await reportRunning(
+    scene,
+    name,
+    await cluster.node.call('startPod', { name, namespace, uid, labels, image }),
+  );
   scene.pods.set(name, uid);
   return name;
 }

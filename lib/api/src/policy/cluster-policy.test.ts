@@ -72,7 +72,8 @@ describe('the CRD and the validator', () => {
     [true, { trial: { executables: { shells: 'Deny' }, exceptions: [{ namespace: 'a' }] } }],
     [false, { trial: {} }],
     [false, { exceptions: [{ image: 'proxy:1.2' }] }],
-    [false, { exceptions: [{ workload: { kind: 'Rollout', name: 'web' } }] }],
+    [true, { exceptions: [{ workload: { kind: 'Rollout', name: 'web' } }] }],
+    [false, { exceptions: [{ workload: { kind: 'rollouts.argoproj.io', name: 'web' } }] }],
     [false, { exceptions: [{ namespace: 'shop-*' }] }],
     [false, { exceptions: [{ namespace: 'a', executables: { allowed: ['ls'] } }] }],
   ])('agree on %s for %j', (isValid, spec) => {

@@ -147,6 +147,11 @@ export function toExceptedWorkload({ kind, name }: WorkloadReference): WorkloadR
   return { kind: 'Pod', name: qualified };
 }
 
+/** Whether only the owners of a pod show that it belongs to the workload of an exception. */
+export function isKnownOnlyByOwners(written: WorkloadReference): boolean {
+  return !DERIVED_KINDS.has(fromExceptedWorkload(written).kind);
+}
+
 /** The inverse of {@link toExceptedWorkload}. */
 export function fromExceptedWorkload(written: WorkloadReference): WorkloadReference {
   const slash = written.kind === 'Pod' ? written.name.indexOf('/') : -1;

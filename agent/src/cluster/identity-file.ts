@@ -1,0 +1,44 @@
+import { join } from 'node:path';
+import {
+  list,
+  object,
+  parseWith,
+  text,
+  tolerant,
+  type ValueOf,
+} from '@runtime-enforcer/api/schema/validators';
+import { writeFileAtomically } from '../base/atomic-file.ts';
+import { readBoundedFile } from '../base/bounded-file.ts';
+
+const FILE_NAME = 'pod-identities.json';
+const MAX_FILE_BYTES = 16 * 1024 * 1024;
+
+const name = text({ max: 4_096 });
+const reference = { kind: name, name };
+const storedPod = object(
+  {
+    namespace: name,
+    podName: name,
+    podUid: name,
+    workload: object(reference, { alias: object(reference, {}) }),
+    containers: list(object({ id: name, name, reported: name, image: name }, {}), { max: Infinity }),
+  },
+  {},
+);
+const identityFile = tolerant(object({ pods: list(storedPod, { max: Infinity }) }, {}));
+
+/** What an agent leaves to the next one about a pod. */
+export type StoredPod = ValueOf<typeof storedPod>;
+
+/** Empty if there is no readable file. Rejects if its content is invalid. */
+export async function readIdentityFile(stateDirectory: string): Promise<readonly StoredPod[]> {
+  const file = await readBoundedFile(join(stateDirectory, FILE_NAME), MAX_FILE_BYTES);
+  if (!file.ok) return [];
+  const parsed = parseWith(identityFile, JSON.parse(new TextDecoder().decode(file.content)));
+  if (!parsed.ok) throw new Error(`${FILE_NAME}: ${JSON.stringify(parsed.errors[0])}`);
+  return parsed.value.pods;
+}
+
+export async function writeIdentityFile(stateDirectory: string, pods: readonly StoredPod[]): Promise<void> {
+  await writeFileAtomically(join(stateDirectory, FILE_NAME), JSON.stringify({ pods }));
+}
