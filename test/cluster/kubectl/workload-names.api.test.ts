@@ -15,7 +15,12 @@ const MIRROR = 'mirror.example/hub/vault-agent';
 const ORIGINAL = 'example.org/vault-agent';
 
 /** The label `app` of the pod, its workload, and the workload that an agent of 0.3.0 reports. */
-const WORKLOADS: readonly (readonly [app: string, kind: string, name: string, former: (pod: string) => string])[] = [
+const WORKLOADS: readonly (readonly [
+  app: string,
+  kind: string,
+  name: string,
+  former: (pod: string) => string,
+])[] = [
   ['long', 'Deployment', LONG, (pod) => `Deployment/${pod.slice(0, -5)}-trnc`],
   ['invoices', 'CronJob', 'invoices', () => 'Job/invoices-again'],
   ['cart', 'Rollout', 'cart', (pod) => `Pod/${pod}`],
@@ -32,12 +37,19 @@ beforeAll(async () => {
   const spec = { mode: 'protect', rulesByContainer: { app: { executables } }, exceptions };
   await node.cluster.policy(POLICY, {}, { spec });
 
-  const replicated = (app: string) => ({ replicas: 1, selector: { matchLabels: { app } }, template: template(app) });
+  const replicated = (app: string) => ({
+    replicas: 1,
+    selector: { matchLabels: { app } },
+    template: template(app),
+  });
   await create('/apis/apps/v1', 'deployments', { metadata: { name: LONG }, spec: replicated('long') });
   const rollout = { name: 'cart-6f7c9d5b84', ...ownedBy('Rollout', 'cart') };
   await create('/apis/apps/v1', 'replicasets', { metadata: rollout, spec: replicated('cart') });
   const jobTemplate = { spec: { template: template('invoices', { restartPolicy: 'Never' }) } };
-  await create('/apis/batch/v1', 'cronjobs', { metadata: { name: 'invoices' }, spec: { schedule: '0 0 1 1 *', suspend: true, jobTemplate } });
+  await create('/apis/batch/v1', 'cronjobs', {
+    metadata: { name: 'invoices' },
+    spec: { schedule: '0 0 1 1 *', suspend: true, jobTemplate },
+  });
   await node.shell.kubectl(['create', 'job', 'invoices-again', '--from=cronjob/invoices']);
   await createPod('ledger', { name: 'ledger-1', ...ownedBy('PostgresCluster', 'ledger') });
   await createPod('runner', { name: 'runner' });
@@ -48,15 +60,26 @@ beforeAll(async () => {
 afterAll(async () => await node.stop());
 
 function template(app: string, spec: object = {}, image = 'example.org/app:1') {
-  return { metadata: { labels: { app, [POLICY_LABEL]: POLICY } }, spec: { containers: [{ name: 'app', image }], ...spec } };
+  return {
+    metadata: { labels: { app, [POLICY_LABEL]: POLICY } },
+    spec: { containers: [{ name: 'app', image }], ...spec },
+  };
 }
 
 function ownedBy(kind: string, name: string) {
-  return { ownerReferences: [{ apiVersion: 'operators.example.org/v1', kind, name, uid: `uid-${name}`, controller: true }] };
+  return {
+    ownerReferences: [
+      { apiVersion: 'operators.example.org/v1', kind, name, uid: `uid-${name}`, controller: true },
+    ],
+  };
 }
 
 async function create(root: string, plural: string, body: object): Promise<void> {
-  await node.plane.admin.client.request({ method: 'POST', path: `${root}/namespaces/${NAMESPACE}/${plural}`, body });
+  await node.plane.admin.client.request({
+    method: 'POST',
+    path: `${root}/namespaces/${NAMESPACE}/${plural}`,
+    body,
+  });
 }
 
 async function createPod(app: string, metadata: object, image?: string): Promise<void> {
@@ -71,7 +94,9 @@ async function succeed(line: string): Promise<string> {
 }
 
 async function answerOf(subject: string, path: string): Promise<string> {
-  return (await node.shell.plugin(`explain ${subject} ${path} --changed -o jsonpath={.answer}`)).stdout.trim();
+  return (
+    await node.shell.plugin(`explain ${subject} ${path} --changed -o jsonpath={.answer}`)
+  ).stdout.trim();
 }
 
 /** The state of each workload, by `Kind/name`. */
@@ -104,13 +129,16 @@ describe.each(WORKLOADS)('the workload of the pod %s', (app, kind, name, former)
   it('is opened alone, and explained like its pod', async () => {
     await succeed(`unprotect ${operand} --for 1h --reason incident --yes`);
     expect(await listOpen()).toEqual([`${kind}/${name}`]);
-    for (const subject of [operand, await node.podOf(app)]) expect(await answerOf(subject, '/data/x')).toBe('runs');
+    for (const subject of [operand, await node.podOf(app)])
+      expect(await answerOf(subject, '/data/x')).toBe('runs');
     await succeed(`unprotect ${operand} --for 0 --yes`);
   });
 });
 
 it('gives a Rollout an exception in a form that 0.3.0 reads', async () => {
-  await succeed(`policy set ${POLICY} app allowed+=/data/x allowedDrift+=/data/x --workload rollouts/cart --wait`);
+  await succeed(
+    `policy set ${POLICY} app allowed+=/data/x allowedDrift+=/data/x --workload rollouts/cart --wait`,
+  );
   const { spec } = (await node.cluster.get(WORKLOAD_POLICIES, POLICY)) as KubeObject;
   expect(spec).toMatchObject({ exceptions: [{}, { workload: { kind: 'Pod', name: 'Rollout/cart' } }] });
   expect(await answerOf('rollout/cart', '/data/x')).toBe('runs');
@@ -121,18 +149,29 @@ it('gives a Rollout an exception in a form that 0.3.0 reads', async () => {
 it("opens one pod of an operator, and names the command for a Rollout's ReplicaSet", async () => {
   await succeed('unprotect pod/ledger-1 --for 1h --reason incident --yes');
   expect(await listOpen()).toEqual(['PostgresCluster/ledger']);
-  const { code, stderr } = await node.shell.plugin('unprotect rs/cart-6f7c9d5b84 --for 1h --reason incident --yes');
+  const { code, stderr } = await node.shell.plugin(
+    'unprotect rs/cart-6f7c9d5b84 --for 1h --reason incident --yes',
+  );
   expect(code).toBe(1);
   await succeed(`${/runtime-enforcer (unprotect .*)/.exec(stderr)?.[1] ?? ''} --yes`);
   expect(await listOpen()).toEqual(['Rollout/cart', 'PostgresCluster/ledger']);
 });
 
 it('takes the image of an exception from the spec, although the status shows another name', async () => {
-  const shown = { name: 'app', image: `${ORIGINAL}:1`, imageID: '', ready: true, restartCount: 0, state: { running: {} } };
+  const shown = {
+    name: 'app',
+    image: `${ORIGINAL}:1`,
+    imageID: '',
+    ready: true,
+    restartCount: 0,
+    state: { running: {} },
+  };
   const patch = JSON.stringify({ status: { containerStatuses: [shown] } });
   await node.shell.kubectl(['patch', 'pod', 'vault', '--subresource=status', '--type=merge', '-p', patch]);
   const { stdout, stderr } = await node.shell.plugin('explain vault /usr/bin/dash --caller /app');
   expect(stdout).toMatch(/^Denied: /);
-  expect(stdout).toContain(`${MIRROR}:1, as in the pod's spec; the name in its status, ${ORIGINAL}:1, differs`);
+  expect(stdout).toContain(
+    `${MIRROR}:1, as in the pod's spec; the name in its status, ${ORIGINAL}:1, differs`,
+  );
   expect(stderr).toContain(`--image ${MIRROR}`);
 });
