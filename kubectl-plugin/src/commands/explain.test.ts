@@ -172,3 +172,34 @@ describe('a denied dropped program', () => {
     expect(stderr).toContain('at the cost that /tmp/miner may run after the container has written it');
   });
 });
+
+it("judges an image by its name in the pod's spec, and names that image in the remedy", async () => {
+  const [original, mirror] = ['example.org/vault-agent', 'mirror.example/hub/vault-agent'];
+  const cluster = createShop();
+  const call = { reason: 'Caller', caller: '/bin/vault', fileState: 'Image', origin: 'entrypoint' };
+  const place = { podName: 'vault', workloadKind: 'Pod', workloadName: 'vault', image: `${mirror}:1` };
+  const status = { phase: 'Ready', observedGeneration: 1 };
+  cluster.put(POLICIES, {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: { name: 'web' },
+    spec: {
+      mode: 'protect',
+      binding: { allPods: true },
+      defaultRules: { executables: { ...IMAGE_ONLY, shells: 'Deny' } },
+      exceptions: [{ image: original, executables: { shellCallers: ['/bin/vault'] } }],
+    },
+    status: { ...status, violations: [record(0, '/usr/bin/dash', { ...call, ...place })] },
+  });
+  cluster.put(PODS, {
+    metadata: { name: 'vault' },
+    spec: { nodeName: 'node-1', containers: [{ name: 'app', image: `${mirror}:1` }] },
+    status: { containerStatuses: [{ name: 'app', image: `${original}:1` }] },
+  });
+  const { stdout, stderr } = await cluster.run('explain vault /usr/bin/dash');
+  expect(stdout).toMatch(/^Denied: /);
+  expect(stdout).toContain(`the name in its status, ${original}:1, differs`);
+  expect((await cluster.run(commandsIn(stderr).join())).code).toBe(0);
+  expect(cluster.get(POLICIES, 'web')?.['spec']).toMatchObject({ exceptions: [{}, { image: mirror }] });
+  expect((await cluster.run('explain vault /usr/bin/dash --caller /bin/vault')).stdout).toMatch(/^Runs: /);
+});

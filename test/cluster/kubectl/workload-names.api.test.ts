@@ -1,7 +1,6 @@
 import { PodSpecReader } from '@runtime-enforcer/agent/cluster/pod-reader';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PODS } from '../../harness/plugin/cluster-contents.ts';
 import { type SimulatedNode, startSimulatedNode } from '../../harness/plugin/simulated-node.ts';
@@ -139,7 +138,7 @@ it('gives a Rollout an exception in a form that 0.3.0 reads', async () => {
   await succeed(
     `policy set ${POLICY} app allowed+=/data/x allowedDrift+=/data/x --workload rollouts/cart --wait`,
   );
-  const { spec } = (await node.cluster.get(WORKLOAD_POLICIES, POLICY)) as KubeObject;
+  const spec = (await node.cluster.get(WORKLOAD_POLICIES, POLICY))?.['spec'];
   expect(spec).toMatchObject({ exceptions: [{}, { workload: { kind: 'Pod', name: 'Rollout/cart' } }] });
   expect(await answerOf('rollout/cart', '/data/x')).toBe('runs');
   expect(await answerOf('pod/runner', '/data/x')).toBe('denied');
@@ -168,10 +167,9 @@ it('takes the image of an exception from the spec, although the status shows ano
   };
   const patch = JSON.stringify({ status: { containerStatuses: [shown] } });
   await node.shell.kubectl(['patch', 'pod', 'vault', '--subresource=status', '--type=merge', '-p', patch]);
-  const { stdout, stderr } = await node.shell.plugin('explain vault /usr/bin/dash --caller /app');
+  const { stdout } = await node.shell.plugin('explain vault /usr/bin/dash --caller /app');
   expect(stdout).toMatch(/^Denied: /);
   expect(stdout).toContain(
     `${MIRROR}:1, as in the pod's spec; the name in its status, ${ORIGINAL}:1, differs`,
   );
-  expect(stderr).toContain(`--image ${MIRROR}`);
 });

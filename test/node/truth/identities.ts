@@ -1,15 +1,22 @@
 import { randomUUID } from 'node:crypto';
 import { toExceptedWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
-import { pick } from '../kernel/draw.ts';
+import { type Draw, pick } from '../kernel/draw.ts';
+import type { Cluster } from './cluster.ts';
 import { CONTAINER, MIRRORED_IMAGE } from './node-protocol.ts';
-import type { Scene } from './scene.ts';
 
 // The owners and images of pods, as their controllers would write them. No controller runs in this cluster.
 
 const HASH = '6d4b75cb6d';
 /** Kubernetes cuts the start of a generated name to this length. */
 const MAX_GENERATED_PREFIX = 58;
+
+/** The part of a scene that pods are created in. */
+interface Scene {
+  readonly cluster: Cluster;
+  readonly namespace: string;
+  readonly draw: Draw;
+}
 
 interface OwnerReference extends WorkloadReference {
   readonly apiVersion: string;

@@ -140,6 +140,8 @@ describe('toExceptedWorkload', () => {
   it('writes only the kinds that 0.3.0 accepts, in a form that fits no pod there', () => {
     const written = toExceptedWorkload(reference('Rollout/checkout'));
     expect(written).toEqual({ kind: 'Pod', name: 'Rollout/checkout' });
+    expect(isSameWorkload(written, written)).toBe(true);
+    expect(isSameWorkload(reference('Rollout/checkout'), written)).toBe(true);
     expect(describeWorkload(written)).toBe('Rollout checkout');
     expect(isSameWorkload(written, workloadFromPod('checkout', new Map()))).toBe(false);
     expect(toExceptedWorkload(reference('CronJob/report'))).toEqual(reference('CronJob/report'));

@@ -126,11 +126,12 @@ export function workloadOfProposal(name: string): WorkloadReference | undefined 
 }
 
 /**
- * Whether an exception or a filter names the workload of a pod, by its name or its alias. Where only a truncated name
+ * Whether an exception or a filter names the workload of a pod, by its name or its alias, or that of another exception. Where only a truncated name
  * is known, as on a node without an API server, each name that begins like it fits.
  */
-export function isSameWorkload(written: WorkloadReference, workload: PodWorkload): boolean {
+export function isSameWorkload(written: WorkloadReference, other: PodWorkload): boolean {
   const { kind, name } = fromExceptedWorkload(written);
+  const workload: PodWorkload = fromExceptedWorkload(other);
   if (kind === workload.alias?.kind && name === workload.alias.name) return true;
   if (kind !== workload.kind) return false;
   if (name === workload.name) return true;
