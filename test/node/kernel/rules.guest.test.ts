@@ -166,12 +166,13 @@ describe('patterns, host files and modes', () => {
     const opening = (endMs: number) => ({
       exceptions: [{ mode: 'monitor', until: new Date(endMs).toISOString() }],
     });
-    const { slot } = await enforce(kernel, place, policyWith({}, opening(Date.now() + 3_600_000)));
+    const rules = { executables: { allowed: [SOURCE] } };
+    const { slot } = await enforce(kernel, place, policyWith(rules, opening(Date.now() + 3_600_000)));
     strictEqual(await denials(FORBIDDEN), 0);
     await kernel.table.apply(policyWith({}));
     strictEqual(await denials(FORBIDDEN), 1);
     const endMs = Date.now() + 4_000;
-    await kernel.table.apply(policyWith({}, opening(endMs)));
+    await kernel.table.apply(policyWith(rules, opening(endMs)));
     await kernel.stop({ release: false });
     try {
       await eventually(
