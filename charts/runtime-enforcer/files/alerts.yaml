@@ -105,7 +105,7 @@ groups:
           group by (node, pod) (runtime_enforcer_start_time_seconds > time() - 600)
           or (
             group by (node, pod) (runtime_enforcer_containers_bound_late_total)
-            unless on (node, pod) last_over_time(runtime_enforcer_containers_bound_late_total[1d] offset 10m)
+            unless on (node, pod) last_over_time(runtime_enforcer_containers_bound_late_total[2h] offset 10m)
             unless on (node, pod) runtime_enforcer_start_time_seconds
           )
       # The counters on which alerts rest. Those named kernel_… continue from one agent of a node to the next.
