@@ -51,6 +51,7 @@ export async function startPrometheus(options: PrometheusOptions): Promise<Prome
   await writeFile(join(directory, 'rules.json'), JSON.stringify(rules));
   const targets = alertmanager === undefined ? [] : [alertmanager];
   const { address, server } = await startOnLoopback(
+    'Prometheus',
     [await prometheusBinary(printProgress), `--storage.tsdb.path=${join(directory, 'data')}`],
     directory,
     {
@@ -74,15 +75,19 @@ export async function startPrometheus(options: PrometheusOptions): Promise<Prome
   };
 }
 
-/** Starts an Alertmanager without peers. */
+/** Starts an Alertmanager without peers. Needs root. */
 export async function startAlertmanager(
   parent: string,
   config: object,
 ): Promise<{ readonly address: string; stop(): Promise<void> }> {
   const directory = await mkdtemp(join(parent, 'alertmanager-'));
   const program = await alertmanagerBinary(printProgress);
+  // Debian's build reads its templates from /usr/share, so it gets that of its package in a mount namespace of its own.
+  const share = join(program, '../../share');
+  const withShare = ['unshare', '--mount', 'sh', '-c', 'mount --bind "$0" /usr/share && exec "$@"', share];
   const { address, server } = await startOnLoopback(
-    [program, `--storage.path=${join(directory, 'data')}`, '--cluster.listen-address='],
+    'Alertmanager',
+    [...withShare, program, `--storage.path=${join(directory, 'data')}`, '--cluster.listen-address='],
     directory,
     config,
   );
@@ -90,11 +95,11 @@ export async function startAlertmanager(
 }
 
 async function startOnLoopback(
-  argv: readonly [program: string, ...flags: string[]],
+  program: string,
+  argv: readonly string[],
   directory: string,
   config: object,
 ): Promise<{ readonly address: string; readonly server: ServerProcess }> {
-  const [program] = argv;
   const [port = 0] = await freePorts(1);
   const address = `127.0.0.1:${port}`;
   const file = join(directory, 'config.json');
