@@ -93,11 +93,11 @@ function toAlertmanagerConfig(chatUrl: string): object {
 beforeAll(async () => {
   const { cluster, operator, tenant } = started();
   await installForeignResources(cluster.plane.admin.client, printProgress);
+  await install(cluster, { ...VALUES, telemetry: { collectorStrategy: 'none' } });
+  await waitForAgent(operator);
   await operator.kubectl('create namespace blog');
   for (const namespace of NAMESPACES)
     await createKubectlUser(cluster, namespace).kubectl('apply -f -', deployment('web', 'app'));
-  await install(cluster, { ...VALUES, telemetry: { collectorStrategy: 'none' } });
-  await waitForAgent(operator);
   await tenant.kubectl('apply --validate=strict -f -', TEAM_CONFIG);
   for (const namespace of NAMESPACES)
     await createKubectlUser(cluster, namespace).kubectl(`rollout status ${WORKLOAD} ${STARTS}`);
