@@ -271,11 +271,15 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     'monitoring.prometheusRule.alerts',
     {
       monitoring: {
-        prometheusRule: { enabled: true, alerts: { RuntimeEnforcerAgentDown: { enabled: false } } },
+        prometheusRule: {
+          enabled: true,
+          scrapedElsewhere: true,
+          alerts: { RuntimeEnforcerAgentDown: { enabled: false } },
+        },
       },
     },
     alertsOf,
-    [],
+    ['NoController'],
   ],
   [
     'monitoring.prometheusRule.alertLabels',
