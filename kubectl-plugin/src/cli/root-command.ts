@@ -106,10 +106,10 @@ export const ROOT: CommandSpec = {
           help: 'the path of the calling program, FirstProgram, or Runtime for probes, hooks and kubectl exec',
           completes: ['FirstProgram', 'Runtime'],
         },
-        outputOption(...DATA_FORMATS),
+        outputOption(...DATA_FORMATS, 'wide'),
       ],
       examples: [
-        ['explain deploy/web /usr/bin/curl', 'Show the answer, and each step of the decision'],
+        ['explain deploy/web /usr/bin/curl', 'Show the answer, and the steps that decide'],
         ['explain db-0 /usr/bin/dash --caller Runtime -- sh -c pg_isready', 'Decide a probe'],
       ],
       load: async () => (await import('../commands/explain.ts')).explain,

@@ -36,7 +36,7 @@ import {
 } from '../testing/image-example.ts';
 import { allowCommand } from '../views/violation-remedies.ts';
 
-const SEEDS = Number(process.env['RUNTIME_ENFORCER_SEEDS'] ?? 25);
+const SEEDS = Number(process.env['SEEDS'] ?? 25);
 const NODE = { name: 'node-1', hasReadyAgent: true };
 const DROPPED = { path: '/tmp/dropped', fileState: 'Created' } as const;
 const FILES = [

@@ -46,6 +46,11 @@ describe('test', () => {
 
   it.each<[Fields, Fields, Fields]>([
     [{ workload: WEB }, { workload: WEB }, { workload: { ...WEB, name: 'other' } }],
+    [
+      { workload: { kind: 'Pod', name: 'db-1' } },
+      { workload: { kind: 'Cluster', name: 'db' }, podName: 'db-1' },
+      { workload: { kind: 'Cluster', name: 'db' }, podName: 'db-2' },
+    ],
     [{ image: 'nginx' }, { image: 'docker.io/library/nginx:1.27' }, { image: 'redis' }],
     [{ until: END }, { time: '2099-01-31T11:59:59Z' }, { time: END }],
   ])('applies the exception %j to %j, and not to %j', async (scope, covered, other) => {

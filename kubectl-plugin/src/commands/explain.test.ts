@@ -159,7 +159,7 @@ it("knows the workload of a deleted pod from its violation, and so the pod's exc
 
 describe('a denied dropped program', () => {
   it('gets no recipe from violations, which leads to explain, also after its pod was deleted', async () => {
-    const runner = record(1, '/rw/runner', { fileState: 'Volume', reason: 'Unlisted' });
+    const runner = record(1, '/ro/runner', { fileState: 'Volume', readOnlyVolume: true, reason: 'Unlisted' });
     const cluster = createShop({ violations: [record(2, '/tmp/miner', DROPPED), runner] }, IMAGE_ONLY);
     const commands = commandsIn((await cluster.run('violations')).stderr);
     expect(commands).toEqual([

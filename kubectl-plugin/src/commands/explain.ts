@@ -37,13 +37,15 @@ import { withImageReasons } from '../views/lasting-scope.ts';
 
 /** Files that a violation names, and no list can. */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
+/** Of a longer explanation, only the steps that decide are printed. */
+const FEW_STEPS = 5;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 /** `explain POD PATH [-- COMMAND]`: the verdict for an exec, and its steps. Exit code 3 for a violation. */
 export const explain: RunCommand = async (context, [operand = '', pathText = '', ...command], options) => {
   const { terminal, connect } = context;
   const note = (line: string) => terminal.note(escapeUnprintable(line));
-  const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
+  const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
   const findPod = parseSubject(operand);
   const given = UNLISTABLE.test(pathText) ? pathText : parseExecutableArgument(pathText);
   // Unlike /bin, this is a link in practically every image.
@@ -97,27 +99,41 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const [placed = exec] = isViolation ? await withImageReasons(client, namespace, [exec]) : [];
   // An exception of the cluster policy reaches its trial too.
   const isOfCluster = objecting.some((each) => managerOf(each) !== undefined && !isTrial(each));
+  // No violation has shown yet where the path leads, and an entry matches only the target of a link.
+  const targets = verdict.resolvedPath === path ? basis.link.possible : [];
+  const twin = targets.find((each) => each === `/usr${path}`);
+  const isTargetUnknown = targets.length > 0 && twin === undefined;
   const remedies = (isViolation ? objecting : [])
     .filter((each) => !(isOfCluster && isTrial(each)))
     .map((policy) => ({
       name: policy.metadata.name,
       cause: describeRemedy(file, rulesFor(policy, placed)),
-      line: allowCommand(policy, placed),
+      line: isTargetUnknown ? undefined : allowCommand(policy, placed, twin),
     }));
   const lines = remedies.flatMap(({ line }) => line ?? []);
   // Where one policy can never allow it, changing the others would only weaken them.
   const commands = lines.length === remedies.length ? lines : [];
   if (isDataFormat(format)) {
     const violates = objecting.map(({ metadata }) => metadata.name);
-    printData(terminal, format, { pod: podName, container, path, ...fields, violates, remedies: commands });
+    const steps = verdict.steps.map(({ question, answer }) => ({ question, answer }));
+    printData(terminal, format, {
+      pod: podName,
+      container,
+      path,
+      ...fields,
+      steps,
+      violates,
+      remedies: commands,
+    });
     return isViolation ? EXIT_FINDING : EXIT_OK;
   }
   const { green, red, yellow } = terminal.colors;
   const isPlain = verdict.answer === 'runs' && objecting.length === 0 && verdict.outcome !== 'unbound';
   const paint = verdict.answer === 'denied' ? red : isPlain ? green : yellow;
   terminal.write(`${paint(escapeUnprintable(describeVerdict(verdict)))}\n\n`);
-  for (const { question, answer } of verdict.steps)
-    terminal.write(`${escapeUnprintable(`${question} ${answer}`)}\n`);
+  const showsAll = verdict.steps.length <= FEW_STEPS || (format.kind === 'table' && format.wide);
+  const shown = showsAll ? verdict.steps : verdict.steps.filter(({ isRoutine }) => isRoutine !== true);
+  for (const { question, answer } of shown) terminal.write(`${escapeUnprintable(`${question} ${answer}`)}\n`);
   for (const line of remarksOn(verdict, path)) note(line);
   if (verdict.outcome === 'denied' && pod.metadata.uid !== undefined && mayBeKubectlExec(file, pod))
     for (const line of describeDebugAccess(findDebugAccess(subject, policies), {
@@ -128,6 +144,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
       note(line);
   for (const { name, cause } of remedies) if (cause !== undefined) note(`Cause in policy ${name}: ${cause}.`);
   for (const line of commands) note(`To allow it: ${line}`);
+  if (shown.length < verdict.steps.length) note(`To see all ${verdict.steps.length} steps, add -o wide.`);
   if (basis.doubt?.kind.startsWith('override') === true)
     note(`To end the override, run "agent override --mode clear" in the agent's pod on node ${nodeName}.`);
   if (verdict.answer === 'notConfirmed')

@@ -59,19 +59,43 @@ describe.each<[string, object, object]>([
   ['/memfd:doublemapper', MEMFD, { memoryFiles: 'Allow' }],
   ['/app/start', CHANGED, { allowed: ['/app/start'], allowedDrift: ['/app/start'] }],
 ])('the violation of %s', (path, facts, executables) => {
-  // A denied program that was changed gets no recipe from `violations`.
-  it.each([`explain web-0 ${path}`, ...(facts === CHANGED ? [] : ['violations'])])(
-    'is resolved by the command that "%s" prints',
-    async (line) => {
-      const { cluster, spec } = clusterWith([record(path, facts)]);
-      expect((await cluster.run(`explain web-0 ${path}`)).code).toBe(3);
-      const { stderr } = await follow(cluster, (await cluster.run(line)).stderr);
-      expect(stderr).toMatch(/^warning: .* may (be loaded|run)/m);
-      expect(spec()).toMatchObject({ rulesByContainer: { app: { extendsDefault: true, executables } } });
-      expect((await cluster.run(`explain web-0 ${path}`)).stdout).toContain(`${path} is allowed.`);
-      expect((await cluster.run('explain web-0 /tmp/copy --changed')).code).toBe(3);
-    },
-  );
+  it('is resolved by the command that explain prints', async () => {
+    const { cluster, spec } = clusterWith([record(path, facts)]);
+    expect((await cluster.run(`explain web-0 ${path}`)).code).toBe(3);
+    const { stderr } = await follow(cluster, (await cluster.run(`explain web-0 ${path}`)).stderr);
+    expect(stderr).toMatch(/^warning: .* may (be loaded|run)/m);
+    expect(spec()).toMatchObject({ rulesByContainer: { app: { extendsDefault: true, executables } } });
+    expect((await cluster.run(`explain web-0 ${path}`)).stdout).toContain(`${path} is allowed.`);
+    expect((await cluster.run('explain web-0 /tmp/copy --changed')).code).toBe(3);
+  });
+});
+
+describe.each(['violations', 'policy show images'])('%s', (line) => {
+  it.each<[string, object]>([
+    ['/tmp/_MEI00000001vDWYU2/libz.so.1', LIBRARY],
+    ['/memfd:doublemapper', MEMFD],
+    ['/app/start', CHANGED],
+    ['/data/miner', { fileState: 'Volume' }],
+    ['/data/miner', { fileState: 'Volume', action: 'monitor' }],
+    ['/data/payload.so', { fileState: 'Volume', loadedAs: 'Library' }],
+    ['/dev/shm/miner', {}],
+  ])('does not offer to allow the dropped file %s with %j, and explain does', async (path, facts) => {
+    const { cluster } = clusterWith([record(path, facts)], {
+      defaultRules: { executables: { drift: 'Deny' } },
+    });
+    expect((await cluster.run(line)).stderr).not.toMatch(/policy (allow|set)/);
+    expect((await cluster.run(`explain web-0 ${path}`)).stderr).toContain('To allow it: ');
+  });
+
+  it('offers to allow only the file on a read-only volume', async () => {
+    const { cluster } = clusterWith([
+      record('/data/miner', { fileState: 'Volume' }),
+      record('/tools/run', { fileState: 'Volume', readOnlyVolume: true }),
+    ]);
+    const { stderr } = await cluster.run(line);
+    expect(stderr).toContain('The container may have written /data/miner.');
+    expect(stderr).toMatch(/To allow \/tools\/run, .* --from-violations --id 1 -n shop/);
+  });
 });
 
 describe('policy allow', () => {
@@ -145,6 +169,34 @@ describe('policy allow', () => {
 });
 
 describe('explain', () => {
+  it('advises an entry that matches whether or not /bin is a link, and none for /bin/sh', async () => {
+    const { cluster } = clusterWith([], { defaultRules: { executables: { allowed: ['/app'] } } });
+    await follow(cluster, (await cluster.run('explain web-0 /bin/cat')).stderr);
+    for (const path of ['/bin/cat', '/usr/bin/cat'])
+      expect((await cluster.run(`explain web-0 ${path}`)).code).toBe(0);
+    expect((await cluster.run('explain web-0 /bin/sh')).stderr).not.toContain('policy allow');
+  });
+
+  it('prints only the steps that decide, unless there are few or all are asked for', async () => {
+    const executables = { ...IMAGE_ONLY, shells: 'Deny', denied: ['/usr/bin/apt'] };
+    const { cluster } = clusterWith([], {
+      defaultRules: { executables: { imageFiles: 'All', allowed: ['/x'] } },
+    });
+    put(cluster, 'managed', [], { defaultRules: { executables } }, { [CLUSTER_POLICY_LABEL]: 'only-images' });
+    const questions = async (flags: string) =>
+      (await cluster.run(`explain web-0 /x --changed${flags}`)).stdout.match(/^.*\? .*$/gm);
+    expect(await questions('')).toEqual([
+      'Does a cluster policy select the namespace? yes: only-images, through its copy managed, in mode protect',
+      'Is it an unchanged file of the image? no: its state is Modified',
+      'Are files that were changed or created in the container forbidden? yes',
+    ]);
+    const { steps } = JSON.parse((await cluster.run('explain web-0 /x --changed -o json')).stdout) as {
+      steps: object[];
+    };
+    expect(steps.length).toBeGreaterThan(8);
+    expect(await questions(' -o wide')).toHaveLength(steps.length);
+  });
+
   it('finds the violation of an image whose /var/run is no link', async () => {
     const { cluster } = clusterWith([record('/var/run/x', CHANGED)]);
     expect((await cluster.run('explain web-0 /var/run/x')).code).toBe(3);

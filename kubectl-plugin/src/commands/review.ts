@@ -27,7 +27,7 @@ import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable } from '../output/table.ts';
 import { compareWithDraft } from '../plans/proposal-draft.ts';
-import { treeNotes } from '../views/proposal-conditions.ts';
+import { treeNotes, hasTree, restrictionNotes } from '../views/proposal-conditions.ts';
 import { coverageNotes, dangerNotes, planAmendments } from '../views/proposal-findings.ts';
 import { summarizeProposal } from '../views/proposal-summary.ts';
 
@@ -72,6 +72,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
     WARNINGS.has(concern) ||
     concern === 'unused' ||
     paths.some(({ concerns }) => !concerns.includes(concern));
+  const isWide = format.kind === 'table' && format.wide;
   const table = formatTable<ReviewedPath>(
     paths,
     [
@@ -94,10 +95,14 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
       },
       { title: 'EXECUTABLE', cell: ({ executablePath }) => executablePath },
     ],
-    { wide: format.kind === 'table' && format.wide, headers: !options.flag('no-headers') },
+    { wide: isWide, headers: !options.flag('no-headers') },
   );
   terminal.write(table);
-  for (const note of conditions.flatMap(treeNotes)) terminal.note(note);
+  for (const container of conditions) {
+    const tree = isWide ? treeNotes(container) : [];
+    for (const note of [...tree, ...restrictionNotes(container)]) terminal.note(note);
+  }
+  if (!isWide && conditions.some(hasTree)) terminal.note('To see which program starts which, add -o wide.');
   if (full) terminal.note('The proposal is full: some executables of the workload were not recorded.');
   for (const note of dangerNotes(paths.map(({ executablePath }) => executablePath))) terminal.note(note);
   for (const note of [...coverageNotes(containers), ...suggestionNotes(patterns)]) terminal.note(note);

@@ -15,8 +15,15 @@ function clusterWith(chain: Chain) {
 }
 
 describe('the conditions of a proposal', () => {
-  it('are shown as a tree by review', async () => {
+  it('are summarized by review', async () => {
     const { stderr } = await clusterWith(CHAINS.valkey).run('proposal review deploy-web');
+    expect(stderr).toContain('With --restrict, the application may not start /bin/dash');
+    expect(stderr).toContain('To see which program starts which, add -o wide.');
+    expect(stderr).not.toContain('└─');
+  });
+
+  it('are shown as a tree by review -o wide', async () => {
+    const { stderr } = await clusterWith(CHAINS.valkey).run('proposal review deploy-web -o wide');
     expect(stderr).toContain(`Programs of container app:
   start-up
   ├─ /entry.sh
@@ -30,7 +37,7 @@ describe('the conditions of a proposal', () => {
      ├─ /bin/valkey-cli
      └─ /bin/grep
   application
-  └─ /bin/valkey-server (keeps running, stays allowed)
+  └─ /bin/valkey-server (keeps running)
 `);
   });
 

@@ -10,9 +10,9 @@ import type { ContainerConditions } from '@runtime-enforcer/api/learning/propose
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 
-/** The lines that show who runs what in a container, and what `--restrict` would make of it. Empty without callers. */
+/** The lines that show who runs what in a container. Empty without callers. */
 export function treeNotes(container: ContainerConditions): readonly string[] {
-  const { containerName, tree, executables } = container;
+  const { containerName, tree } = container;
   const parts = (Object.keys(TREE_TITLES) as (keyof typeof tree)[]).filter((part) => tree[part].length > 0);
   if (parts.length === 0) return [];
   const toLines = (nodes: readonly ProgramNode[], indent: string): string[] =>
@@ -21,7 +21,6 @@ export function treeNotes(container: ContainerConditions): readonly string[] {
       const marks = [
         ...(node.interpreter === true ? ['runs a script'] : []),
         ...(node.keepsRunning === true ? ['keeps running'] : []),
-        ...(executables !== undefined && !node.restricted ? ['stays allowed'] : []),
       ];
       const words = [
         escapeUnprintable(node.executablePath),
@@ -42,10 +41,21 @@ export function treeNotes(container: ContainerConditions): readonly string[] {
     `Programs of container ${containerName}:`,
     ...parts.flatMap((part) => [`  ${TREE_TITLES[part]}`, ...toLines(tree[part], '  ')]),
     ...(inBoth.length === 0 ? [] : [escapeUnprintable(ambiguity)]),
+  ];
+}
+
+/** What `--restrict` would make of a container. Empty without callers. */
+export function restrictionNotes(container: ContainerConditions): readonly string[] {
+  if (!hasTree(container)) return [];
+  return [
     ...closingNotes(container),
     ...describeInterpreters(container),
     ...conditionWarnings(container).map((warning) => `  with --restrict: ${warning}`),
   ];
+}
+
+export function hasTree({ tree }: ContainerConditions): boolean {
+  return [tree.startUp, tree.probes, tree.application].some((nodes) => nodes.length > 0);
 }
 
 /** The programs that these start, directly or not. */

@@ -7,13 +7,21 @@ import {
   findAdvice,
   findRemedy,
   needsArguments,
+  mayBeDropped,
 } from '@runtime-enforcer/api/policy/remedy';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { isWorldWritable } from '@runtime-enforcer/api/learning/proposal-review';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { isChanged } from '@runtime-enforcer/api/resources/file-state';
-import { isEnabled, SWITCH_NAMES, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import {
+  isEnabled,
+  SWITCH_NAMES,
+  type Settings,
+  entriesOf,
+  joinSettings,
+  LIST_NAMES,
+} from '@runtime-enforcer/api/resources/rule-settings';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
@@ -23,6 +31,7 @@ import {
   type DebugAccess,
 } from '@runtime-enforcer/api/policy/debug-container';
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { narrowestScope, type PlacedContainer, workloadOperand } from '../rules/policy-exceptions.ts';
@@ -198,8 +207,13 @@ export function remedyCommand(
 /**
  * The command that lets an exec pass a policy, if there is one. It is `policy allow`, unless that needs a violation to
  * find the change and there is none.
+ * @param twin the path that the kernel sees instead if a directory of the exec's path is a link
  */
-export function allowCommand(policy: WorkloadPolicy, exec: PlacedExec): string | undefined {
+export function allowCommand(
+  policy: WorkloadPolicy,
+  exec: PlacedExec,
+  twin?: ExecutablePath,
+): string | undefined {
   const remedy = findRemedy(rulesFor(policy, exec), exec);
   if (remedy.kind !== 'change') return undefined;
   const scope = scopeFor(policy, exec);
@@ -210,8 +224,15 @@ export function allowCommand(policy: WorkloadPolicy, exec: PlacedExec): string |
   );
   const isListing = LISTING_OPTIONS.has(Object.keys(remedy.settings).join());
   return record === undefined || isListing || consentFor(remedy.settings) === 'unavailable'
-    ? remedyCommand(policy, exec.containerName, remedy.settings, scope)
+    ? remedyCommand(policy, exec.containerName, withTwin(remedy.settings, exec.executablePath, twin), scope)
     : fromViolationsCommand(policy, findSiblings(policy, record), consentFor(remedy.settings));
+}
+
+/** Adds the twin to each list that has the path. */
+function withTwin(settings: Settings, path: string, twin: ExecutablePath | undefined): Settings {
+  if (twin === undefined) return settings;
+  const lists = LIST_NAMES.filter((name) => entriesOf(settings, name).some((entry) => entry === path));
+  return joinSettings(settings, Object.fromEntries(lists.map((name) => [name, [twin]])));
 }
 
 /**
@@ -244,8 +265,8 @@ export function isIntendedDenial({
 }
 
 /**
- * Known causes, and the command that allows those of the violations that need only narrow rules. What gives up more, and
- * what {@link isIntendedDenial}, is left to `explain`. Safe to print.
+ * Known causes, and the command that allows those of the violations that need only narrow rules. What gives up more, what
+ * {@link mayBeDropped}, and what {@link isIntendedDenial}, is left to `explain`. Safe to print.
  *
  * @param blocking violations, also of other policies, whose execs get no command
  */
@@ -257,10 +278,12 @@ export function remedyNotes(
   const keyOf = (each: ViolationRecord) =>
     JSON.stringify([each.podName, each.containerName, each.executablePath]);
   const intended = new Set(blocking.map(keyOf));
-  const narrow = violations.filter((record) => {
+  const resolvable = violations.filter((record) => {
     const remedy = intended.has(keyOf(record)) ? undefined : findRemedy(rulesFor(policy, record), record);
     return remedy?.kind === 'change' && consentFor(remedy.settings) === 'none';
   });
+  const dropped = resolvable.filter(mayBeDropped);
+  const narrow = resolvable.filter((record) => !mayBeDropped(record));
   const advice = Map.groupBy(violations, findAdvice);
   const unread = violations.filter((each) => needsArguments(rulesFor(policy, each), each));
   const paths = (some: readonly ViolationRecord[]) =>
@@ -272,6 +295,11 @@ export function remedyNotes(
       ([container, some]) =>
         `To record the next command of ${paths(some)}: ${remedyCommand(policy, container, { violationArguments: 'Record' })}`,
     ),
+    ...(dropped.length === 0
+      ? []
+      : [
+          `The container may have written ${paths(dropped)}. If you recognise such a file, "explain" shows how to allow it.`,
+        ]),
     ...(narrow.length === 0
       ? []
       : [`To allow ${paths(narrow)}, if intended: ${fromViolationsCommand(policy, narrow)}`]),

@@ -201,9 +201,8 @@ describe('policy allow and deny', () => {
     ];
     const spec = { defaultRules: { executables: { drift: 'Deny', imageFiles: 'All' } } };
     await cluster.policy('shared', {}, { spec, status: violationStatus(violations) });
-    const [, printed = 'false'] =
-      /if intended: (.*)/.exec((await shell.plugin('violations shared')).stderr) ?? [];
-    expect((await shell.command(printed)).code).toBe(0);
+    expect((await shell.plugin('violations shared')).stderr).not.toContain('policy allow');
+    expect((await shell.plugin('policy allow shared --from-violations')).code).toBe(0);
     expect((await cluster.get(WORKLOAD_POLICIES, 'shared'))?.['spec']).toMatchObject({
       defaultRules: { executables: { allowed: ['/runner/start'] } },
       rulesByContainer: {

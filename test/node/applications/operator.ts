@@ -12,6 +12,8 @@ import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import { mayBeDropped } from '@runtime-enforcer/api/policy/remedy';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { parse } from 'yaml';
 import { violationStatus } from '../../harness/plugin/cluster-contents.ts';
 import type { CommandResult, PluginRunner } from '../../harness/plugin/plugin-runner.ts';
@@ -50,8 +52,15 @@ export function createOperator(
     return toFile(await read(namespace, MANAGED_POLICY_NAME));
   }
 
-  /** Only `explain` offers to allow a changed program, or a shell that was denied. */
+  /**
+   * Only `explain` offers to allow a changed program, or a shell that was denied. For the libraries and the files on volumes
+   * that an operator recognises, the guide has one command.
+   */
   async function findCommand({ metadata: { name, namespace }, status }: WorkloadPolicy): Promise<string> {
+    const isRecognised = (each: ViolationRecord) =>
+      mayBeDropped(each) && (each.loadedAs === 'Library' || each.fileState === 'Volume');
+    if (status?.violations.some(isRecognised))
+      return `kubectl runtime-enforcer policy allow ${name} --from-violations -n ${namespace}`;
     const questions = (status?.violations ?? []).map((each) => [
       'explain',
       each.podName,

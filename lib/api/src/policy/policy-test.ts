@@ -26,6 +26,7 @@ import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
 import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
 import { timestamp } from '../schema/timestamp.ts';
 import { MAX_IMAGE_CHARACTERS } from '../resources/limits.ts';
+import { workloadOfRecord } from '../resources/pod-workload.ts';
 
 export const POLICY_TEST_KIND = 'PolicyTest';
 
@@ -65,6 +66,8 @@ const CIRCUMSTANCE_FIELDS = {
     },
     {},
   ),
+  /** With `workload`: a pod of it. Release 0.3.0 named some workloads after their pods, and its exceptions still apply. */
+  podName: name,
   image: text({ max: MAX_IMAGE_CHARACTERS, pattern: /^\S+$/, expected: "an image as in a pod's spec" }),
   /** RFC 3339. Absent: now. */
   time: timestamp,
@@ -136,7 +139,9 @@ export function runPolicyTest(test: PolicyTest, policy: TestedPolicy, nowMs: num
   let modeFailure = policyMode === test.expectMode ? undefined : `the mode is ${policyMode}`;
   for (const [index, own] of test.execs.entries()) {
     const exec = { ...test, ...own };
-    const { container, workload, image, time } = exec;
+    const { container, podName, image, time } = exec;
+    const { kind: workloadKind = '', name: workloadName = '' } = exec.workload ?? {};
+    const workload = workloadOfRecord({ workloadKind, workloadName, podName });
     const atMs = time === undefined ? nowMs : Date.parse(time);
     const rules = resolveRules(specIn(exec.namespace), { container, workload, image }, atMs);
     const title = describeExpectation(own, exec);

@@ -149,3 +149,13 @@ it.each([
 ] as const)('knows how to change the application that loads %s', (executablePath, fileState, advice) => {
   expect(findAdvice({ containerName: 'app', executablePath, fileState })).toContain(advice);
 });
+
+it('names no change for a dropped library in an Event', () => {
+  const exec = {
+    containerName: 'app',
+    executablePath: '/data/a.so',
+    loadedAs: 'Library',
+    fileState: 'Volume',
+  } as const;
+  expect(describeRemedy(exec)).toBe('it is a library that is not from the image');
+});

@@ -29,6 +29,7 @@ import {
 } from './recorded-exec.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import { toProtectingRules, withSettings, type EffectiveRules } from './effective-rules.ts';
+import { isWorldWritable } from '../learning/proposal-review.ts';
 
 export type Remedy =
   | { readonly kind: 'allowed' }
@@ -127,6 +128,18 @@ function candidates(exec: RecordedExec, current: ExecutableRules | undefined, pl
     ...listings.map((listing) => ({ ...listing, ...drift })),
     { otherMountNamespaces: 'unchecked' },
   ];
+}
+
+/**
+ * Whether the container may have written the file of an exec, as an attacker does with a payload. With a read-only root, a
+ * writable volume is the only place for one. Of a file whose state was not recorded, only the path is known.
+ */
+export function mayBeDropped(exec: RecordedExec): boolean {
+  const { reason, fileState, executablePath, foreignRoot } = exec;
+  if (foreignRoot === true || reason === 'OtherMountNamespace') return false;
+  if (reason === 'Changed' || reason === 'Memfd' || reason === 'Unlinked') return true;
+  if (fileState === undefined) return isWorldWritable(executablePath);
+  return isChanged(fileState) || isOnWritableVolume(exec);
 }
 
 /** Only a record that has the state of its file can show this. */
@@ -229,7 +242,7 @@ export function findAdvice(exec: RecordedExec): string | undefined {
 
 /**
  * The cause and remedy of a violation, as a clause. Undefined if it is allowed now, or needs only its path listed.
- * Without the rules, it assumes those that the violation implies.
+ * Without the rules, as in an Event, it assumes those that the violation implies, and names no change for a dropped file.
  */
 export function describeRemedy(exec: RecordedExec, known?: EffectiveRules): string | undefined {
   // The remedy depends on the policy, and would put arguments into an Event.
@@ -241,12 +254,15 @@ export function describeRemedy(exec: RecordedExec, known?: EffectiveRules): stri
   if (remedy.kind === 'none') return remedy.why;
   if (Object.keys(remedy.settings).join() === 'allowed') return undefined;
   const advice = findAdvice(exec);
+  const cause = describeCause(rules, exec, remedy.settings);
+  if (known === undefined && mayBeDropped(exec))
+    return [cause, describeWritable(exec, remedy.settings), advice].filter(Boolean).join('; ');
   const openings = [
     ...describeOpenings(remedy.settings),
     describeWritable(exec, remedy.settings) ?? [],
   ].flat();
   const change = `${formatSettings(remedy.settings)}${openings.length > 0 ? `, at the cost that ${openings.join(' and ')}` : ''}`;
-  return `${describeCause(rules, exec, remedy.settings)}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
+  return `${cause}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
 }
 
 function describeCause(rules: EffectiveRules, exec: RecordedExec, settings: Settings): string {

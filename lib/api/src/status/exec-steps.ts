@@ -8,19 +8,23 @@ import {
   SETTINGS,
   SWITCH_NAMES,
 } from '../resources/rule-settings.ts';
-import type { ViolationRecord } from '../resources/violation.ts';
+import { type ViolationRecord, isConditionReason } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { managerOf, type AppliedPolicy, type PolicySelection } from '../policy/applied-policies.ts';
-import { isCanary, monitorWindowOf, readPolicyBinding, rulesOf } from '../policy/binding.ts';
+import { isCanary, monitorWindowOf, readPolicyBinding } from '../policy/binding.ts';
 import type { JudgedExec, KnownFile } from './known-file.ts';
 import type { MatcherStep } from '../policy/matcher.ts';
 import { decideRecorded, toCallFacts } from '../policy/recorded-exec.ts';
 import { describeException } from '../policy/remedy.ts';
+import { resolveRules, type EffectiveRules } from '../policy/effective-rules.ts';
+import type { PolicyException } from '../resources/policy-exception.ts';
 
 /** One step of the decision. Names and paths are the only tenant input in its texts. */
 export interface ExplainedStep {
   readonly question: string;
   readonly answer: string;
+  /** The answer of the tools can be understood without this step. */
+  readonly isRoutine?: true;
 }
 
 /** The steps of the policies' decision, in order. Where some policies object, the others get one step each. */
@@ -29,40 +33,45 @@ export function* explainSteps(
   selection: PolicySelection,
   known: KnownFile,
 ): Generator<ExplainedStep> {
-  yield* bindingSteps(exec, selection);
-  yield* imageSteps(exec, selection);
   const decided = selection.applied.map((applied) => {
     const taken: MatcherStep[] = [];
-    const objects = decideRecorded(applied.rules, known.file, taken).outcome === 'violation';
-    return { applied, taken, objects };
+    const decision = decideRecorded(applied.rules, known.file, taken);
+    return { applied, taken, reason: decision.outcome === 'violation' ? decision.reason : undefined };
   });
-  for (const { applied, taken, objects } of decided) {
-    const { policy } = applied;
-    yield* policySteps(applied);
-    for (const exception of applied.rules.exceptions)
-      yield { question: 'Does an exception apply?', answer: `yes: ${describeException(exception)}` };
-    if (!objects && decided.some((other) => other.objects)) {
-      yield { question: `Does policy ${policy.metadata.name} allow it?`, answer: 'yes' };
+  const objecting = decided.filter(({ reason }) => reason !== undefined);
+  const deciding = objecting.length > 0 ? objecting : decided;
+  const isLabelDeciding =
+    decided.length === 0 ||
+    selection.unresolved !== undefined ||
+    deciding.some(({ applied }) => applied.role === 'named');
+  yield* routineUnless(isLabelDeciding, bindingSteps(exec, selection));
+  for (const each of decided) {
+    const { applied, taken, reason } = each;
+    const { policy, rules } = applied;
+    const isDeciding = deciding.includes(each);
+    yield* routineUnless(isDeciding, [...policySteps(applied), ...rules.exceptions.map(toExceptionStep)]);
+    if (!isDeciding) {
+      yield { question: `Does policy ${policy.metadata.name} allow it?`, answer: 'yes', isRoutine: true };
       continue;
     }
-    yield* ruleSteps(exec, policy);
-    const rules = applied.rules.executables;
-    if (rules !== undefined) yield* [...callerSteps(rules, known), ...settingSteps(rules, taken, known)];
-    yield* modeSteps(policy, exec);
+    const { executables } = rules;
+    const readsList = taken.some(({ setting }) => setting === 'allowed');
+    yield* routineUnless(executables === undefined || readsList, ruleSteps(policy, rules));
+    if (executables !== undefined) {
+      const isCallDeciding = isConditionReason(reason) || toCallFacts(known.file).caller !== undefined;
+      yield* routineUnless(isCallDeciding, callerSteps(executables, known));
+      yield* settingSteps(executables, taken, known);
+    }
+    yield* modeSteps(applied, exec);
   }
 }
 
-function* imageSteps(
-  { image, otherImage }: JudgedExec,
-  { applied }: PolicySelection,
-): Generator<ExplainedStep> {
-  if (image === undefined || otherImage === undefined) return;
-  const exceptions = applied.flatMap(({ policy }) => policy.spec.exceptions ?? []);
-  if (exceptions.every((each) => each.image === undefined)) return;
-  yield {
-    question: 'Which name of the image counts for exceptions?',
-    answer: `${image}, as in the pod's spec; the name in its status, ${otherImage}, differs`,
-  };
+function* routineUnless(isDeciding: boolean, steps: Iterable<ExplainedStep>): Generator<ExplainedStep> {
+  for (const step of steps) yield isDeciding ? step : { ...step, isRoutine: true };
+}
+
+function toExceptionStep(exception: PolicyException): ExplainedStep {
+  return { question: 'Does an exception apply?', answer: `yes: ${describeException(exception)}` };
 }
 
 function describeSource(record: ViolationRecord | undefined): string {
@@ -98,7 +107,7 @@ function* bindingSteps(exec: JudgedExec, selection: PolicySelection): Generator<
   yield { question, answer: `yes: ${policyName}${named ? `, in mode ${named.spec.mode}` : ''}` };
   const missing = 'no: new containers do not start; running ones are not checked by it until it exists';
   if (named === undefined) yield { question: `Does WorkloadPolicy ${policyName} exist?`, answer: missing };
-  else if (isFree) yield* ruleSteps(exec, named);
+  else if (isFree) yield* ruleSteps(named, resolveRules(named.spec, exec, exec.nowMs));
 }
 
 const ROLE_QUESTIONS = {
@@ -116,9 +125,11 @@ function* policySteps({ role, policy }: AppliedPolicy): Generator<ExplainedStep>
   yield { question: ROLE_QUESTIONS[role], answer: `yes: ${which}, in mode ${policy.spec.mode}` };
 }
 
-function* ruleSteps({ container }: JudgedExec, { spec }: WorkloadPolicy): Generator<ExplainedStep> {
+function* ruleSteps(
+  { spec }: WorkloadPolicy,
+  { container, executables: rules }: EffectiveRules,
+): Generator<ExplainedStep> {
   const question = `Does the policy name container ${container}?`;
-  const rules = rulesOf(spec, container)?.executables;
   if (rules === undefined) {
     const effect =
       spec.unlistedContainers === 'allow' ? 'nothing is checked in it' : 'nothing may start in it';
@@ -163,26 +174,39 @@ function* settingSteps(
     const answer = fileState === undefined ? 'assumed to be; --changed shows the other case' : known + source;
     yield { question: 'Is it an unchanged file of the image?', answer };
   }
-  for (const { setting, holds, pattern, isOfCaller } of taken) {
-    // An absent setting is worth a step only where the file is a special case.
-    const isRoutine = setting === 'imageFiles' || !('on' in SETTINGS[setting]);
-    if (rules[setting] === undefined && isRoutine && setting !== 'allowedCommands' && !isOfCaller) continue;
+  const steps = taken.filter((step) => isWorthAStep(step, rules));
+  for (const step of steps) {
+    const { setting, holds, pattern, isOfCaller } = step;
     const isUnknown = setting === 'allowedCommands' && file.arguments === undefined;
     const no = isUnknown ? 'assumed not to be; give the command after --' : 'no';
     const answer = pattern === undefined ? (holds ? 'yes' : no) : `yes: ${pattern}`;
     const subject = isOfCaller
       ? `the caller${file.callerChanged === true ? ' unchanged and' : ''}`
       : executablePath;
-    yield { question: SETTINGS[setting].question.replace('PATH', () => subject), answer };
+    const question = SETTINGS[setting].question.replace('PATH', () => subject);
+    // The matcher stops at the setting that decides. Of those before it, a list or a switch that fits is a reason too.
+    const isDeciding =
+      step === steps.at(-1) ||
+      setting === 'allowed' ||
+      isOfCaller === true ||
+      (holds && setting !== 'imageFiles');
+    yield* routineUnless(isDeciding, [{ question, answer }]);
   }
 }
 
+/** An absent setting is worth a step only where the file is a special case. */
+function isWorthAStep({ setting, isOfCaller }: MatcherStep, rules: ExecutableRules): boolean {
+  if (rules[setting] !== undefined || setting === 'allowedCommands' || isOfCaller === true) return true;
+  return setting !== 'imageFiles' && 'on' in SETTINGS[setting];
+}
+
 function* modeSteps(
-  { spec }: WorkloadPolicy,
-  { container, labels, nowMs }: JudgedExec,
+  { policy: { spec }, rules }: AppliedPolicy,
+  { labels, nowMs }: JudgedExec,
 ): Generator<ExplainedStep> {
-  const ownMode = rulesOf(spec, container)?.mode;
-  if (ownMode !== undefined)
+  const { ownMode, exceptions } = rules;
+  // The step of an exception shows its mode.
+  if (ownMode !== undefined && exceptions.every(({ mode }) => mode === undefined))
     yield { question: 'Does the container have its own mode?', answer: `yes: ${ownMode}` };
   if (!isCanary(labels)) return;
   const question = "Does the pod's label for monitor mode apply?";

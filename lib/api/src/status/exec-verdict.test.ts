@@ -116,7 +116,12 @@ describe('the policies', () => {
 
   it('lists the steps in the order of the decision, and only one for a policy that does not object', () => {
     const all = policy({ binding: { allPods: true }, ...rules({ imageFiles: 'All' }) }, {}, 'all');
-    expect(judge({ path: '/opt/ls', policies: [policy(), all] }).steps.map(Object.values)).toEqual([
+    expect(
+      judge({ path: '/opt/ls', policies: [policy(), all] }).steps.map(({ question, answer }) => [
+        question,
+        answer,
+      ]),
+    ).toEqual([
       ['Does pod web-0 name a policy in its label?', 'yes: web, in mode protect'],
       ['Does the policy name container app?', 'yes, with 2 allowed paths'],
       ['Is /opt/ls one of them?', 'no'],
