@@ -98,6 +98,57 @@ describe.each(['violations', 'policy show images'])('%s', (line) => {
   });
 });
 
+describe('an entry that cannot help', () => {
+  const NO_SHELLS = { defaultRules: { executables: { ...IMAGE_ONLY, shells: 'Deny' } } };
+  const OF_BUSYBOX = { image: 'docker.io/library/busybox:1', fileState: 'Image' };
+
+  it('is refused for a denied shell, with a command for the same pods that works', async () => {
+    const violations = [
+      record('/usr/bin/dash', {
+        ...OF_BUSYBOX,
+        reason: 'Caller',
+        caller: '/app/server',
+        arguments: ['sh', '-c', 'id'],
+      }),
+    ];
+    const { cluster, spec } = clusterWith(violations, NO_SHELLS);
+    const { code, stderr } = await cluster.run('policy allow images app /usr/bin/dash --image busybox');
+    expect([code, stderr]).toEqual([1, expect.not.stringContaining('allowedInScripts')]);
+    await follow(cluster, stderr);
+    const [exception] = (spec() as { exceptions: { image: string; executables: object }[] }).exceptions;
+    expect(exception?.image).toBe('busybox');
+    expect(exception?.executables).toHaveProperty('allowedCommands');
+  });
+
+  it('is refused for all namespaces if a violation in another one shows that the file was created', async () => {
+    const cluster = createFakeCluster();
+    const labels = { [CLUSTER_POLICY_LABEL]: 'only-images' };
+    put(cluster, 'cluster-policy', [], {}, labels);
+    const created = {
+      id: 0,
+      ...record('/tmp/plugin/date', { ...OF_BUSYBOX, ...CHANGED, fileState: 'Created' }),
+    };
+    cluster.put(POLICIES, {
+      ...cluster.get(POLICIES, 'cluster-policy'),
+      metadata: { name: 'cluster-policy', namespace: 'team', labels },
+      status: { violations: [created] },
+    });
+    const { code, stderr } = await cluster.run(
+      'policy allow cluster-policy app /tmp/plugin/date --image busybox -A',
+    );
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringContaining('allowedDrift+=/tmp/plugin/date --image busybox -A'),
+    ]);
+  });
+
+  it('gets a warning for a temporary file that no violation shows', async () => {
+    const { cluster } = clusterWith([]);
+    const { stderr } = await cluster.run('policy allow images app /tmp/plugin/date');
+    expect(stderr).toContain('/tmp/plugin/date stays denied if the container creates it');
+  });
+});
+
 describe('policy allow', () => {
   const steps = Array.from({ length: 70 }, (_, n) =>
     record('/runner/start', { containerName: `step-${n}`, fileState: 'Volume' }),

@@ -17,10 +17,10 @@ import {
 } from '@runtime-enforcer/api/resources/workload';
 import { resolveRules, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
-import { isWorldWritable } from '@runtime-enforcer/api/learning/proposal-review';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
+import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../base/plugin-error.ts';
 import { policyOf, policyStatusOf } from '../cluster/objects.ts';
@@ -147,7 +147,7 @@ export function requestAddition(change: RuleChange): RuleUpdate['request'] {
       .flatMap((object) => policyOf(object).status?.violations ?? [])
       .filter((record) => workload === undefined || isOfWorkload(record, workload))
       .filter((record) => image === undefined || isOfImage(image, record.image ?? ''));
-    return { changes: [change], review: (after) => reviewAllowed(context.policy, after, change, violations) };
+    return { changes: [change], review: (after) => reviewAllowed(context, after, change, violations) };
   };
 }
 
@@ -173,7 +173,7 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
 
 /** Warns of each entry that cannot help, or not at the next start. Throws a PluginError if none can help. */
 function reviewAllowed(
-  before: WorkloadPolicy,
+  { policy: before, isEverywhere }: Parameters<RuleUpdate['request']>[0],
   after: WorkloadPolicy,
   change: RuleChange,
   violations: readonly ViolationRecord[],
@@ -196,7 +196,7 @@ function reviewAllowed(
       if (decision.outcome === 'violation' && (decision.reason === 'Denied' || decision.reason === 'Caller'))
         return decision.reason === 'Denied'
           ? whyFutile(after, [{ containerName: container, executablePath: path }])
-          : whyRestricted(after, change, path);
+          : whyRestricted(after, change, path, isEverywhere);
       return whyFutile(
         after,
         own.filter((each) => listablePath(each) === path),
@@ -215,7 +215,7 @@ function reviewAllowed(
     const remedy = findRemedy(rulesFor(before, first.exec), first.exec);
     const ofRemedy =
       remedy.kind === 'change'
-        ? remedyCommand(before, first.exec.containerName, remedy.settings, scope)
+        ? remedyCommand(before, first.exec.containerName, remedy.settings, { ...scope, isEverywhere })
         : undefined;
     const command = first.remedy ?? ofRemedy;
     throw new PluginError(escapeUnprintable(first.why), command && escapeUnprintable(command));
@@ -256,6 +256,7 @@ function whyRestricted(
   policy: WorkloadPolicy,
   { container, scope }: RuleChange,
   path: ExecutablePath,
+  isEverywhere: boolean,
 ): Futility {
   const exec = { containerName: container, executablePath: path };
   const start = `listing ${path} does not allow it`;
@@ -264,13 +265,13 @@ function whyRestricted(
     return { why, exec };
   }
   const { name, namespace } = policy.metadata;
-  const words = [name, container, path, '--from-violations', '-n', namespace];
+  const words = [name, container, path, '--from-violations', ...(isEverywhere ? ['-A'] : ['-n', namespace])];
   if (scope?.workload) words.push('--workload', workloadOperand(scope.workload));
   if (scope?.image !== undefined) words.push('--image', scope.image);
   return {
     why: `${start}: under shells: Deny, an application starts a shell only with a listed command, or as a listed caller`,
     exec,
-    remedy: `to allow what its violations have recorded: ${PLUGIN} policy allow ${words.map(shellWord).join(' ')}`,
+    remedy: `after the application has tried to start it, allow what the violation has recorded: ${PLUGIN} policy allow ${words.map(shellWord).join(' ')}`,
   };
 }
 

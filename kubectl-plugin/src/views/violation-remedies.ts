@@ -11,7 +11,6 @@ import {
 } from '@runtime-enforcer/api/policy/remedy';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
-import { isWorldWritable } from '@runtime-enforcer/api/learning/proposal-review';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { isChanged } from '@runtime-enforcer/api/resources/file-state';
 import {
@@ -32,6 +31,7 @@ import {
 } from '@runtime-enforcer/api/policy/debug-container';
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { narrowestScope, type PlacedContainer, workloadOperand } from '../rules/policy-exceptions.ts';
@@ -179,7 +179,7 @@ export function remedyCommand(
   { metadata, spec }: WorkloadPolicy,
   container: string,
   settings: Settings,
-  { workload, image }: NarrowScope = {},
+  { workload, image, isEverywhere = false }: NarrowScope & { readonly isEverywhere?: boolean } = {},
 ): string {
   const entries = Object.entries(settings);
   const options = LISTING_OPTIONS.get(Object.keys(settings).join());
@@ -197,8 +197,7 @@ export function remedyCommand(
     ...(options ?? []),
     ...(workload ? ['--workload', workloadOperand(workload)] : []),
     ...(image === undefined ? [] : ['--image', image]),
-    '-n',
-    metadata.namespace,
+    ...(isEverywhere ? ['-A'] : ['-n', metadata.namespace]),
     ...(rulesOf(spec, container) === undefined ? ['--add-container'] : []),
   ];
   return `kubectl runtime-enforcer ${words.map(shellWord).join(' ')}`;

@@ -1,7 +1,7 @@
 import { isBroad } from '../paths/pattern-suggestion.ts';
 import { isPattern, type Settings } from '../resources/rule-settings.ts';
 import { dangerOf } from '../policy/dangerous-executables.ts';
-import { isWorldWritable } from './proposal-review.ts';
+import { isWorldWritable } from '../paths/world-writable.ts';
 
 /** The warnings for entries that are about to be allowed, whichever command or page adds them. */
 export function describeRisks({

@@ -3,7 +3,7 @@ import type { ExecutablePath } from '../paths/executable-path.ts';
 import { containersOf } from './hook-command.ts';
 import { reachesInto, type PathPattern } from '../paths/path-pattern.ts';
 import { isBroad, suggestPatterns } from '../paths/pattern-suggestion.ts';
-import { WORLD_WRITABLE } from './proposal-review.ts';
+import { WORLD_WRITABLE } from '../paths/world-writable.ts';
 import { isObject } from '../schema/validators.ts';
 
 export interface ReviewedPattern {

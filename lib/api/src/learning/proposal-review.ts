@@ -2,6 +2,7 @@ import { dangerOf, type Danger } from '../policy/dangerous-executables.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { FULL_CONDITION, listedPaths, observationsOfRules, type LearnedPath } from './learned-paths.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
+import { isWorldWritable } from '../paths/world-writable.ts';
 
 /**
  * Reasons to review a path. `dangerous`: can run or create anything. `interactive`: only started from outside, as by
@@ -28,13 +29,6 @@ export interface ProposalReview {
   readonly warnings: number;
   /** Learning reached a limit. */
   readonly full: boolean;
-}
-
-/** Directories in which images usually let every user write. */
-export const WORLD_WRITABLE: readonly string[] = ['/tmp/', '/var/tmp/', '/dev/shm/', '/run/user/'];
-
-export function isWorldWritable(path: string): boolean {
-  return WORLD_WRITABLE.some((directory) => path.startsWith(directory));
 }
 
 /** Evaluates the observations of each path in a proposal. */

@@ -39,7 +39,7 @@ import { listedPaths } from './learned-paths.ts';
 import { loadsOf, withLearnedFiles } from './learned-files.ts';
 import { isChanged } from '../resources/file-state.ts';
 import { createProgramTree, type ProgramTree } from './program-tree.ts';
-import { isWorldWritable } from './proposal-review.ts';
+import { isWorldWritable } from '../paths/world-writable.ts';
 
 /**
  * Why a container gets no conditions. `noCallers`: an earlier agent learned these paths. `noStart`: its start was not

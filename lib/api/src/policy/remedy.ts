@@ -29,7 +29,7 @@ import {
 } from './recorded-exec.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import { toProtectingRules, withSettings, type EffectiveRules } from './effective-rules.ts';
-import { isWorldWritable } from '../learning/proposal-review.ts';
+import { isWorldWritable } from '../paths/world-writable.ts';
 
 export type Remedy =
   | { readonly kind: 'allowed' }

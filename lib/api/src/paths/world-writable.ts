@@ -1,0 +1,6 @@
+/** Directories in which images usually let every user write. */
+export const WORLD_WRITABLE: readonly string[] = ['/tmp/', '/var/tmp/', '/dev/shm/', '/run/user/'];
+
+export function isWorldWritable(path: string): boolean {
+  return WORLD_WRITABLE.some((directory) => path.startsWith(directory));
+}
