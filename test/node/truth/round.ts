@@ -9,6 +9,7 @@ import {
   checkViolationsView,
   STATE_CHECKS,
 } from './checks.ts';
+import { checkFileTools } from './file-checks.ts';
 import {
   addFinding,
   attemptAll,
@@ -72,7 +73,7 @@ function isObserved({ faults }: Scene, { metadata, status }: PolicyObject): bool
 async function askTools(scene: Scene): Promise<readonly Finding[]> {
   const before = scene.results;
   const explanations = before.map((result) => async () => await checkExplain(scene, result));
-  const checks = [...STATE_CHECKS, checkViolationsView, ...explanations];
+  const checks = [...STATE_CHECKS, checkViolationsView, checkFileTools, ...explanations];
   if (!scene.isChanging) return await converge(scene, checks);
   // During a fault no status shows when the node has a change, so the attempts may have come too early.
   const isOutdated = (): boolean => !isDeepStrictEqual(scene.results, before);
