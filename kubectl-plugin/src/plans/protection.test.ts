@@ -138,6 +138,16 @@ describe('an adoption', () => {
     },
   );
 
+  it('keeps an exception with an end out of the spec, where a sync would remove it', async () => {
+    const exceptions = [{ ...WEB, until: '2100-01-01T00:00:00Z', executables: { allowed: ['/data/tool'] } }];
+    const { cluster, spec } = createScene({ trial: { executables: SHELLS, exceptions } });
+    await cluster.run(ADOPT);
+    expect(spec().exceptions).toMatchObject(exceptions);
+    expect(JSON.stringify(cluster.get(CLUSTER_POLICIES, 'only-images')?.['spec'])).not.toContain(
+      '/data/tool',
+    );
+  });
+
   it('does not adopt what was added to the trial after the preview', async () => {
     const { cluster, put, spec } = createScene({ trial: { executables: SHELLS } });
     cluster.conflict = () => put({ trial: { executables: { ...SHELLS, denied: ['/app'] } } });

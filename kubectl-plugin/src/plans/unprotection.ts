@@ -215,7 +215,7 @@ export async function planClusterRelease(
   const where = `${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
   if (covered.length > 0)
     notes.push(`warning: this deletes the policy with its exceptions and violations. It applies to ${where}`);
-  async function check() {
+  async function check(): Promise<Progress> {
     const left = await listCovered();
     if (left.length === 0) return { done: ['It no longer applies to any namespace.'] };
     const timeout = new PluginError(`it is still in force in: ${shortList(left)}`, CHECK_CONTROLLER);
@@ -223,8 +223,13 @@ export async function planClusterRelease(
   }
   const deletion = { write: target.remove, ...reporting('Successfully deleted', 'delete', title) };
   if (isDown) {
-    const pending = saying('Its copies in the namespaces stay until a controller is ready.');
-    return { notes, question: CONTINUE, steps: [deletion, pending, ...manualSwitch] };
+    // No controller removes the copies, so a second look would find the same.
+    const checkOnce = async (): Promise<Progress> => {
+      const progress = await check();
+      if ('timeout' in progress) throw progress.timeout;
+      return progress;
+    };
+    return { notes, question: CONTINUE, steps: [deletion, ...manualSwitch, { check: checkOnce }] };
   }
   return { notes, question: CONTINUE, steps: [...stopDenials(target, existing), deletion, { check }] };
 }

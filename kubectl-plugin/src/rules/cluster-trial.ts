@@ -7,9 +7,10 @@ import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exc
 import { joinSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { listOf, unchecked } from '../base/kube-types.ts';
+
 import { PluginError } from '../base/plugin-error.ts';
 import { clusterPolicyOf, withSpec } from '../cluster/objects.ts';
+import { editClusterExceptions } from './policy-exceptions.ts';
 
 export type Trial = NonNullable<ClusterWorkloadPolicySpec['trial']>;
 
@@ -79,9 +80,12 @@ export function withAdoption(object: KubeObject, shown: Trial): KubeObject {
     );
   }
   const adopted = withSpec(object, { executables, trial: undefined });
-  const stored = listOf(unchecked<ClusterWorkloadPolicySpec>(object['spec']).exceptions);
-  const exceptions = [...stored, ...(shown.exceptions ?? [])];
-  return exceptions.length === 0 ? adopted : withSpec(adopted, { exceptions });
+  if (shown.exceptions === undefined || shown.exceptions.length === 0) return adopted;
+  // An exception with an end outlasts a sync only if it is temporary.
+  const moved = shown.exceptions.map((each): PolicyException =>
+    each.until === undefined ? each : { ...each, temporary: true },
+  );
+  return editClusterExceptions(adopted, 'enforced', (exceptions) => [...exceptions, ...moved]);
 }
 
 /** A trial only reports, so it never tries the mode of an exception. Adopted, that mode would apply to all rules. */
