@@ -25,6 +25,37 @@ jobs:
       - run: npm ci
       - run: npm run check
 
+  # The README's installation on an arm64 host. Ubuntu is not Debian, so the images are built in a container, as on a Mac.
+  arm64:
+    needs: check
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 40
+    services:
+      registry:
+        image: registry:2
+        ports:
+          - 5000:5000
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          # The oldest version that the README names.
+          node-version: 20
+      - run: npm install -g --install-links .
+      - run: kubectl-runtime_enforcer version --client
+      - run: npm run images -- --push localhost:5000/runtime-enforcer --plain-http
+      - name: Start the images, and load the addon
+        run: |
+          version=$(node -p "require('./package.json').version")
+          images=localhost:5000/runtime-enforcer
+          for program in agent controller; do
+            test "$(docker run --rm "$images/$program:$version" --version)" = "$version"
+          done
+          docker run --rm --entrypoint /usr/local/bin/node "$images/agent:$version" \
+            -e "require('/opt/runtime-enforcer/enforcer_native.node')"
+
   test:
     needs: check
     runs-on: ubuntu-24.04
