@@ -84,17 +84,6 @@ describe.each(COMBINATIONS)('with %s', (_, values) => {
     }
   });
 
-  it("the agent's probes wait a minute for a starved node, also with the values of an earlier chart", async () => {
-    const probesOf = (objects: Awaited<typeof rendering>) => {
-      const container = workloadsOf(objects).get('agent')?.container;
-      return [container?.startupProbe, container?.livenessProbe, container?.readinessProbe];
-    };
-    const defaults = probesOf(await rendering);
-    expect(defaults.map((probe) => probe?.timeoutSeconds)).toEqual([60, 60, 60]);
-    const agent = { startupProbe: null, livenessProbe: null, readinessProbe: null };
-    expect(probesOf(await renderChart({ values: { agent } }))).toEqual(defaults);
-  });
-
   it('ports, service accounts and selectors refer to existing objects', async () => {
     const objects = await rendering;
     const workloads = [...workloadsOf(objects).values()];
@@ -188,4 +177,15 @@ it('certificates of cert-manager stay valid when their authority is renewed, and
   expect(lifetimes).toHaveLength(5);
   const msOf = (duration: string): number => parseDurationMs(duration, Infinity);
   for (const lifetime of lifetimes) expect(msOf(lifetime)).toBeLessThanOrEqual(msOf(authority.renewBefore));
+});
+
+it("the agent's probes wait a minute for a starved node, also with the values of an earlier chart", async () => {
+  const probesOf = (objects: Awaited<ReturnType<typeof renderChart>>) => {
+    const container = workloadsOf(objects).get('agent')?.container;
+    return [container?.startupProbe, container?.livenessProbe, container?.readinessProbe];
+  };
+  const defaults = probesOf(await renderChart());
+  expect(defaults.map((probe) => probe?.timeoutSeconds)).toEqual([60, 60, 60]);
+  const agent = { startupProbe: null, livenessProbe: null, readinessProbe: null };
+  expect(probesOf(await renderChart({ values: { agent } }))).toEqual(defaults);
 });
