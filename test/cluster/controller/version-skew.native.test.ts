@@ -43,7 +43,7 @@ const RELEASES = testedReleases(IS_WHOLE_SUITE ? 'whole' : 'part');
 const released = new Map<string, { agent: string; controller: string }>();
 let previousPlugin: string;
 beforeAll(async () => {
-  previousPlugin = await releasedPlugin(UNTAGGED_RELEASES[2]);
+  previousPlugin = await releasedPlugin(UNTAGGED_RELEASES[3]);
   for (const release of RELEASES) {
     released.set(release.name, {
       agent: await releasedAgent(release),
@@ -125,7 +125,7 @@ it.each(
       .poll(() => objectOf(client, WORKLOAD_POLICY_PROPOSALS, WORKLOAD_NAMESPACE, PROPOSAL))
       .toMatchObject({ status: { observations } });
 
-    // The plugin of 0.2.0 shows what this controller has written.
+    // The plugin of the previous release shows what this controller has written.
     const kubeconfig = join(directory, 'admin.json');
     await writeFile(kubeconfig, JSON.stringify(adminConfig(cluster.plane, WORKLOAD_NAMESPACE)));
     const shown = await runHostCommand([

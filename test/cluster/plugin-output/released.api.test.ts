@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { policyObject, proposalObject } from '@runtime-enforcer/api/testing/resource-arbitrary';
@@ -14,35 +13,24 @@ import {
   readRecording,
 } from '../../harness/released/command-behaviour.ts';
 import { type CommandRunner, startCommandRunner } from '../../harness/released/command-runner.ts';
-import { releasedSources } from '../../harness/released/released-sources.ts';
+import { isIntended } from '../../harness/released/intended-differences.ts';
+import { importPluginReaders, OlderRelease } from '../../harness/released/older-releases.ts';
 import { IS_WHOLE_SUITE } from '../../harness/runner/scope.ts';
 import { createRunDirectory } from '../../harness/vm/run-directory.ts';
 
 const ALL_LINES = [...new Set(UNTAGGED_RELEASES.flatMap(commandLinesOf))];
 const commandOf = (line: string): string =>
   /^((?:policy|proposal|generate|protect|unprotect) )?\S+/.exec(line)?.[0] ?? '';
-/** `npm test` runs the first line of each command, those that start to deny, and the wide tables. */
+/** `npm test` runs the first line of each command, those that start to deny or open for a time, and the wide tables. */
 const LINES = ALL_LINES.filter(
   (line) =>
     IS_WHOLE_SUITE ||
-    /--mode protect --no-wait|-o wide/.test(line) ||
+    /--mode protect --no-wait$|-o wide|controller && unprotect/.test(line) ||
+    /^tenant: (workloads|unprotect)/.test(line) ||
     line === ALL_LINES.find((each) => commandOf(each) === commandOf(line)),
 );
-
-/**
- * Where releases contradict each other, so that no version can serve all. docs/operate/upgrade.md has each entry.
- * Do not add one for a new change: change the plugin instead.
- */
-const CONTRADICTIONS: readonly { release: RegExp; line: RegExp; loss: RegExp }[] = [
-  { release: /^0\.1/, line: /^policy list/, loss: /^column (CONTAINERS|PATHS|AGE) is number/ },
-  { release: /^0\.1/, line: /^violations .*-o wide/, loss: /^column EXECUTABLE is number 15, was 14/ },
-  { release: /^0\.1/, line: /^proposal list/, loss: /^column (FULL|AGE) is number/ },
-  {
-    release: /^0\.2/,
-    line: /^policy list/,
-    loss: /^column STATUS has "Ready Ready Ready", had "Ready Unused Ready"/,
-  },
-];
+/** `npm test` omits the releases before 0.2.0, whose plugins do not work with a later controller. */
+const OLDER_RELEASES = UNTAGGED_RELEASES.slice(IS_WHOLE_SUITE ? 0 : 2);
 
 const recordings = UNTAGGED_RELEASES.map((release) => ({
   release,
@@ -53,7 +41,7 @@ it.each(recordings)('every command line of $release.name is recorded', ({ releas
   expect(entries.map(({ line }) => line)).toEqual(commandLinesOf(release));
 });
 
-it.each([
+const KINDS = [
   { kind: 'WorkloadPolicy', objects: policyObject, read: 'policyOf', parse: parseWorkloadPolicy },
   {
     kind: 'WorkloadPolicyProposal',
@@ -61,13 +49,19 @@ it.each([
     read: 'proposalOf',
     parse: parseWorkloadPolicyProposal,
   },
-])('the plugin of 0.2.0 reads any status of a $kind whole', async ({ kind, objects, read, parse }) => {
-  const module = join(await releasedSources(UNTAGGED_RELEASES[2]), 'kubectl-plugin/src/cluster/objects.ts');
-  const readers = (await import(module)) as Record<
+];
+const STATUS_CASES = UNTAGGED_RELEASES.slice(2).flatMap((release) =>
+  KINDS.map((kind) => ({ release, ...kind })),
+);
+
+it.each(STATUS_CASES)('the plugin of $release.name reads any status of a $kind whole', async (each) => {
+  const { release, kind, objects, read, parse } = each;
+  const readers = (await importPluginReaders(release)) as Record<
     string,
     (object: object) => { status?: unknown; statusError?: unknown }
   >;
-  const released = new Set(readReleases().flatMap(({ entries }) => entries));
+  const upToRelease = readReleases().slice(0, UNTAGGED_RELEASES.indexOf(release) + 1);
+  const released = new Set(upToRelease.flatMap(({ entries }) => entries));
   const newFields = currentInterface()
     .filter(
       (entry) => entry.startsWith(`field ${kind} status.`) && !entry.includes('=') && !released.has(entry),
@@ -95,29 +89,34 @@ it.each([
   expect(statuses).toBeGreaterThan(50);
 });
 
-describe('does what the releases did:', () => {
+describe('does what the releases did, and writes what they can take over:', () => {
   let runner: CommandRunner;
   let plugin: string;
+  let olderReleases: OlderRelease[];
   beforeAll(async () => {
     plugin = (await bundlePlugin(await createRunDirectory())).file;
-    runner = await startCommandRunner('0.2.0');
+    runner = await startCommandRunner('0.3.0');
+    const { client } = runner.plane.admin;
+    olderReleases = await Promise.all(
+      OLDER_RELEASES.map(async (release) => await OlderRelease.install(release, client)),
+    );
   });
   afterAll(async () => await runner.stop());
 
   it.each(LINES)('%s', async (line) => {
     const current = await runner.observe([process.execPath, plugin], line);
-    const losses = recordings.flatMap(({ release: { name }, entries }) =>
-      entries
-        .filter((entry) => entry.line === line)
-        .flatMap((released) => findBreaks(released, current))
-        .filter(
-          (loss) =>
-            !CONTRADICTIONS.some(
-              (each) => each.release.test(name) && each.line.test(line) && each.loss.test(loss),
-            ),
-        )
-        .map((loss) => `${name}: ${loss}`),
-    );
-    expect(losses, current.output).toEqual([]);
+    const unintended: string[] = [];
+    const add = (release: string, differences: readonly string[]): void => {
+      for (const each of differences)
+        if (!isIntended(release, line, each)) unintended.push(`${release}: ${each}`);
+    };
+    for (const { release, entries } of recordings) {
+      const released = entries.find((entry) => entry.line === line);
+      if (released !== undefined) add(release.name, findBreaks(released, current));
+    }
+    for (const older of olderReleases) {
+      for (const object of current.written) add(older.name, await older.findProblems(object));
+    }
+    expect(unintended, current.output).toEqual([]);
   });
 });

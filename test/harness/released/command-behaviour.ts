@@ -2,6 +2,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import type { UntaggedRelease } from '../../../tools/release/version.ts';
+import { toFacts } from './json-facts.ts';
+import type { ClusterObjects } from './released-cluster.ts';
 
 /** Their cells hold ages, or text for people. */
 const UNSTABLE_CELLS = new Set([
@@ -36,6 +38,10 @@ export interface Behaviour {
   readonly tables: readonly Table[];
   /** Each field of JSON output, with its type. */
   readonly fields: readonly string[];
+  /** The facts of JSON output; see json-facts.ts. */
+  readonly values: readonly string[];
+  /** The facts that the last command added to objects (`+`) and removed from them (`-`). */
+  readonly writes: readonly string[];
 }
 
 /** The file in which record.ts keeps what a release did. */
@@ -85,9 +91,32 @@ export function readFields(output: string): string[] {
       key === 'managedFields' ? [] : fieldsOf(item, `${path}.${key}`),
     );
   };
-  return /^[[{]\s*$/m.test(output) && /^[[{]/.test(output)
-    ? [...new Set(fieldsOf(JSON.parse(output), ''))].toSorted()
-    : [];
+  return isJson(output) ? [...new Set(fieldsOf(JSON.parse(output), ''))].toSorted() : [];
+}
+
+/** Returns entries such as `.items[web].spec.mode = "protect"`; none if the output is not JSON. */
+export function readValues(output: string, nowMs: number): string[] {
+  return isJson(output) ? toFacts(JSON.parse(output), nowMs) : [];
+}
+
+function isJson(output: string): boolean {
+  return /^[[{]\s*$/m.test(output) && /^[[{]/.test(output);
+}
+
+/** Returns entries such as `WorkloadPolicy/web +.spec.mode = "protect"`. */
+export function readWrites(before: ClusterObjects, after: ClusterObjects, nowMs: number): string[] {
+  const writes: string[] = [];
+  for (const name of new Set([...before.keys(), ...after.keys()])) {
+    if (!after.has(name)) {
+      writes.push(`${name} deleted`);
+      continue;
+    }
+    const previous = toFacts(before.get(name) ?? {}, nowMs);
+    const next = toFacts(after.get(name), nowMs);
+    for (const fact of previous) if (!next.includes(fact)) writes.push(`${name} -${fact}`);
+    for (const fact of next) if (!previous.includes(fact)) writes.push(`${name} +${fact}`);
+  }
+  return writes.toSorted();
 }
 
 /** Lists what a script that relies on `released` loses. A new last column, a new field and a question less are no loss. */
@@ -99,7 +128,20 @@ export function findBreaks(released: Behaviour, current: Behaviour): string[] {
     ...released.fields
       .filter((field) => !current.fields.includes(field))
       .map((field) => `missing field ${field}`),
+    ...missingFrom(current.values, released.values).map((value) => valueBreak(value, current.values)),
+    ...missingFrom(current.writes, released.writes).map((write) => `no longer writes ${write}`),
+    ...missingFrom(released.writes, current.writes).map((write) => `newly writes ${write}`),
   ];
+}
+
+function missingFrom(present: readonly string[], wanted: readonly string[]): string[] {
+  return wanted.filter((each) => !present.includes(each));
+}
+
+function valueBreak(released: string, current: readonly string[]): string {
+  const prefix = released.slice(0, released.indexOf(' = ') + ' = '.length);
+  const values = current.filter((each) => each.startsWith(prefix)).map((each) => each.slice(prefix.length));
+  return `no longer prints ${released}, but ${values.join(' and ') || 'nothing'}`;
 }
 
 function outcomeBreaks(where: string, released?: Outcome, current?: Outcome): string[] {

@@ -1,4 +1,4 @@
-// Records what each release does and stores, with its own programs: node test/harness/released/record.ts
+// Records what each release does and stores, with its own programs: node test/harness/released/record.ts [RELEASE...]
 // It adds what is missing in recorded/ and stored/. To record something again, delete it.
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
@@ -38,7 +38,7 @@ async function recordCommands(release: UntaggedRelease): Promise<void> {
   const runner = await startCommandRunner(release.version);
   try {
     for (const line of missing) {
-      const { output, ...behaviour } = await runner.observe(plugin, line);
+      const { output, written: _written, ...behaviour } = await runner.observe(plugin, line);
       printProgress(
         `${release.name}: ${line}: exit code ${behaviour.pipe.exitCode}: ${output.split('\n', 1).join()}`,
       );
@@ -61,6 +61,7 @@ const MORE_VALUES = [{ 'x-trace-bin': 'AAAA' }, { 'api key': 'x' }, { tenant: 'c
 const VALUE_CASES = {
   '0.1.0': 'test/chart/value-cases.ts',
   '0.2.0': 'test/cluster/chart/value-cases.ts',
+  '0.3.0': 'test/cluster/chart/value-cases.ts',
 } as const;
 
 /**
@@ -108,6 +109,10 @@ registerHooks({
   resolve: (specifier, context, next) => next(TEST_PACKAGES.get(specifier) ?? specifier, context),
 });
 
+const names = process.argv.slice(2);
+const unknown = names.find((name) => !UNTAGGED_RELEASES.some((release) => release.name === name));
+if (unknown !== undefined) throw new Error(`unknown release ${unknown}; see tools/release/version.ts`);
+const releases = UNTAGGED_RELEASES.filter(({ name }) => names.length === 0 || names.includes(name));
 for (const record of [recordStored, recordCommands, recordValues]) {
-  for (const release of UNTAGGED_RELEASES) await record(release);
+  for (const release of releases) await record(release);
 }

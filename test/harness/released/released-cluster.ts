@@ -27,7 +27,9 @@ const COLLECTIONS = {
 } as const;
 
 /** Which fields the statuses have. A plugin of 0.1.0 ignores a status with a later field. */
-export type StatusVersion = '0.1.0' | '0.2.0';
+export type StatusVersion = '0.1.0' | '0.2.0' | '0.3.0';
+/** By names such as `WorkloadPolicy/web`. */
+export type ClusterObjects = ReadonlyMap<string, KubeObject>;
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
@@ -37,8 +39,11 @@ type Fields = Readonly<Record<string, unknown>>;
  * - `cart` has only a proposal; the policy `spare` has no pods.
  */
 export interface ReleasedCluster {
-  /** Returns the objects that changed, such as `WorkloadPolicy/web`. */
-  changes(): Promise<readonly string[]>;
+  read(): Promise<ClusterObjects>;
+  /** The names of the objects that differ from the initial ones. */
+  changesIn(objects: ClusterObjects): readonly string[];
+  /** Creates the managed policy of the namespace, as a controller does for a cluster policy without exceptions. */
+  addManagedPolicy(): Promise<void>;
   /** Replaces the objects with the initial ones. */
   reset(): Promise<void>;
 }
@@ -57,27 +62,28 @@ export async function createReleasedCluster(
     const labels = { 'app.kubernetes.io/part-of': 'runtime-enforcer', 'app.kubernetes.io/component': name };
     await createPod(client, 'runtime-enforcer', { name, labels }, name);
   }
-  let initial = new Map<string, string | undefined>();
-  const readVersions = async (): Promise<typeof initial> => {
-    const lists = Object.entries(COLLECTIONS).map(async ([kind, path]) =>
-      (await listAllPages(client, { path, query: {} })).objects.map(
-        ({ metadata }) => [`${kind}/${metadata.name}`, metadata.resourceVersion] as const,
-      ),
-    );
-    return new Map((await Promise.all(lists)).flat());
-  };
+  let initial: ClusterObjects = new Map();
   const cluster: ReleasedCluster = {
-    async changes() {
-      const current = await readVersions();
-      const names = new Set([...initial.keys(), ...current.keys()]);
-      return [...names].filter((name) => initial.get(name) !== current.get(name)).toSorted();
+    async read() {
+      const lists = Object.entries(COLLECTIONS).map(async ([kind, path]) =>
+        (await listAllPages(client, { path, query: {} })).objects.map(
+          (object) => [`${kind}/${object.metadata.name}`, object] as const,
+        ),
+      );
+      return new Map((await Promise.all(lists)).flat());
     },
+    changesIn(objects) {
+      const versionIn = (state: ClusterObjects, name: string) => state.get(name)?.metadata.resourceVersion;
+      const names = new Set([...initial.keys(), ...objects.keys()]);
+      return [...names].filter((name) => versionIn(initial, name) !== versionIn(objects, name)).toSorted();
+    },
+    addManagedPolicy: async () => await createManagedPolicy(client),
     async reset() {
       const body = { gracePeriodSeconds: 0 };
       const paths = Object.values(COLLECTIONS);
       await Promise.all(paths.map(async (path) => await client.request({ method: 'DELETE', path, body })));
       await createObjects(client, version);
-      initial = await readVersions();
+      initial = await cluster.read();
     },
   };
   await cluster.reset();
@@ -150,6 +156,25 @@ async function createObjects(client: ApiClient, version: StatusVersion): Promise
     ...['web', 'pay'].map(async (name) => await createWorkload(client, name, { [`${GROUP}/policy`]: name })),
     createProposal(),
   ]);
+}
+
+async function createManagedPolicy(client: ApiClient): Promise<void> {
+  const path = `${COLLECTIONS.ClusterWorkloadPolicy}/only-images`;
+  const owner = (await client.request({ path })) as KubeObject;
+  const { name, uid } = owner.metadata;
+  const { mode, executables } = owner['spec'] as Fields;
+  const managed = {
+    apiVersion: API_VERSION,
+    kind: 'WorkloadPolicy',
+    metadata: {
+      name: 'cluster-policy',
+      labels: { [`${GROUP}/cluster-policy`]: name },
+      ownerReferences: [{ apiVersion: API_VERSION, kind: owner.kind, name, uid, controller: true }],
+    },
+    spec: { mode, unlistedContainers: 'allow', binding: { allPods: true }, defaultRules: { executables } },
+  };
+  const status = { observedGeneration: 1, phase: 'Ready', totalNodes: 1, successfulNodes: 1 };
+  await create(client, COLLECTIONS.WorkloadPolicy, managed, status);
 }
 
 function policy(name: string, mode: string, executables: Fields): Fields {

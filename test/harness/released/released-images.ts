@@ -8,7 +8,11 @@ import { extractRelease, releasedAsset } from './released-sources.ts';
 
 const PROGRAMS = ['agent', 'controller'];
 /** Where each version has the script that builds its images. */
-const BUILDERS = { '0.1.0': 'images/main.ts', '0.2.0': 'tools/release/images/main.ts' } as const;
+const BUILDERS = {
+  '0.1.0': 'images/main.ts',
+  '0.2.0': 'tools/release/images/main.ts',
+  '0.3.0': 'tools/release/images/main.ts',
+} as const;
 
 export interface BuiltRelease {
   readonly chart: string;

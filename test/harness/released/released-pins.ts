@@ -4,13 +4,16 @@ import { build } from 'esbuild';
 import type { UntaggedRelease } from '../../../tools/release/version.ts';
 import { releasedAsset, releasedSources } from './released-sources.ts';
 
+const SINCE_0_2_0 = {
+  kernel: './test/node/kernel/kernel.ts',
+  policy: '@runtime-enforcer/api/resources/workload-policy',
+} as const;
+
 /** Where each version has the modules that released-pins.mjs imports. */
 const MODULES = {
   '0.1.0': { kernel: './test/kernel/kernel.ts', policy: '@runtime-enforcer/api/workload-policy' },
-  '0.2.0': {
-    kernel: './test/node/kernel/kernel.ts',
-    policy: '@runtime-enforcer/api/resources/workload-policy',
-  },
+  '0.2.0': SINCE_0_2_0,
+  '0.3.0': SINCE_0_2_0,
 } as const;
 
 /**

@@ -3,6 +3,13 @@ import { runHostCommand } from '../../../tools/host/host-command.ts';
 import type { UntaggedRelease } from '../../../tools/release/version.ts';
 import { releasedAsset, releasedSources } from './released-sources.ts';
 
+const SINCE_0_2_0 = {
+  program: 'tools/release/bundle/program-bundle.ts',
+  controller: 'tools/release/bundle/controller-program.ts',
+  hostAgent: 'test/harness/host-agent/host-agent.ts',
+  plugin: 'tools/release/plugin/bundle.ts',
+} as const;
+
 /** Where each version has the modules that bundle its programs. */
 const BUNDLERS = {
   '0.1.0': {
@@ -11,12 +18,8 @@ const BUNDLERS = {
     hostAgent: 'test/bench/host-agent.ts',
     plugin: 'kubectl-plugin/packaging/bundle.ts',
   },
-  '0.2.0': {
-    program: 'tools/release/bundle/program-bundle.ts',
-    controller: 'tools/release/bundle/controller-program.ts',
-    hostAgent: 'test/harness/host-agent/host-agent.ts',
-    plugin: 'tools/release/plugin/bundle.ts',
-  },
+  '0.2.0': SINCE_0_2_0,
+  '0.3.0': SINCE_0_2_0,
 } as const;
 
 /** Returns the controller of a release, a script for Node. */

@@ -13,6 +13,12 @@ import {
 import type { Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { execSessions } from '@runtime-enforcer/api/status/exec-sessions';
+import {
+  advanceCursors,
+  readCursors,
+  type StoredCursors,
+} from '@runtime-enforcer/api/status/violation-cursors';
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { createFileLearner } from '@runtime-enforcer/agent/learning/learner';
 import {
   fakeContainer,
@@ -208,7 +214,7 @@ describe.each(UNTAGGED_RELEASES.slice(1))('the state files of $name', ({ name })
   it('policies that apply without being named (--journal-dir): each is read whole', async () => {
     const folder = 'namespace-defaults';
     const files = await readdir(join(directory, folder));
-    expect(files).toHaveLength(name === '0.1.0+2' ? 1 : 3);
+    expect(files).toHaveLength({ '0.1.0': 0, '0.1.0+2': 1, '0.2.0': 3, '0.3.0': 4 }[name]);
     const store = createImplicitPolicyStore({
       directory: join(directory, folder),
       implicit: createImplicitPolicies(),
@@ -250,8 +256,38 @@ describe.each(UNTAGGED_RELEASES.slice(1))('the state files of $name', ({ name })
   });
 });
 
-describe('the sessions of 0.2.0', () => {
-  useStoredFiles('0.2.0');
+describe('what 0.3.0 added', () => {
+  useStoredFiles('0.3.0');
+
+  it('exceptions: each applies to what it names, until its end', async () => {
+    const parsed = parseWorkloadPolicy(await readJson('namespace-defaults', 'shop.all-pods.json'));
+    const { spec } = parsed.ok ? parsed.value : expect.fail('the policy cannot be read');
+    const endMs = Date.parse('2099-01-31T12:00:00Z');
+    const web = { container: 'main', workload: { kind: 'Deployment', name: 'web' } } as const;
+    const before = resolveRules(spec, web, endMs - 1);
+    expect([before.mode, before.executables?.allowed]).toEqual(['monitor', ['/app/server', '/data/tool']]);
+    const after = resolveRules(spec, web, endMs);
+    expect([after.mode, after.executables?.allowed]).toEqual(['protect', ['/app/server']]);
+    const ofImage = resolveRules(spec, { container: 'other', image: 'example.org/shop' }, endMs - 1);
+    expect([ofImage.mode, ofImage.executables?.shellCallers]).toEqual(['protect', ['/app/server']]);
+  });
+
+  it('packed cursors: each node continues at its sequence, also after a write', async () => {
+    const stored = (await readJson('packed-cursors.json')) as StoredCursors;
+    expect(stored.mergedFrom).toEqual([]);
+    const advanced = advanceCursors(stored, [{ nodeName: 'new', incarnation: 'first', sequence: 1 }]);
+    for (const cursors of [readCursors(stored), readCursors(advanced)]) {
+      for (let index = 0; index < 300; index++) {
+        expect(cursors.sequenceOf({ nodeName: `node-${index}`, incarnation: 'first' })).toBe(
+          1_000 * index + 1,
+        );
+      }
+    }
+  });
+});
+
+describe.each(UNTAGGED_RELEASES.slice(2))('the sessions of $name', ({ name }) => {
+  useStoredFiles(name);
 
   it('are read whole', async () => {
     const stored = await readJson('sessions.json');

@@ -8,6 +8,17 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 
 const API_VERSION = 'runtimeenforcer.kubewarden.io/v1alpha1';
+/** An opening, an exception for an image, and a grant with an end. */
+const EXCEPTIONS = [
+  {
+    workload: { kind: 'Deployment', name: 'web' },
+    until: '2099-01-31T12:00:00Z',
+    reason: 'incident',
+    mode: 'monitor',
+  },
+  { image: 'example.org/shop', executables: { shellCallers: ['/app/server'] } },
+  { container: 'main', until: '2099-01-31T12:00:00Z', executables: { allowed: ['/data/tool'] } },
+];
 
 export async function writeStoredData(sources, version, directory) {
   /** Releases keep a module in different folders, or under different names. */
@@ -16,6 +27,7 @@ export async function writeStoredData(sources, version, directory) {
     return await import(join(sources, globSync(patterns, { cwd: sources })[0]));
   };
   const hasConditions = version !== '0.1.0';
+  const hasExceptions = !['0.1.0', '0.2.0'].includes(version);
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -68,8 +80,10 @@ export async function writeStoredData(sources, version, directory) {
     ),
   ]);
   // Execs without a record count as overflow at the second reading.
-  for (let reading = 0; reading < 2; reading++)
-    tracker[hasConditions ? 'addCounters' : 'counts'](container, 10n, []);
+  for (let reading = 0; reading < 2; reading++) {
+    if (hasExceptions) tracker.addCounters(container, container.slot, 10n, []);
+    else tracker[hasConditions ? 'addCounters' : 'counts'](container, 10n, []);
+  }
   await store.stop(1_000);
 
   const labels = new Map([['pod-template-hash', '5d59d67564']]);
@@ -135,6 +149,10 @@ export async function writeStoredData(sources, version, directory) {
       executables: { imageFiles: 'All', drift: 'Deny', readOnlyVolumes: 'Allow', denied: ['/usr/bin/apt*'] },
       exceptions: [{ namespace: 'shop', container: 'app', executables: { allowed: ['/data/tool'] } }],
     };
+    if (hasExceptions) {
+      spec.exceptions.push(...EXCEPTIONS.map((each) => ({ namespace: 'shop', ...each })));
+      spec.trial = { executables: { shells: 'Deny' }, exceptions: [EXCEPTIONS[1]] };
+    }
     const object = {
       apiVersion: API_VERSION,
       kind: 'ClusterWorkloadPolicy',
@@ -145,14 +163,19 @@ export async function writeStoredData(sources, version, directory) {
   }
   writeFileSync(join(directory, 'resources.jsonl'), `${resources.join('\n')}\n`);
 
-  const policy = (name, binding) => {
+  const policy = (name, binding, mode = 'protect') => {
     const executables = {
       allowed: ['/app/server'],
       allowedPatterns: ['/opt/*/tool'],
       drift: 'Deny',
       ...(hasConditions && { denied: ['/usr/bin/apt*'] }),
     };
-    const spec = { mode: 'protect', binding, defaultRules: { executables } };
+    const spec = {
+      mode,
+      binding,
+      defaultRules: { executables },
+      ...(hasExceptions && { exceptions: EXCEPTIONS }),
+    };
     return valueOf(
       parseWorkloadPolicy({
         apiVersion: API_VERSION,
@@ -173,6 +196,9 @@ export async function writeStoredData(sources, version, directory) {
             namespaceDefault,
             namespaceWide: policy('all', { allPods: true }),
             clusterWide: policy('cluster', { allPods: true }),
+            ...(hasExceptions && {
+              clusterTrial: policy('trial', { allPods: true, trial: true }, 'monitor'),
+            }),
           }),
         },
       })
@@ -201,6 +227,16 @@ export async function writeStoredData(sources, version, directory) {
     { uid: 'u1', namespace: 'shop', labels: new Map([['runtimeenforcer.kubewarden.io/policy', 'web']]) },
   ]);
 
+  if (hasExceptions) {
+    const positions = Array.from({ length: 300 }, (_, index) => ({
+      nodeName: `node-${index}`,
+      incarnation: 'first',
+      sequence: 1_000 * index + 1,
+    }));
+    const cursors = (await load('violation-cursors')).advanceCursors({ mergedFrom: [] }, positions);
+    writeFileSync(join(directory, 'packed-cursors.json'), JSON.stringify(cursors));
+  }
+
   if (hasConditions) {
     const session = {
       namespace: 'shop',
@@ -211,9 +247,8 @@ export async function writeStoredData(sources, version, directory) {
       firstStart: 1_000,
       lastStart: 2_000,
     };
-    writeFileSync(
-      join(directory, 'sessions.json'),
-      JSON.stringify((await load('exec-sessions')).addSessions([], [session], 2_000)),
-    );
+    const added = (await load('exec-sessions')).addSessions([], [session], 2_000);
+    // Since 0.3.0 the function also returns a count, which is not stored.
+    writeFileSync(join(directory, 'sessions.json'), JSON.stringify(added.sessions ?? added));
   }
 }

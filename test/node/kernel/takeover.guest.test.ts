@@ -35,23 +35,30 @@ interface Usage {
 
 const listed = { allowed: [...LISTED, LONG_PATH] };
 const patterns = { ...listed, allowedPatterns: ['/app/*/server'], drift: 'Deny' };
+const conditions = {
+  ...patterns,
+  allowedPatterns: ['/app/*/*'],
+  denied: ['/app/*/apt*'],
+  allowedInScripts: [SHELL],
+  allowedCommands: [{ command: PROBE }],
+};
+const onlyImage = { allowed: [LONG_PATH], imageFiles: 'All', drift: 'Deny', denied: [ONLY_OWN] };
 /** The features of each release, with an exec that each of them decides. */
 const USAGES = {
   '0.1.0': { policies: [listed], forbidden: [UNLISTED], allowed: [[LONG_PATH]] },
   '0.1.0+2': { policies: [patterns], forbidden: [UNLISTED, CREATED], allowed: [[LONG_PATH], [MATCHED]] },
   '0.2.0': {
-    policies: [
-      {
-        ...patterns,
-        allowedPatterns: ['/app/*/*'],
-        denied: ['/app/*/apt*'],
-        allowedInScripts: [SHELL],
-        allowedCommands: [{ command: PROBE }],
-      },
-      { allowed: [LONG_PATH], imageFiles: 'All', drift: 'Deny', denied: [ONLY_OWN] },
-    ],
+    policies: [conditions, onlyImage],
     forbidden: [UNLISTED, CREATED, DENIED, SHELL, ONLY_OWN],
     allowed: [[LONG_PATH], [MATCHED], PROBE],
+  },
+  '0.3.0': {
+    policies: [
+      { ...conditions, allowedDrift: [CREATED] },
+      { ...onlyImage, allowedDrift: [CREATED] },
+    ],
+    forbidden: [UNLISTED, DENIED, SHELL, ONLY_OWN],
+    allowed: [[LONG_PATH], [MATCHED], PROBE, [CREATED]],
   },
 } satisfies Record<string, Usage>;
 
