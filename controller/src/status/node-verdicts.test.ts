@@ -163,7 +163,7 @@ describe('an agent', () => {
 
 describe('a node that joins', () => {
   function join(): void {
-    cluster.putAgent('n2', { creationTimestamp: NOW }).setReachable(false);
+    cluster.putAgent('n2', { creationTimestamp: new Date().toISOString() }).setReachable(false);
     cluster.agent('n2').setPolicy('shop/web', { digest });
   }
 
