@@ -2,6 +2,7 @@
  * Decides which violations raise an alert, and with which severity. The result depends only on the statuses of a
  * namespace and on the time, so a new leader finds the same alerts as the previous one.
  */
+import { mayBeDropped } from '../policy/remedy.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import { workloadOfRecord } from '../resources/pod-workload.ts';
 import { fileUseOf, isConditionReason, type ViolationRecord } from '../resources/violation.ts';
@@ -19,8 +20,6 @@ const SAME_EXEC_MS = 2_000;
 /** Statuses are written one by one, so the record of one policy can lag behind that of another. */
 const STATUS_LAG_MS = 120_000;
 
-/** Images rarely have programs here. This is the only sign of a dropped program where no rule compares files. */
-const TEMPORARY_FILE = /^\/(?:tmp|var\/tmp|dev\/shm|run)\//;
 /** Reasons that say only that the rules do not list the program, or not for this use. */
 const UNLISTED_REASONS: ReadonlySet<string> = new Set(['Unlisted', 'UnlistedContainer', 'Caller', 'Command']);
 
@@ -60,19 +59,13 @@ export interface ViolationAlert {
 
 function causeOf(record: ViolationRecord): AlertCause {
   const { reason = 'Unlisted', fileState, origin, caller } = record;
+  if (mayBeDropped(record)) return 'droppedProgram';
   const signs = findAlarmSigns(record);
-  if (signs.includes('changedFile') || isWritableFile(record)) return 'droppedProgram';
   if (signs.includes('session'))
     return UNLISTED_REASONS.has(reason) && fileState !== 'Volume' ? 'session' : 'other';
   const isFromPodSpec =
     origin === 'probe' || origin === 'snapshot' || caller === FIRST_PROGRAM || caller === RUNTIME;
   return signs.includes('shell') && !isFromPodSpec ? 'applicationShell' : 'other';
-}
-
-function isWritableFile({ reason, fileState, readOnlyVolume, executablePath }: ViolationRecord): boolean {
-  if (reason === 'Memfd') return true;
-  if (fileState === undefined) return reason === 'Unlinked' || TEMPORARY_FILE.test(executablePath);
-  return fileState === 'Volume' && readOnlyVolume !== true;
 }
 
 /** A program that an agent found running was not denied, whatever the mode of the policy. */
