@@ -141,6 +141,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       ],
       examples: [
         ['policy allow deploy-web nginx /usr/bin/ps', 'Allow one executable'],
+        ['policy allow only-images app /data/tool --workload deploy/web --for 0', 'Withdraw an exception'],
         ['policy allow deploy-web --from-violations', 'Allow every reported executable'],
         ['policy allow deploy-web sidecar /app/sidecar --add-container', 'Add a container to the policy'],
         [
@@ -166,7 +167,6 @@ export const POLICY_COMMANDS: CommandSpec = {
         DRY_RUN,
         ...WAIT,
       ],
-      examples: [['policy deny only-images app /data/tool --workload deploy/web', 'Withdraw an exception']],
       load: async () => (await import('../commands/entries.ts')).deny,
     },
     {

@@ -43,7 +43,7 @@ export const prunePolicy = createWriteCommand(
     if (manager !== undefined)
       throw new PluginError(
         `${title} is managed by ClusterWorkloadPolicy ${manager}`,
-        `list its exceptions with: ${PLUGIN} policy exceptions -A; withdraw one with policy deny`,
+        `list its exceptions with: ${PLUGIN} policy exceptions -A; policy allow with --for 0 withdraws one`,
       );
     const history = await listRolloutHistory(connection, policy);
     let summary = '';

@@ -67,7 +67,7 @@ async function outcomeOf(args: string): Promise<unknown> {
 
 async function apply(object: Readonly<Record<string, unknown>>, expectedCode = 0): Promise<string> {
   await writeFile(join(node.shell.directory, 'object.yaml'), yamlText(object));
-  return await run('kubectl apply -f object.yaml', expectedCode);
+  return await run('kubectl apply --server-side --force-conflicts -f object.yaml', expectedCode);
 }
 
 async function deploy(name: string, image: string, metadata: object = {}): Promise<void> {

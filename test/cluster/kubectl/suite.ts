@@ -15,7 +15,7 @@ const PROGRAMS = ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler']
 export const run: RunSuite = async (report, scope) => {
   if (scope === 'part')
     report.note(
-      'more policies, more repairs by doctor, the manual and a company of 120 workloads run by name: npm test -- kubectl',
+      'more policies, exceptions under git, more repairs by doctor, the manual and a company of 120 workloads run by name: npm test -- kubectl',
     );
   return await runPluginTests(report, import.meta.dirname, scope);
 };
