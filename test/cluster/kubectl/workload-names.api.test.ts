@@ -142,7 +142,7 @@ it('gives a Rollout an exception in a form that 0.3.0 reads', async () => {
   expect(spec).toMatchObject({ exceptions: [{}, { workload: { kind: 'Pod', name: 'Rollout/cart' } }] });
   expect(await answerOf('rollout/cart', '/data/x')).toBe('runs');
   expect(await answerOf('pod/runner', '/data/x')).toBe('denied');
-  expect(await succeed(`policy exceptions ${POLICY}`)).toMatch(/Rollout[ /]cart/i);
+  expect(await succeed('policy exceptions')).toMatch(/Rollout[ /]cart/i);
 });
 
 it("opens one pod of an operator, and names the command for a Rollout's ReplicaSet", async () => {
