@@ -136,7 +136,8 @@ function withRequestOptions(
   const isLogged = (flags.verbosity ?? 0) >= REQUEST_LOG_LEVEL;
   const timed = async <T>(request: ApiRequest, work: (prepared: ApiRequest) => Promise<T>): Promise<T> => {
     const isWrite = request.method !== undefined && request.method !== 'GET';
-    const query = { ...request.query, ...(isWrite && { fieldManager: FIELD_MANAGER }) };
+    const fieldManager = request.query?.['fieldManager'] ?? FIELD_MANAGER;
+    const query = { ...request.query, ...(isWrite && { fieldManager }) };
     const start = performance.now();
     try {
       return await work({ timeoutMs, ...request, query });
