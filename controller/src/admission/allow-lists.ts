@@ -27,18 +27,24 @@ const allRules = objectOf(
  * Denies invalid patterns and commands in a policy or proposal, and warns about paths that probably name no file. Their
  * limits exceed what the API server lets a schema check.
  */
-export function reviewAllowLists({ object }: Pick<AdmissionRequest, 'object'>): AdmissionVerdict {
-  const rules = fieldOf(object?.['spec'], 'rulesByContainer') ?? {};
-  const defaultRules = fieldOf(object?.['spec'], 'defaultRules') ?? {};
+export function reviewAllowLists({
+  object,
+  oldObject,
+}: Pick<AdmissionRequest, 'object' | 'oldObject'>): AdmissionVerdict {
+  const written = rulesIn(object);
+  const { rulesByContainer: rules, exceptions } = written;
   if (!isObject(rules)) return ALLOWED;
-  const exceptions = fieldOf(object?.['spec'], 'exceptions') ?? [];
-  const parsed = parseWith(allRules, { rulesByContainer: rules, defaultRules, exceptions });
+  const parsed = parseWith(allRules, written);
   const findings: Findings = { errors: [] };
   if (parsed.ok) {
     checkRuleLimits(parsed.value, ['spec'], findings);
     const [error] = findings.errors;
     if (error !== undefined) return refused(422, formatFieldError(error), { field: error.path });
-    return { allowed: true, warnings: pathWarnings(parsed.value).take(MAX_WARNINGS).toArray() };
+    const warnings = withoutKnownWarnings(pathWarnings(parsed.value), () => {
+      const previous = parseWith(allRules, rulesIn(oldObject));
+      return oldObject !== undefined && previous.ok ? pathWarnings(previous.value) : [];
+    });
+    return { allowed: true, warnings };
   }
   // Other errors are reported in the policy's status.
   policyExceptions(exceptions, ['spec', 'exceptions'], findings);
@@ -55,6 +61,33 @@ export function reviewAllowLists({ object }: Pick<AdmissionRequest, 'object'>): 
     if (error !== undefined) return refused(422, formatFieldError(error), { field: error.path });
   }
   return ALLOWED;
+}
+
+/**
+ * The first warnings that the previous version of an object did not cause, so that an unrelated write repeats none.
+ * @param listKnown is called only if there is a warning
+ */
+export function withoutKnownWarnings(
+  warnings: Iterable<string>,
+  listKnown: () => Iterable<string>,
+): string[] {
+  const introduced: string[] = [];
+  let known: ReadonlySet<string> | undefined;
+  for (const warning of warnings) {
+    known ??= new Set(listKnown());
+    if (!known.has(warning)) introduced.push(warning);
+    if (introduced.length === MAX_WARNINGS) break;
+  }
+  return introduced;
+}
+
+function rulesIn(object: AdmissionRequest['object']) {
+  const spec = object?.['spec'];
+  return {
+    rulesByContainer: fieldOf(spec, 'rulesByContainer') ?? {},
+    defaultRules: fieldOf(spec, 'defaultRules') ?? {},
+    exceptions: fieldOf(spec, 'exceptions') ?? [],
+  };
 }
 
 function fieldOf(json: unknown, name: string): unknown {

@@ -26,7 +26,7 @@ import {
   ALLOWED,
   refused,
 } from './admission-review.ts';
-import { reviewAllowLists } from './allow-lists.ts';
+import { reviewAllowLists, withoutKnownWarnings } from './allow-lists.ts';
 import type { KnownPolicies } from './known-policies.ts';
 
 const ALLOWING: readonly SettingName[] = ['imageFiles', 'allowed', 'allowedPatterns', 'allowedInScripts'];
@@ -69,7 +69,9 @@ function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefin
   const warnings = new Set([
     ...(ALLOWING.some((name) => isEnabled(executables, name)) ? [] : [ALLOWS_NOTHING]),
     ...losses.map(toClusterLossWarning),
-    ...clusterPolicyWarnings(after.value),
+    ...withoutKnownWarnings(clusterPolicyWarnings(after.value), () =>
+      before?.ok ? clusterPolicyWarnings(before.value) : [],
+    ),
   ]);
   return { allowed: true, warnings: [...warnings] };
 }

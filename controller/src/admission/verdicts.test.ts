@@ -1,9 +1,10 @@
-import { POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, POLICY_LABEL, PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { describe, expect, it } from 'vitest';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import type { AdmissionRequest, Admit } from './admission-review.ts';
 import { createOwnerReferenceAdmission } from './owner-reference.ts';
+import { createPolicyChangeAdmission } from './policy-changes.ts';
 import { createPolicyDeletionAdmission } from './policy-deletion.ts';
 import { createPolicyLabelAdmission } from './policy-label.ts';
 import { createPromoteLabelAdmission } from './promote-label.ts';
@@ -258,3 +259,28 @@ describe('policy label', () => {
     },
   );
 });
+
+it.each(['WorkloadPolicy', 'ClusterWorkloadPolicy'])(
+  'warns of a mistake in a %s only when it is introduced',
+  async (kind) => {
+    const admit = createPolicyChangeAdmission({ implicitIn: () => [] });
+    const toObject = (denied: readonly string[], mode: string) => {
+      const executables = { imageFiles: 'All', drift: 'Deny', denied };
+      const rules = kind === 'WorkloadPolicy' ? { defaultRules: { executables } } : { executables };
+      return {
+        apiVersion: API_VERSION,
+        kind,
+        metadata: { name: 'base', namespace: 'shop' },
+        spec: { mode, ...rules },
+      };
+    };
+    const mistaken = toObject(['/usr/bin/wget'], 'monitor');
+    const warned = { warnings: [expect.stringContaining('denied sees resolved paths')] };
+    expect(await judge(admit, { kind, object: mistaken })).toMatchObject(warned);
+    expect(await judge(admit, { kind, object: mistaken, oldObject: toObject([], 'monitor') })).toMatchObject(
+      warned,
+    );
+    const later = { kind, object: toObject(['/usr/bin/wget'], 'protect'), oldObject: mistaken };
+    expect(await judge(admit, later)).toEqual({ allowed: true, warnings: [] });
+  },
+);
