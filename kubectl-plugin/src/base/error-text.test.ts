@@ -70,3 +70,16 @@ describe('reportError', () => {
     expect(text.length).toBeLessThan(5_000);
   });
 });
+
+it.each([
+  ['update', 'workloadpolicies', 'operator'],
+  ['create', 'workloadpolicies', 'operator'],
+  ['delete', 'workloadpolicies', 'policy-writer'],
+  ['list', 'workloadpolicyproposals', 'viewer'],
+  ['get', 'clusterworkloadpolicies', 'cluster-policy-viewer'],
+  ['update', 'clusterworkloadpolicies', 'cluster-policy-writer'],
+])('names the role that may %s %s', (verb, resource, role) => {
+  const message = `User "ann" cannot ${verb} resource "${resource}" in API group "runtimeenforcer.kubewarden.io"`;
+  const { text } = reportError(new ApiError('PUT /x', 403, status('Forbidden', message)));
+  expect(text).toContain(`ask an administrator for the ClusterRole runtime-enforcer-${role} (`);
+});

@@ -18,6 +18,9 @@ const CERTIFICATE = /certificate|CERT_|SELF_SIGNED|UNABLE_TO_VERIFY/i;
 const OWN_WEBHOOK_FAILURE =
   /failed calling webhook "[^"]*(?:runtimeenforcer\.kubewarden|workloadpolic[a-z]*\.rancher)\.io"/;
 
+/** How the RBAC authorizer of Kubernetes refuses a request for one of the product's resources. */
+const RBAC_DENIAL = /cannot (\w+) resource "(\w+)" in API group "runtimeenforcer\.kubewarden\.io"/;
+
 /** Recognizes API client errors by name, so that offline commands do not load the client. */
 export function reportError(error: unknown): ErrorReport {
   const lines = errorText(error).slice(0, MAX_CHARACTERS).split('\n').map(escapeUnprintable);
@@ -58,7 +61,7 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiError): strin
       return serverError(
         'Forbidden',
         serverMessage,
-        'ask an administrator for access; see: kubectl auth can-i --list',
+        `ask an administrator for ${describeMissingAccess(serverMessage)}; see: kubectl auth can-i --list`,
       );
     case 404:
       if (serverMessage.includes('"')) return serverError('NotFound', serverMessage);
@@ -74,6 +77,22 @@ function apiErrorText({ code, reason, serverMessage, message }: ApiError): strin
     default:
       return serverError(shown, serverMessage === '' ? message : serverMessage);
   }
+}
+
+function describeMissingAccess(serverMessage: string): string {
+  const [, verb, resource] = RBAC_DENIAL.exec(serverMessage) ?? [];
+  if (verb === undefined || resource === undefined) return 'access';
+  return `the ClusterRole runtime-enforcer-${findUserRole(verb, resource)} (its prefix depends on the Helm release)`;
+}
+
+/** The least of the chart's user roles that allows a request. */
+function findUserRole(verb: string, resource: string): string {
+  const isRead = ['get', 'list', 'watch'].includes(verb);
+  if (resource === 'clusterworkloadpolicies')
+    return isRead ? 'cluster-policy-viewer' : 'cluster-policy-writer';
+  if (isRead) return 'viewer';
+  if (verb === 'update' || verb === 'patch') return 'operator';
+  return verb === 'create' && resource === 'workloadpolicies' ? 'operator' : 'policy-writer';
 }
 
 /** Uses kubectl's format. */

@@ -221,10 +221,11 @@ export const ROOT: CommandSpec = {
           flags: '--rollback-to <version>',
           help: 'only name the objects with fields that this release does not have',
         },
-        outputOption(...DATA_FORMATS),
+        outputOption(...DATA_FORMATS, 'wide'),
       ],
       examples: [
         ['doctor', 'Check the installation and all bound workloads'],
+        ['doctor -o wide', 'Also show whether pods can start before the agent of a new or rebooted node'],
         ['doctor --nodes', 'Check the nodes before the installation'],
         ['doctor --rollback-to 0.1.0', 'Check the policies before a rollback'],
       ],

@@ -11,6 +11,7 @@ import { gatherFacts } from '../doctor/gather-facts.ts';
 import { checkNodes, mergeNodeFindings } from '../doctor/node-check.ts';
 import { checkRollback, fieldsAfter } from '../doctor/rollback-check.ts';
 import { startupLines } from '../doctor/startup-checks.ts';
+import { checkUncheckedContainers } from '../doctor/unchecked-containers.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 
@@ -28,7 +29,7 @@ interface Report {
 /** `doctor`: prints findings and repair commands. Errors and warnings cause exit code 3. */
 export const doctor: RunCommand = async (context, _operands, options) => {
   const { terminal } = context;
-  const format = parseOutputFormat(options.text('output'), ['table', 'json', 'yaml', 'jsonpath']);
+  const format = parseOutputFormat(options.text('output'), ['table', 'wide', 'json', 'yaml', 'jsonpath']);
   const examine = chooseExamination(options);
   if (terminal.interactive) terminal.note('Checking the cluster...');
   const report = await examine(context, options);
@@ -63,9 +64,10 @@ function chooseExamination(options: CommandOptions): Examine {
   return isRollback ? examineRollback : examineInstallation;
 }
 
-const examineInstallation: Examine = async ({ connect, now }) => {
-  const facts = await gatherFacts(await connect(), now());
-  const findings = diagnose(facts);
+const examineInstallation: Examine = async ({ connect, now }, options) => {
+  const connection = await connect();
+  const facts = await gatherFacts(connection, now());
+  const findings = diagnose(facts, connection.namespace);
   const isOfNodes = findings.some(({ check, severity }) => check.startsWith('agent') && severity !== 'note');
   if (isOfNodes) return { findings, lines: [...startupLines(facts), ...runtimeLines(facts)] };
   const waiting = itemsOf(facts.pods).filter(
@@ -73,7 +75,10 @@ const examineInstallation: Examine = async ({ connect, now }) => {
   );
   const isQuiet = waiting.length === 0 || findings.some(({ severity }) => severity === 'error');
   const rollout = `A rollout is in progress; not confirmed yet: ${counted(waiting.length, 'pod')}.`;
-  return { findings, lines: [...startupLines(facts), ...(isQuiet ? [] : [rollout])] };
+  // The lines on startup do not change from run to run, so a healthy cluster prints them only on request.
+  const isWanted = options.text('output') === 'wide' || checkUncheckedContainers(facts).length > 0;
+  const startup = isWanted ? startupLines(facts) : [];
+  return { findings, lines: [...startup, ...(isQuiet ? [] : [rollout])] };
 };
 
 const examineRollback: Examine = async ({ connect }, options) => {

@@ -20,6 +20,15 @@ import { runtimeLines } from './agent-checks.ts';
 import { type ClusterFacts, itemsOf, type Known } from './facts.ts';
 
 describe('diagnose', () => {
+  it('gives a tenant one warning for all that RBAC hides', async () => {
+    const hidden = { ok: false, why: 'forbidden', isForbidden: true } as const;
+    const secrets = { ok: false, why: 'etcd is unavailable' } as const;
+    const found = await findings({ customResources: hidden, proposals: hidden, workloads: hidden, secrets });
+    expect(found.map(({ subject }) => subject)).toEqual(['cluster', 'secrets']);
+    expect(found[0]?.message).toContain('you may not list customResources, proposals, workloads;');
+    expect(found[0]?.repair).toBe('kubectl runtime-enforcer workloads -n default');
+  });
+
   it('finds nothing in a healthy cluster', async () => {
     expect(await findings({})).toEqual([]);
   });

@@ -50,20 +50,36 @@ const NOT_INSTALLED: Finding = {
 
 const RANK: Readonly<Record<Severity, number>> = { error: 0, warning: 1, note: 2 };
 
-/** Returns all findings, most severe first. A fact that cannot be read is a warning. */
-export function diagnose(facts: ClusterFacts): readonly Finding[] {
-  const blind = RESTRICTED_FACTS.flatMap((name): readonly Finding[] => {
-    const fact = facts[name];
-    if (fact.ok) return [];
-    const message = `cannot be checked: ${fact.why}`;
-    const repair = 'kubectl auth can-i --list';
-    return [{ check: 'permissions', severity: 'warning', subject: name, message, repair }];
-  });
+/**
+ * Returns all findings, most severe first. A fact that cannot be read is a warning.
+ * @param namespace the user's, for the advice to a user who may not check the cluster
+ */
+export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly Finding[] {
+  const blind = checkPermissions(facts, namespace);
   const installation = isAbsent(facts)
     ? [NOT_INSTALLED]
     : INSTALLATION_CHECKS.flatMap((check) => check(facts));
   const others = [...checkRuntimes(facts), ...checkResources(facts), ...checkUncheckedContainers(facts)];
   return [...installation, ...checkRollouts(facts, installation), ...others, ...blind].toSorted(bySeverity);
+}
+
+/** All that RBAC hides is one finding, because it has one cause. */
+function checkPermissions(facts: ClusterFacts, namespace: string): readonly Finding[] {
+  const base = { check: 'permissions', severity: 'warning', repair: 'kubectl auth can-i --list' } as const;
+  const forbidden: Finding[] = [];
+  const failed: Finding[] = [];
+  for (const name of RESTRICTED_FACTS) {
+    const fact = facts[name];
+    if (fact.ok) continue;
+    const finding = { ...base, subject: name, message: `cannot be checked: ${fact.why}` };
+    if (fact.isForbidden === true) forbidden.push(finding);
+    else failed.push(finding);
+  }
+  if (forbidden.length <= 1) return [...forbidden, ...failed];
+  const hidden = forbidden.map(({ subject }) => subject).join(', ');
+  const message = `cannot be checked: doctor reads all namespaces, also with -n, and you may not list ${hidden}; ask an administrator to run it, or check your namespace`;
+  const repair = `kubectl runtime-enforcer workloads -n ${namespace}`;
+  return [{ ...base, subject: 'cluster', message, repair }, ...failed];
 }
 
 /** The custom resources outlast an uninstallation. */

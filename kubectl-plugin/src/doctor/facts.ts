@@ -91,7 +91,7 @@ export function controllerFlag({ controllers }: ClusterFacts, name: string): str
 /** A fetched value, or the reason why it is unavailable. */
 export type Known<T> =
   | { readonly ok: true; readonly value: T }
-  | { readonly ok: false; readonly why: string };
+  | { readonly ok: false; readonly why: string; readonly isForbidden?: boolean };
 
 /** `NAME -n NAMESPACE`, for a command. */
 export function targetOf({

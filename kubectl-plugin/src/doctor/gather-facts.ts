@@ -229,7 +229,7 @@ async function known<T>(request: Promise<T>): Promise<Known<T>> {
     return { ok: true, value: await request };
   } catch (error) {
     if (!(error instanceof ApiError) || error.code === 401) throw error;
-    return { ok: false, why: reportError(error).text.split('\n')[0] ?? '' };
+    return { ok: false, why: reportError(error).text.split('\n')[0] ?? '', isForbidden: error.code === 403 };
   }
 }
 
