@@ -38,13 +38,13 @@ async function main(args: readonly string[]): Promise<ExitCode> {
 }
 
 function createContext(terminal: Terminal, flags: KubeFlags, connections: Connection[]): CommandContext {
-  const warnings: string[] = [];
+  const shown: string[] = [];
   const remember = (line: string): void => {
-    if (line.startsWith('warning: ')) warnings.push(line);
+    shown.push(line);
     terminal.note(line);
   };
   const note = (line: string): void => {
-    if (!repeatsWarning(line, warnings)) terminal.note(line);
+    if (!repeatsWarning(line, shown)) terminal.note(line);
   };
   return {
     terminal: { ...terminal, note: remember },

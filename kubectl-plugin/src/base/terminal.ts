@@ -1,6 +1,15 @@
 import { isatty } from 'node:tty';
 import colors from 'picocolors';
 
+export interface Warning {
+  readonly warning: string;
+  /** The lines that follow it, with their indentation. */
+  readonly details?: readonly string[];
+}
+
+/** A message for standard error. */
+export type Note = string | Warning;
+
 /** The standard streams of a command. */
 export interface Terminal {
   /** Colours for standard output. */
@@ -11,6 +20,8 @@ export interface Terminal {
   readonly write: (text: string) => void;
   /** Writes a line to standard error. */
   readonly note: (line: string) => void;
+  /** Receives the warnings of {@link writeNote} in place of `note`, to show them apart. */
+  readonly warn?: ((warning: Warning) => void) | undefined;
   /** Reads a line from standard input; undefined at its end. Prompts only if interactive. */
   readonly ask: (question: string) => Promise<string | undefined>;
 }
@@ -40,6 +51,13 @@ export function createTerminal(): Terminal {
   };
 }
 
+/** Does not escape the text. */
+export function writeNote(terminal: Pick<Terminal, 'note' | 'warn'>, note: Note): void {
+  if (typeof note === 'string') terminal.note(note);
+  else if (terminal.warn !== undefined) terminal.warn(note);
+  else for (const line of [`warning: ${note.warning}`, ...(note.details ?? [])]) terminal.note(line);
+}
+
 /** Asks a question whose default answer is no. */
 export async function confirm({ ask }: Terminal, question: string): Promise<boolean> {
   return /^y(es)?$/i.test((await ask(`${question} [y/N] `))?.trim() ?? '');
@@ -47,6 +65,6 @@ export async function confirm({ ask }: Terminal, question: string): Promise<bool
 
 /** Whether a warning of the API server repeats one that the plan has shown, with or without the object's name. */
 export function repeatsWarning(line: string, shown: readonly string[]): boolean {
-  const [, text] = /^Warning: (?:.* lowers protection: )?(.+)/.exec(line) ?? [];
+  const [, text] = /^warning: (?:.* lowers protection: )?(.+)/.exec(line) ?? [];
   return text !== undefined && shown.some((each) => each.includes(text));
 }

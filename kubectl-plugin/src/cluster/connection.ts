@@ -67,7 +67,7 @@ export function connect(options: ConnectionOptions): Connection {
   });
   if (target?.impersonation !== undefined) impersonate(pool.config, target.impersonation);
   const warnOnce = (text: string): void => {
-    if (!printedWarnings.has(text)) options.note(`Warning: ${escapeUnprintable(text)}`);
+    if (!printedWarnings.has(text)) options.note(`warning: ${escapeUnprintable(text)}`);
     printedWarnings.add(text);
   };
   const client = withRequestOptions(createApiClient(pool, warnOnce), options, credentials);

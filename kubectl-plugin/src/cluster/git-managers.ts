@@ -7,7 +7,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
-import type { Terminal } from '../base/terminal.ts';
+import { type Terminal, writeNote } from '../base/terminal.ts';
 import type { Connection } from './connection.ts';
 
 /** Argo CD and Flux can install Helm charts, so they come first. */
@@ -40,12 +40,13 @@ const POLICY_KINDS: ReadonlySet<string | undefined> = new Set([
  */
 export function withGitWarnings(
   connection: Connection,
-  { note }: Terminal,
+  terminal: Terminal,
   showsChange: boolean,
 ): Connection {
   const { client } = connection;
   const managed = new Map<string, Stored>();
   const warned = new Set<string>();
+  const warn = (warning: string) => writeNote(terminal, { warning });
   const request: ApiClient['request'] = async (given) => {
     const { method = 'GET', path } = given;
     const response = await client.request(given);
@@ -58,12 +59,12 @@ export function withGitWarnings(
     if (before === undefined || warned.has(path) || isDeepStrictEqual(before['spec'], after)) return response;
     warned.add(path);
     const title = `${before.kind ?? 'object'} ${quote(before.metadata.name)}`;
-    const text = `warning: ${findTool(before) ?? ''} manages ${title} and can undo this change. It belongs in git`;
-    if (after === undefined) note(`${text}.`);
-    else if (showsChange) note([`${text}:`, ...(await describeChange(before['spec'], after))].join('\n  '));
+    const text = `${findTool(before) ?? ''} manages ${title} and can undo this change. It belongs in git`;
+    if (after === undefined) warn(`${text}.`);
+    else if (showsChange) warn([`${text}:`, ...(await describeChange(before['spec'], after))].join('\n  '));
     else if (POLICY_KINDS.has(before.kind) && isKubeObject(response))
-      note(`${text}; commit this file:\n${(await toFileText(response)).trimEnd()}`);
-    else note(`${text}; --dry-run prints a change before it is made.`);
+      warn(`${text}; commit this file:\n${(await toFileText(response)).trimEnd()}`);
+    else warn(`${text}; --dry-run prints a change before it is made.`);
     return response;
   };
   return { ...connection, client: { ...client, request } };

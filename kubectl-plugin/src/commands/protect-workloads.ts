@@ -45,6 +45,7 @@ import type { WorkloadDetails } from '../views/workload-rows.ts';
 import { planOpening, readOpening } from '../plans/opening.ts';
 import { findNamedPods, resolveWorkload, workloadNotFound } from '../views/workload-names.ts';
 import { listWorkloads } from '../views/workload-pods.ts';
+import type { Note } from '../base/terminal.ts';
 
 /** `protect workloads`: gives workloads their learned allow-lists in monitor mode, or switches those to protect mode. */
 export const protectWorkloads = createWriteCommand(ROLLING, async (context, operands, options) => {
@@ -85,7 +86,7 @@ function isDenying({ own }: WorkloadDetails): boolean {
 }
 
 /** Warns of the starts that were not seen, in the workloads that begin to deny or deny more. */
-async function previewStarts({ client }: Connection, { planned }: WorkloadPlan): Promise<readonly string[]> {
+async function previewStarts({ client }: Connection, { planned }: WorkloadPlan): Promise<readonly Note[]> {
   const checked: CheckedWorkload[] = [];
   for (const { workload, step } of planned) {
     const { row, own, pods, object } = workload;

@@ -109,8 +109,10 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   for (const risk of [...volumeGaps(options.flag('add-draft') ? [] : containers), ...risks])
     terminal.note(`warning: ${risk}`);
   const strengthened = strengthenProposal(proposal, podSpec, { restricts: false, deniesDrift: true });
-  if (strengthened.ok && strengthened.remarks.length > 0)
+  if (strengthened.ok && strengthened.remarks.length > 0) {
     for (const note of strengthened.notes) terminal.note(note);
+    for (const warning of strengthened.warnings) terminal.note(`warning: ${warning}`);
+  }
   if (unused.length > 0) {
     const command = `proposal prune ${name} -n ${namespace} --unused-for ${unusedFor ?? ''}`;
     terminal.note(`To remove ${counted(unused.length, 'unused path')}: kubectl runtime-enforcer ${command}`);

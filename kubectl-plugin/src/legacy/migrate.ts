@@ -37,7 +37,7 @@ export const migrate = createWriteCommand(ROLLING, async ({ connect }, _operands
   const preview = changes.map(({ action, text }) => `This will ${action} ${text}`);
   return {
     notes: steps.flatMap((step) =>
-      step.action === 'skip' ? `warning: skipping ${titleOfObject(step.object)}: ${step.reason}` : [],
+      step.action === 'skip' ? { warning: `skipping ${titleOfObject(step.object)}: ${step.reason}` } : [],
     ),
     question: changes.length > 0 ? [...preview, ...CONTINUE] : undefined,
     parts: changes.map((each) => async () => {

@@ -57,7 +57,7 @@ it.each(Object.keys(OLDER))('has no hint or example that names the older command
 it('does not print a warning of the plan again when admission repeats it', () => {
   const text =
     'container "app": without drift: Deny, a copy of a denied program can run under any allowed path';
-  expect(repeatsWarning(`Warning: ${text}`, [`warning: ${text}`])).toBe(true);
-  expect(repeatsWarning(`Warning: ${text}`, ['warning: something else'])).toBe(false);
+  expect(repeatsWarning(`warning: ${text}`, [`warning: ${text}`])).toBe(true);
+  expect(repeatsWarning(`warning: ${text}`, ['warning: something else'])).toBe(false);
   expect(repeatsWarning('GET /api (3 ms)', ['warning: GET /api (3 ms)'])).toBe(false);
 });

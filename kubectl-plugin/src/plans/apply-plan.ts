@@ -6,7 +6,7 @@ import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { poll } from '../base/poll.ts';
-import { confirm, type Terminal } from '../base/terminal.ts';
+import { confirm, type Note, type Terminal, writeNote } from '../base/terminal.ts';
 import type { CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { withGitWarnings } from '../cluster/git-managers.ts';
 import type { Batch, Plan, Step, Wait } from './plan.ts';
@@ -133,7 +133,7 @@ async function runBatch(
   { parallel, tasks }: Batch,
   options: ApplyOptions,
 ): Promise<void> {
-  const silent = { ...terminal, write: () => undefined, note: () => undefined };
+  const silent = { ...terminal, write: () => undefined, note: () => undefined, warn: undefined };
   await mapInParallel(tasks, parallel, async ({ title, steps, done, remedy }) => {
     try {
       await takeSteps(silent, await steps(), options);
@@ -165,8 +165,14 @@ function print(terminal: Terminal, lines: readonly string[] = []): void {
   for (const line of lines) terminal.write(`${escapeUnprintable(line)}\n`);
 }
 
-function note(terminal: Terminal, lines: readonly string[] = []): void {
-  for (const line of lines) terminal.note(escapeUnprintable(line));
+function note(terminal: Terminal, notes: readonly Note[] = []): void {
+  for (const each of notes) writeNote(terminal, escapeNote(each));
+}
+
+function escapeNote(given: Note): Note {
+  if (typeof given === 'string') return escapeUnprintable(given);
+  const { warning, details = [] } = given;
+  return { warning: escapeUnprintable(warning), details: details.map((line) => escapeUnprintable(line)) };
 }
 
 /** Whether the user has answered every question in advance. */

@@ -19,9 +19,8 @@ export async function isControllerDown(client: ApiClient): Promise<boolean> {
 /** For a plan that stops denials: without a controller, no confirmation can come, so it only writes. */
 export async function withoutFutileWaits(client: ApiClient, plan: Plan): Promise<Plan> {
   if (plan.steps === undefined || !(await isControllerDown(client))) return plan;
-  const warning =
-    'warning: no controller is ready. The nodes load this change without it, but that is not confirmed';
-  return { ...plan, notes: [...(plan.notes ?? []), warning], steps: withoutWaits(plan.steps) };
+  const warning = 'no controller is ready. The nodes load this change without it, but that is not confirmed';
+  return { ...plan, notes: [...(plan.notes ?? []), { warning }], steps: withoutWaits(plan.steps) };
 }
 
 function withoutWaits(steps: readonly Step[]): readonly Step[] {

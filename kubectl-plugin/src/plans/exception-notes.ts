@@ -21,17 +21,18 @@ import {
 import { findImageReason, IMAGE_REASONS, readWorkloadOrigin } from '../views/lasting-scope.ts';
 import { remedyCommand } from '../views/violation-remedies.ts';
 import { PLUGIN } from './plan.ts';
+import type { Note } from '../base/terminal.ts';
 
 /** Says whom each exception covers now. @param exceptions all of one namespace, or all without one */
 export async function describeCoverage(
   client: ApiClient,
   holder: ExceptionHolder,
   exceptions: readonly PolicyException[],
-): Promise<string[]> {
+): Promise<Note[]> {
   const [first] = exceptions;
   if (first === undefined) return [];
   const containers = await fetchCheckedContainers(client, first.namespace);
-  const lines: string[] = [];
+  const lines: Note[] = [];
   for (const exception of exceptions) {
     const { namespace, workload, image, until } = exception;
     const covered = containers && findCovered(containers, holder, exception);
@@ -43,7 +44,7 @@ export async function describeCoverage(
       const list = `${PLUGIN} workloads ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
       const names =
         image === undefined ? 'Check its names' : 'The image must be the one in the spec of the pod. See';
-      lines.push(`warning: no container fits this exception now. ${names}: ${list}`);
+      lines.push({ warning: `no container fits this exception now. ${names}: ${list}` });
     }
     if (covered?.[0] !== undefined) lines.push(...(await offerImage(client, exception, covered[0])));
   }

@@ -1,14 +1,14 @@
 import type { ExitCode } from '../base/exit-code.ts';
 import type { PluginError } from '../base/plugin-error.ts';
 import type { Attempt } from '../base/poll.ts';
-import type { Terminal } from '../base/terminal.ts';
+import type { Note, Terminal, Warning } from '../base/terminal.ts';
 
 /** What a command or the page intends to change. Making a plan only reads; `applyPlan` carries it out. */
 export interface Plan {
   /** Printed first, to standard output. */
   readonly summary?: string;
   /** Warnings and other lines for standard error. */
-  readonly notes?: readonly string[];
+  readonly notes?: readonly Note[];
   /** For a plan that depends on an answer: returns the plan that continues this one. */
   readonly decide?: (terminal: Terminal, mayAsk: boolean) => Promise<Plan>;
   /** Set if the change deserves a confirmation. The lines before the question are shown only with it. */
@@ -43,7 +43,7 @@ export interface Wait {
 }
 
 /** `timeout` is thrown if the change is still pending when the time is over. */
-export type Progress = { readonly notes?: readonly string[] } & (
+export type Progress = { readonly notes?: readonly Note[] } & (
   | { readonly done: readonly string[] }
   | { readonly pending: string; readonly timeout: PluginError }
 );
@@ -74,6 +74,6 @@ export function saying(...lines: readonly string[]): Write {
   return { done: lines, would: lines };
 }
 
-export function toWarnings(texts: Iterable<string>): string[] {
-  return Array.from(new Set(texts), (text) => `warning: ${text}`);
+export function toWarnings(texts: Iterable<string>): Warning[] {
+  return Array.from(new Set(texts), (warning) => ({ warning }));
 }

@@ -146,3 +146,14 @@ describe('patterns, host files, images and modes', () => {
     expect(app()?.mode).toBeUndefined();
   });
 });
+
+it('names the change of a dry run apart from the resulting rules', async () => {
+  const cluster = createFakeCluster();
+  cluster.put(POLICIES, policy());
+  const settings = 'drift=Deny denied+=/usr/bin/dpkg allowed-=/app/server';
+  const { stdout } = await cluster.run(`policy set web app ${settings} --dry-run`);
+  expect(stdout.split('\n').slice(1, 3)).toEqual([
+    'app: add drift: Deny, /usr/bin/dpkg (denied); remove /app/server',
+    '  resulting rules: drift: Deny; denied: /usr/bin/dpkg',
+  ]);
+});

@@ -84,7 +84,7 @@ export function requestRemedies({
 
     const changes: RuleChange[] = [];
     const notes: string[] = [];
-    let isUnresolved = false;
+    const unresolved: string[] = [];
     for (const { object, records } of active) {
       const chosen = records.filter((each) => image === undefined || isOfImage(image, each.image ?? ''));
       const isScopeGiven = (scope ?? workload) !== undefined;
@@ -92,14 +92,14 @@ export function requestRemedies({
       const execs = isScopeGiven ? chosen : await withImageReasons(connection.client, namespace, chosen);
       const plan = planRemedies(policyOf(object), execs, container, consents);
       changes.push(...plan.changes.map((each) => (scope === undefined ? each : { ...each, scope })));
-      notes.push(...plan.advice, ...describeImageScopes(execs, plan.changes), ...toWarnings(plan.unresolved));
-      isUnresolved ||= plan.unresolved.length > 0;
+      notes.push(...plan.advice, ...describeImageScopes(execs, plan.changes));
+      unresolved.push(...plan.unresolved);
     }
     return {
       changes,
       listsEntries: true,
-      notes: [...new Set(notes)],
-      ...(isUnresolved && { unchanged: 'no violation was resolved' }),
+      notes: [...new Set(notes), ...toWarnings(unresolved)],
+      ...(unresolved.length > 0 && { unchanged: 'no violation was resolved' }),
     };
   };
 }

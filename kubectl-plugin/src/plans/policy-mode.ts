@@ -18,6 +18,7 @@ import { type Plan, PLUGIN, reporting, saying, type Write } from './plan.ts';
 import { previewDenials } from './protection-preview.ts';
 import { clusterScope } from './protection.ts';
 import { awaitPolicy } from './waits.ts';
+import type { Note } from '../base/terminal.ts';
 
 /** Sets the mode of a policy, or of one of its containers. */
 export async function planMode(
@@ -32,11 +33,13 @@ export async function planMode(
     container === undefined ? toMode(mode) : (policy) => withContainerMode(policy, container, mode);
   const current = await target.get();
   refuseManaged(current, mode);
-  const notes = Object.entries(uncheckedPolicy(current).spec?.rulesByContainer ?? {}).flatMap(
+  const notes: Note[] = Object.entries(uncheckedPolicy(current).spec?.rulesByContainer ?? {}).flatMap(
     ([each, rules]) =>
       container !== undefined || ['', mode].includes(textOf(rules?.mode))
         ? []
-        : `warning: container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${PLUGIN} policy ${mode} ${name} --container ${each} -n ${target.namespace}`,
+        : {
+            warning: `container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${PLUGIN} policy ${mode} ${name} --container ${each} -n ${target.namespace}`,
+          },
   );
   const wait = awaitPolicy(target, { change });
   const next = change(current);

@@ -138,6 +138,7 @@ export async function planPromotion(connection: Connection, promotion: Promotion
       ...toWarnings([...volumes, ...ruleWarnings(proposal, patterns)]),
       ...(warnings > 0 ? [review] : []),
       ...strengthened.notes,
+      ...strengthened.warnings.map((warning) => ({ warning })),
       ...(restricts ? [] : proposeConditions(proposal, podSpec).flatMap(closingNotes)),
       ...(isWeaker ? ['Without --deny-drift, an allowed program still runs after it was overwritten.'] : []),
     ],

@@ -22,6 +22,7 @@ import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../views/wor
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { workloadOfViolation } from '../views/workload-rows.ts';
 import type { CheckedWorkload } from './unseen-starts.ts';
+import type { Note, Warning } from '../base/terminal.ts';
 
 const SHOWN_EXECS = 20;
 
@@ -72,16 +73,17 @@ export function listChecked(
 export function* previewSpecs(
   targets: readonly PreviewTarget[],
   productNamespaces: ReadonlySet<string> | undefined,
-): Generator<string> {
+): Generator<Note> {
   const doubtful = new Set<string>();
   const shared = new Set<string>();
   for (const target of targets) {
     const { namespace, name } = target.policy.metadata;
     if (namespace === 'kube-system') {
-      yield (
-        'warning: kube-system runs the network and storage of the cluster, and many of its pods use files of the ' +
-        'host; monitor it through a restart of every node before you protect it'
-      );
+      yield {
+        warning:
+          'kube-system runs the network and storage of the cluster, and many of its pods use files of the ' +
+          'host; monitor it through a restart of every node before you protect it',
+      };
     }
     if (productNamespaces?.has(namespace) === true)
       yield `Runtime Enforcer's own pods in ${namespace} are exempt: the policy applies only to the other pods.`;
@@ -118,15 +120,19 @@ export function* previewSpecs(
       }
       if (warnings.size > 0) doubtful.delete(title);
       for (const [text, allow] of warnings) {
-        yield `warning: ${title}: ${text}. That is a violation until you run:`;
-        yield `  kubectl runtime-enforcer policy allow ${allow} -n ${namespace}`;
+        yield {
+          warning: `${title}: ${text}. That is a violation until you run:`,
+          details: [`  kubectl runtime-enforcer policy allow ${allow} -n ${namespace}`],
+        };
       }
     }
   }
   if (doubtful.size > 0)
     yield `Init containers fill volumes of ${shortList([...doubtful])}. A program that starts from one is a violation.`;
   if (shared.size > 0)
-    yield `warning: a container may run what another one writes to its read-only volume, in: ${shortList([...shared])}`;
+    yield {
+      warning: `a container may run what another one writes to its read-only volume, in: ${shortList([...shared])}`,
+    };
 }
 
 interface SpecViolation {
@@ -180,19 +186,17 @@ function isViolation(rules: EffectiveRules, { path, loadedAs, mount }: VolumeSta
  */
 export function previewDenials(
   changes: readonly (readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec])[],
-): readonly string[] {
+): readonly Warning[] {
   const lines = changes.flatMap(([policy, spec]) => [...describeDenials(policy, spec)]);
   const unreadable = changes.flatMap(([policy]) => statusErrorOf(policy) ?? []);
-  return [
-    ...unreadable.map(
-      ({ message }) => `warning: it is not known what protect mode denies, because ${message}`,
-    ),
-    ...(lines.length > 0
-      ? ['warning: protect mode denies these executables, which monitor mode has reported:']
-      : []),
-    ...lines.slice(0, SHOWN_EXECS),
-    ...(lines.length > SHOWN_EXECS ? [`  and ${lines.length - SHOWN_EXECS} more`] : []),
-  ];
+  const warnings: Warning[] = unreadable.map(({ message }) => ({
+    warning: `it is not known what protect mode denies, because ${message}`,
+  }));
+  if (lines.length === 0) return warnings;
+  const details = lines.slice(0, SHOWN_EXECS);
+  if (lines.length > SHOWN_EXECS) details.push(`  and ${lines.length - SHOWN_EXECS} more`);
+  const warning = 'protect mode denies these executables, which monitor mode has reported:';
+  return [...warnings, { warning, details }];
 }
 
 /** One line for each workload, container and executable. */

@@ -52,6 +52,7 @@ import {
 } from './protection-writes.ts';
 import { rulesSinceOf } from './unseen-starts.ts';
 import { awaitClusterPolicy } from './waits.ts';
+import type { Note } from '../base/terminal.ts';
 
 /** What one kind of change does to the rules, and what the user reads about that. */
 interface RuleEdit {
@@ -236,8 +237,8 @@ function toTargets(
   });
 }
 
-function describeReach(covered: readonly string[]): string {
-  if (covered.length === 0) return 'warning: the policy applies to none of the existing namespaces';
+function describeReach(covered: readonly string[]): Note {
+  if (covered.length === 0) return { warning: 'the policy applies to none of the existing namespaces' };
   return `The policy applies to ${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
 }
 

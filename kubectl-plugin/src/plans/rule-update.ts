@@ -19,7 +19,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError, validValue } from '../base/plugin-error.ts';
-import type { Terminal } from '../base/terminal.ts';
+import type { Note, Terminal } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { type Change, ignoreForbidden } from '../cluster/objects.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
@@ -32,9 +32,14 @@ import { type Plan, PLUGIN, saying, toWarnings } from './plan.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 
+const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
+  ['allow', 'add'],
+  ['deny', 'remove'],
+]);
+
 export interface RuleRequest {
   readonly changes: readonly RuleChange[];
-  readonly notes?: readonly string[];
+  readonly notes?: readonly Note[];
   /** Printed in place of "No changes required". */
   readonly unchanged?: string;
   /** Throws a PluginError if the result is of no use, or returns further warnings. */
@@ -285,14 +290,14 @@ function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): st
     .map(({ text, command }) => `${text} too. To withdraw that: ${command}`);
 }
 
-function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: readonly string[]): string {
+function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: readonly Note[]): string {
   if (unchanged !== undefined) return `${title} is unchanged: ${unchanged}.`;
-  return notes.some((each) => each.startsWith('warning'))
+  return notes.some((each) => typeof each !== 'string')
     ? `${title} is unchanged.`
     : `No changes required for ${title}.`;
 }
 
-/** By container: the entries that are added, and for a dry run its resulting rules or the entries of its exception. */
+/** By container: the entries that are added, and for a dry run what changes, with the resulting rules. */
 function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, excepted }: RuleEdit) {
   const rules = allRules(after.spec);
   const listAdded = (changes: readonly RuleChange[]) =>
@@ -300,12 +305,31 @@ function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, exc
       editPolicy(stored, changes).changed,
       ([container, entries]) => `${container}: added ${entries.join(', ')}`,
     );
-  const ofRules = Array.from(
-    editPolicy(stored, plain).changed.keys(),
-    (container) => `${container}: ${formatEntries(rules.get(container)?.executables)}`,
+  const ofRules = [...listDifferences(stored, plain)].flatMap(([container, byVerb]) => [
+    `${container}: ${Array.from(byVerb, ([verb, entries]) => `${verb} ${entries.join(', ')}`).join('; ')}`,
+    `  resulting rules: ${formatEntries(rules.get(container)?.executables)}`,
+  ]);
+  const ofExceptions = excepted.map(
+    ({ container, settings }) => `${container}: add ${formatEntries(settings)}`,
   );
-  const ofExceptions = excepted.map(({ container, settings }) => `${container}: ${formatEntries(settings)}`);
   return { added: listAdded([...plain, ...excepted]), result: [...ofRules, ...new Set(ofExceptions)] };
+}
+
+/** The entries that change, by container and then by the verb that describes the change. */
+function listDifferences(stored: KubeObject, changes: readonly RuleChange[]) {
+  const differences = new Map<string, Map<string, string[]>>();
+  let current = stored;
+  for (const change of changes) {
+    const { object, changed } = editPolicy(current, [change]);
+    current = object;
+    const verb = DIFFERENCE_VERBS.get(change.verb) ?? 'set';
+    for (const [container, entries] of changed) {
+      const byVerb = differences.get(container) ?? new Map<string, string[]>();
+      byVerb.set(verb, [...(byVerb.get(verb) ?? []), ...entries]);
+      differences.set(container, byVerb);
+    }
+  }
+  return differences;
 }
 
 /** A user who may not change the cluster policy gets the exceptions for its administrator. */

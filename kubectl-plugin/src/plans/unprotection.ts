@@ -40,6 +40,7 @@ import {
 import { planMode, reportMode } from './policy-mode.ts';
 import { clusterScope } from './protection.ts';
 import { awaitClusterPolicy, awaitPolicy, CHECK_CONTROLLER } from './waits.ts';
+import type { Note } from '../base/terminal.ts';
 
 const CONFIRMATION_MS = 30_000;
 
@@ -168,7 +169,7 @@ export async function planClusterRelease(
   const all = await listObjects(client, CLUSTER_POLICIES, undefined);
   const existing = all.find(({ metadata }) => metadata.name === name);
   const others = all.filter((each) => each !== existing).map(({ metadata }) => metadata.name);
-  const notes =
+  const notes: Note[] =
     others.length > 0 ? [`These cluster policies stay; select one with --name: ${shortList(others)}`] : [];
   const isDown = await isControllerDown(client);
   const policies = mode || isDown ? await listValidPolicies(client, undefined) : [];
@@ -214,7 +215,9 @@ export async function planClusterRelease(
   const covered = await listCovered();
   const where = `${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
   if (covered.length > 0)
-    notes.push(`warning: this deletes the policy with its exceptions and violations. It applies to ${where}`);
+    notes.push({
+      warning: `this deletes the policy with its exceptions and violations. It applies to ${where}`,
+    });
   async function check(): Promise<Progress> {
     const left = await listCovered();
     if (left.length === 0) return { done: ['It no longer applies to any namespace.'] };
@@ -251,7 +254,8 @@ export async function planClusterEasing(
   };
   const write = async () => await target.update(change);
   return {
-    notes: what === 'trial' ? ['warning: this deletes the exceptions and the violations of the trial'] : [],
+    notes:
+      what === 'trial' ? [{ warning: 'this deletes the exceptions and the violations of the trial' }] : [],
     steps: [
       { write, ...reporting('Successfully removed', 'remove', subject) },
       awaitClusterPolicy(target, change),
@@ -280,7 +284,9 @@ function stopDenials(target: ObjectHandle, { spec, status }: KubeObject): readon
     if (!attempt.isLast && attempt.waitedMs < CONFIRMATION_MS) return progress;
     return {
       done: [],
-      notes: [`warning: not all nodes have confirmed it, and those may still deny; see: ${PLUGIN} doctor`],
+      notes: [
+        { warning: `not all nodes have confirmed it, and those may still deny; see: ${PLUGIN} doctor` },
+      ],
     };
   }
   return [{ write, isDependent: true }, { check }];

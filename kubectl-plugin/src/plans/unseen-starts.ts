@@ -10,6 +10,7 @@ import type { Pod, Stored } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, type TypedResource } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { toWarnings } from './plan.ts';
+import type { Warning } from '../base/terminal.ts';
 
 /** Policy annotation: when `protect` last added rules. */
 const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
@@ -46,7 +47,7 @@ export function rulesSinceOf({
 }
 
 /** Warns of the workloads without a pod that is younger than its rules. */
-export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly string[] {
+export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly Warning[] {
   const titles = workloads
     .filter(({ pods, rulesSinceMs }) => !pods.some((pod) => isCreatedSince(pod, rulesSinceMs)))
     .map(({ title }) => title);
@@ -61,7 +62,7 @@ export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly
 export async function previewFirstStarts(
   client: ApiClient,
   workloads: readonly CheckedWorkload[],
-): Promise<readonly string[]> {
+): Promise<readonly Warning[]> {
   const stateful = workloads.filter(({ template, pods }) => writesPersistentVolume(template ?? pods[0]));
   if (stateful.length === 0) return [];
   const namespaces = [...new Set(stateful.map(({ namespace }) => namespace))];

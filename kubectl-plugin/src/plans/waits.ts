@@ -93,9 +93,9 @@ export function awaitClusterPolicy({ name, title, get }: ObjectHandle, change?: 
         return { pending: 'the controller has not reported the change', timeout };
       }
       const { readyNamespaces, selectedNamespaces, overriddenNamespaces, namespacesWithIssues } = status;
-      const notes = namespacesWithIssues.map(
-        (each) => `warning: namespace ${each.namespace}: ${each.message}`,
-      );
+      const notes = namespacesWithIssues.map((each) => ({
+        warning: `namespace ${each.namespace}: ${each.message}`,
+      }));
       if (status.phase === 'Ready')
         return { notes, done: [`${title} is in force in ${counted(readyNamespaces, 'namespace')}.`] };
       // A namespace also counts as failed while an agent restarts, so only the timeout ends the wait.
@@ -155,7 +155,7 @@ export function awaitPods(
       const result = ['it has no pods', 'its pod is new'][total] ?? `all ${total} pods are new`;
       // With `autoBind`, admission labels new pods.
       const notes =
-        others.length > 0 ? [`warning: these pods still name a policy: ${shortList(others)}`] : [];
+        others.length > 0 ? [{ warning: `these pods still name a policy: ${shortList(others)}` }] : [];
       return { notes, done: [`${title}: ${result}.`] };
     },
   };

@@ -493,13 +493,13 @@ describe('unprotect workloads', () => {
     ]);
     expect(
       repeatsWarning(
-        'Warning: this change lowers protection: container app: nothing is checked any more',
+        'warning: this change lowers protection: container app: nothing is checked any more',
         lines,
       ),
     ).toBe(true);
     expect(
       repeatsWarning(
-        'Warning: this change lowers protection: container db: nothing is checked any more',
+        'warning: this change lowers protection: container db: nothing is checked any more',
         lines,
       ),
     ).toBe(false);

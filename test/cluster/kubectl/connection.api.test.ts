@@ -264,7 +264,7 @@ describe('with the custom resources', () => {
         .poll(async () => (await shell.plugin(`policy create -f ${file} --dry-run=server`)).stderr, {
           timeout: 60_000,
         })
-        .toMatch(/^Warning: Validation failed .*: ask "Jürgen", first\n$/);
+        .toMatch(/^warning: Validation failed .*: ask "Jürgen", first\n$/);
     });
 
     it('prints the install hint of a missing credential plugin', async () => {

@@ -129,17 +129,17 @@ describe('policy allow and deny', () => {
     expect(await list('lists', 'side')).toEqual([]);
   });
 
-  it('print the resulting allow-list in a dry run', async () => {
+  it('print the change and the resulting allow-list in a dry run', async () => {
     await cluster.policy('dry', { app: ['/a'] });
     for (const how of ['client', 'server']) {
       const { code, stdout } = await shell.plugin(`policy allow dry app /b --dry-run=${how}`);
       expect(code).toBe(0);
       expect(stdout).toBe(
-        'Would allow executables for WorkloadPolicy "dry" in namespace "shop".\napp: /a, /b\n',
+        'Would allow executables for WorkloadPolicy "dry" in namespace "shop".\napp: add /b\n  resulting rules: /a, /b\n',
       );
     }
     const denied = await shell.plugin('policy deny dry app /a --dry-run=server');
-    expect(denied.stdout).toContain('app: (nothing is allowed)');
+    expect(denied.stdout).toContain('app: remove /a\n  resulting rules: (nothing is allowed)');
     expect(await list('dry')).toEqual(['/a']);
   });
 

@@ -49,7 +49,7 @@ export async function sendAction(
   try {
     return await post(step, { action, ...run });
   } catch (error) {
-    return { output: [], notes: [], diff: [], changes: [], error: [describeError(error)] };
+    return { output: [], notes: [], warnings: [], diff: [], changes: [], error: [describeError(error)] };
   }
 }
 

@@ -55,7 +55,9 @@ describe('an action', () => {
     const { api, run } = createScene();
     const metadata = { ...WEB, annotations: { 'meta.helm.sh/release-name': 'shop' } };
     api.put(POLICY, { ...withPaths('WorkloadPolicy', ['/app'], { mode: 'protect' }), metadata });
-    expect((await run(REMOVE)).notes.join()).toContain('Helm manages WorkloadPolicy "web"');
+    const { notes, warnings } = await run(REMOVE);
+    expect(warnings).toContainEqual(expect.stringMatching(/^Helm manages WorkloadPolicy "web"/));
+    expect(notes).toEqual([]);
   });
 
   it.each([0, 1])('withdraws exception %i of a policy, after showing it', async (index) => {

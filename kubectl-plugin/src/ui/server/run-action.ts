@@ -56,6 +56,7 @@ export async function runAction(
 ): Promise<Outcome> {
   const output: string[] = [];
   const notes: string[] = [];
+  const warnings: string[] = [];
   const guarded = guardWrites(client, step, signal);
   const terminal: Terminal = {
     colors: colors.createColors(false),
@@ -65,6 +66,7 @@ export async function runAction(
       onOutput?.(output.at(-1) ?? '');
     },
     note: (text) => void notes.push(...text.split('\n')),
+    warn: ({ warning, details = [] }) => void warnings.push([warning, ...details].join('\n')),
     ask: () => Promise.resolve(undefined),
   };
   const namespace = 'namespace' in action ? action.namespace : '';
@@ -93,7 +95,7 @@ export async function runAction(
   // The table replaces the progress of each workload.
   const shown =
     table === undefined ? output : output.slice(step.kind === 'apply' && error.length === 0 ? -1 : Infinity);
-  return { plan: table, output: shown, notes, ...guarded.writes(), error };
+  return { plan: table, output: shown, notes, warnings, ...guarded.writes(), error };
 }
 
 /** Each plan is made after the previous one was applied. */

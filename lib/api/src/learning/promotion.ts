@@ -160,9 +160,9 @@ export type Restriction =
   | {
       readonly ok: true;
       readonly proposal: WorkloadPolicyProposal;
-      /** Lines that state what is closed, each listed command, and the warnings. */
+      /** Lines that state what is closed, and each listed command. */
       readonly notes: readonly string[];
-      /** What the conditions leave open or may break. The notes have these too. */
+      /** What the conditions leave open or may break. */
       readonly conditionWarnings: readonly string[];
     }
   | { readonly ok: false; readonly problems: readonly string[] };
@@ -179,7 +179,7 @@ export function restrictProposal(proposal: WorkloadPolicyProposal, podSpec: unkn
   for (const { containerName, executables } of containers)
     if (executables)
       rulesByContainer.set(containerName, { ...rulesByContainer.get(containerName), executables });
-  const notes = [...containers.flatMap(describeConditions), ...warnings.map((each) => `warning: ${each}`)];
+  const notes = containers.flatMap(describeConditions);
   return {
     ok: true,
     proposal: { ...proposal, spec: { rulesByContainer } },
@@ -189,7 +189,11 @@ export function restrictProposal(proposal: WorkloadPolicyProposal, podSpec: unkn
 }
 
 export type Strengthened =
-  | (Extract<Restriction, { ok: true }> & Omit<Replay, 'notes'>)
+  | (Extract<Restriction, { ok: true }> &
+      Omit<Replay, 'notes'> & {
+        /** All of them, with those of the conditions. */
+        readonly warnings: readonly string[];
+      })
   | Extract<Restriction, { ok: false }>;
 
 /** Gives a proposal the rules that its policy will have, and replays its observations against them. */
@@ -210,6 +214,7 @@ export function strengthenProposal(
   } as const;
   const { denials, notes, driftNotes, remarks } = replayProposal(learned, policy, podSpec);
   const warnings = [
+    ...restriction.conditionWarnings,
     ...driftNotes,
     ...notes,
     ...denials.map((each) => `protect mode would deny what was learned: ${each}`),
@@ -220,7 +225,7 @@ export function strengthenProposal(
     denials,
     driftNotes,
     remarks,
-    notes: [...restriction.notes, ...warnings.map((each) => `warning: ${each}`)],
+    warnings,
   };
 }
 

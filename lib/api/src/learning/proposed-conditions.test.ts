@@ -206,7 +206,7 @@ describe('a proposal that was edited', () => {
 describe('what stays open is named', () => {
   const notesOf = (chain: Chain): string => {
     const restriction = restrictProposal(learnChain(chain), podSpecOf(chain));
-    return restriction.ok ? restriction.notes.join('\n') : '';
+    return restriction.ok ? [...restriction.notes, ...restriction.conditionWarnings].join('\n') : '';
   };
   const execs = parseExecs('FirstProgram /bin/dash\n/bin/dash /bin/python3.13');
   const python: Chain = { execs, running: ['/bin/python3.13'] };

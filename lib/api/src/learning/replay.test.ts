@@ -49,11 +49,11 @@ const S6: Chain = {
 
 describe.each([false, true])('a promoted policy, with conditions: %s', (restricts) => {
   it('exempts a copied script from drift, and nothing else', () => {
-    const { rules, denials, notes } = promoteChain(S6, restricts);
+    const { rules, denials, warnings } = promoteChain(S6, restricts);
     expect(rules).toMatchObject({ drift: 'Deny', allowedDrift: ['/run/service/cache/run'] });
     expect(denials).toEqual([]);
-    expect(notes).toContain(
-      'warning: container app: /run/service/cache/run may run after the container has written it: it ran once, at a start, started by /bin/s6-supervise',
+    expect(warnings).toContain(
+      'container app: /run/service/cache/run may run after the container has written it: it ran once, at a start, started by /bin/s6-supervise',
     );
   });
 
@@ -94,12 +94,12 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
   });
 
   it("is that of earlier releases for an earlier agent's proposal, and says what that means", () => {
-    const { rules, notes, passes } = promoteChain(CHAINS.tomcat, restricts);
+    const { rules, warnings, passes } = promoteChain(CHAINS.tomcat, restricts);
     expect(rules?.libraries).toBe(restricts ? 'Allow' : undefined);
     expect(passes({ executablePath: '/tmp/a.so', fileState: 'Created', loadedAs: 'Library' })).toBe(
       restricts,
     );
-    expect(notes.join('\n')).toContain(
+    expect(warnings.join('\n')).toContain(
       restricts ? 'a dropped library can still be loaded' : 'not from the image will be violations',
     );
   });

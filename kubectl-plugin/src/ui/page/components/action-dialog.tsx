@@ -5,7 +5,6 @@ import { sendAction, stopRun, useProgress } from '../plugin-client.ts';
 import { Badges, Failure, toSentence, Warnings } from './elements.tsx';
 import { counted } from '../../../output/named.ts';
 
-const WARNING = 'warning: ';
 const UNFOLDED_NOTES = 2;
 const DEBOUNCE_MS = 250;
 
@@ -135,13 +134,8 @@ export function ActionDialog({ intent, onClose }: { intent: Intent; onClose: (ou
 
 /** The warnings and the changes of an action. */
 function Preview({ outcome }: { outcome: Outcome }) {
-  const { error, notes: lines, output, diff, changes, plan } = outcome;
-  // An indented line continues the previous one.
-  const notes = lines.length === 0 ? [] : lines.join('\n').split(/\n(?! )/);
-  const remarks = [
-    ...notes.filter((note) => !note.startsWith(WARNING)),
-    ...(diff.length === 0 ? output : []),
-  ];
+  const { error, notes, warnings, output, diff, changes, plan } = outcome;
+  const remarks = diff.length === 0 ? [...notes, ...output] : notes;
   const changed = (
     <pre class="diff" tabIndex={0} role="group" aria-label="Preview">
       {diff.map(toLine)}
@@ -150,11 +144,9 @@ function Preview({ outcome }: { outcome: Outcome }) {
   return (
     <>
       <Failure lines={error} />
-      <Warnings
-        texts={notes.filter((note) => note.startsWith(WARNING)).map((note) => note.replace(WARNING, ''))}
-      />
+      <Warnings texts={warnings} />
       {plan && <PlanTables plan={plan} />}
-      <Notes lines={remarks.flatMap((remark) => remark.split('\n'))} />
+      <Notes lines={remarks} />
       {diff.length > 0 && plan && (
         <details>
           <summary>{counted(changes.length, 'change')} in full</summary>
