@@ -69,7 +69,7 @@ export function rulesFor({ spec }: WorkloadPolicy, exec: PlacedExec): EffectiveR
 }
 
 /** A remedy must not reach the containers of the same name in other workloads, if it edits a cluster policy or opens shells. */
-function scopeFor(policy: WorkloadPolicy, exec: PlacedExec): NarrowScope | undefined {
+export function scopeFor(policy: WorkloadPolicy, exec: PlacedExec): NarrowScope | undefined {
   const deniesShells =
     isImplicit(policy) && isEnabled(rulesOf(policy.spec, exec.containerName)?.executables, 'shells');
   return managerOf(policy) !== undefined || deniesShells ? narrowestScope(exec) : undefined;

@@ -82,6 +82,7 @@ describe('a cluster policy', () => {
     await see('mode: monitor', row('sandbox'));
     await see('No effect', row('warehouse'));
     await see('/usr/bin/dpkg');
+    await see('files of the image may run');
     await inspect('cluster');
     await press('Switch all namespaces to monitor');
     await see('mode: protect', dialog.getByRole('deletion'));
@@ -176,6 +177,7 @@ describe('the violations of 120 workloads', () => {
     const injected = await expand('/usr/bin/dash');
     for (const text of ["Arguments sh -c 'ping x; id'", 'Caller /app/api', 'Reason caller not allowed'])
       await see(text, injected);
+    await page.getByRole('columnheader', { name: 'Container' }).waitFor();
     await inspect('workload');
     await injected.getByRole('button', { name: 'Allow' }).click();
     await see('ping x; id', dialog.getByRole('insertion'));

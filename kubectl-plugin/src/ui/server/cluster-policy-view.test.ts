@@ -53,7 +53,7 @@ it('lists every change of an exception', () => {
   ];
   expect(
     foldManaged([source({ exceptions })], [managed('mail')]).flatMap((each) =>
-      listClusterExceptions(each, ''),
+      listClusterExceptions(each, [], ''),
     ),
   ).toMatchObject([
     {

@@ -4,6 +4,8 @@ import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { nodeOf } from '../../cluster/components.ts';
+import { type CheckedContainers, listCheckedContainers } from '../../views/exception-coverage.ts';
+import { ownersIn } from '../../views/workload-pods.ts';
 import { countPodsByPolicy } from '../../views/pod-protection.ts';
 import { judgeInNamespace, type WorkloadFacts } from '../../views/workload-rows.ts';
 import { listWorkloadSteps } from '../../plans/workload-steps.ts';
@@ -45,6 +47,7 @@ export function toNamespaceModel(contents: NamespaceContents) {
     .map(nodeOf)
     .filter((name) => name !== '' && agentNodes?.has(name) === false)
     .map((name) => ({ name, code: 'Missing', message: 'no agent is ready on the node' }));
+  let checked: CheckedContainers | undefined;
   return {
     ...contents,
     rows,
@@ -53,6 +56,12 @@ export function toNamespaceModel(contents: NamespaceContents) {
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
     /** Undefined if the user may not see pods. */
     podCounts: contents.pods && countPodsByPolicy(judgeInNamespace(contents, pods)),
+    /** Computed on first use, because only exceptions need it. Undefined if the user may not see pods. */
+    checkedContainers: () => {
+      if (contents.pods === undefined) return undefined;
+      checked ??= listCheckedContainers({ ...contents, pods, owners: ownersIn(contents) });
+      return checked;
+    },
     violations: groupViolations(policies),
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
   };

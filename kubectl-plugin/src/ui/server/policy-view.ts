@@ -7,7 +7,12 @@ import {
   type PolicyMode,
   withExecutables,
 } from '@runtime-enforcer/api/resources/container-rules';
-import { entriesOf, LIST_NAMES, SWITCH_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
+import {
+  entriesOf,
+  LIST_NAMES,
+  type Settings,
+  SWITCH_NAMES,
+} from '@runtime-enforcer/api/resources/rule-settings';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
 import { isReported, rolloutOf } from '@runtime-enforcer/api/status/confirmation';
@@ -15,12 +20,19 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
+import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
+import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
 import { formatRelative } from '../../base/duration.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';
 import { type NamespaceModel, reportedProblems, toNodeRow } from './namespace-model.ts';
 import { toPaged } from './paging.ts';
 import type { Place } from './actions.ts';
+import { type ExceptionHolder, findCovered } from '../../views/exception-coverage.ts';
+import type { Route } from './route.ts';
+import { describeEffects, describeSwitches } from './rule-effects.ts';
+import type { ViolationGroup } from './violation-groups.ts';
+import { reportingOf, toViolationPage } from './violation-view.ts';
 
 const NOT_REPORTED =
   'No node has reported this policy yet. If that lasts, run kubectl runtime-enforcer doctor.';
@@ -61,18 +73,42 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
     unbound: rows.filter(({ unboundPolicy }) => unboundPolicy === metadata.name),
     denied: deniedExecs({ ...policy, spec: { ...spec, mode: 'protect' } }),
     acknowledged: status?.acknowledgedViolations ?? [],
-    exceptions: listExceptions(policy, Date.now()).map((each) => ({
-      ...toExceptionRow(each, true),
-      isCopy: managerOf(policy) !== undefined,
-    })),
+    exceptions: listOwnExceptions(policy, model),
   };
+}
+
+function listOwnExceptions(policy: WorkloadPolicy, model: NamespaceModel): ExceptionRow[] {
+  const manager = managerOf(policy);
+  return listExceptions(policy, Date.now()).map((each) => {
+    const holder =
+      manager === undefined ? each : ({ kind: 'ClusterWorkloadPolicy', policy: manager } as const);
+    const row = toExceptionRow(each, true, countCovered([model], holder, each));
+    return { ...row, isCopy: manager !== undefined };
+  });
+}
+
+/** Counts as `policy exceptions` does. Undefined if the user may not see pods. */
+function countCovered(
+  models: readonly NamespaceModel[],
+  holder: ExceptionHolder,
+  exception: ListedException,
+): number | undefined {
+  let count = 0;
+  for (const model of models) {
+    if (exception.namespace !== undefined && exception.namespace !== model.name) continue;
+    const containers = model.checkedContainers();
+    if (containers === undefined) return undefined;
+    count += findCovered(containers, holder, exception).length;
+  }
+  return count;
 }
 
 /** The rules of a container as they are written. */
 export type ContainerRulesView = ReturnType<typeof toRulesView>;
 
 /** @param container `*` for the default rules */
-function toRulesView(container: string, { executables, ...own }: ContainerRules) {
+function toRulesView(container: string, rules: ContainerRules) {
+  const { executables, ...own } = rules;
   const settings = [
     ...Object.entries(own),
     ...SWITCH_NAMES.map((name) => [name, executables[name]] as const),
@@ -85,6 +121,8 @@ function toRulesView(container: string, { executables, ...own }: ContainerRules)
       // The parser fills in this default.
       value === undefined || (name === 'otherMountNamespaces' && value === 'deny') ? [] : `${name}: ${value}`,
     ),
+    /** What the settings do, as clauses. */
+    effects: describeEffects(rules),
     lists: LIST_NAMES.map((list) => ({ list, entries: entriesOf(executables, list).toSorted() })).filter(
       ({ entries }) => entries.length > 0,
     ),
@@ -159,7 +197,12 @@ export function foldManaged(
 }
 
 /** @param scope the only namespace that is watched; empty for all */
-export function toClusterPolicyView(folded: FoldedPolicy, scope: string, page: number) {
+export function toClusterPolicyView(
+  folded: FoldedPolicy,
+  models: readonly NamespaceModel[],
+  scope: string,
+  route: Route,
+) {
   const { row, source, managed } = folded;
   const issues = source?.status?.namespacesWithIssues ?? [];
   return {
@@ -172,11 +215,33 @@ export function toClusterPolicyView(folded: FoldedPolicy, scope: string, page: n
     lastChange: source && lastChangeOf(source.metadata),
     /** Undefined if the user may not read cluster policies. */
     rules: source && toRulesView(OTHER_CONTAINERS, withExecutables(undefined, source.spec.executables)),
-    trial:
-      source?.spec.trial &&
-      toRulesView(OTHER_CONTAINERS, withExecutables(undefined, source.spec.trial.executables)),
-    exceptions: listClusterExceptions(folded, scope),
-    managed: toPaged(managed, page),
+    trial: source?.spec.trial && toTrialView(row.name, source.spec.trial.executables, models, route),
+    exceptions: listClusterExceptions(folded, models, scope),
+    managed: toPaged(managed, route.page),
+  };
+}
+
+/** The rules that a cluster policy has on trial, and their first violations. */
+function toTrialView(name: string, added: Settings, models: readonly NamespaceModel[], route: Route) {
+  const groups: ViolationGroup[] = [];
+  let isReporting = false;
+  for (const { policies, violations } of models) {
+    const trial = policies.find((each) => isTrial(each) && managerOf(each) === name);
+    if (trial === undefined) continue;
+    isReporting = true;
+    groups.push(
+      ...violations.filter((group) => group.policies.some((each) => each.name === trial.metadata.name)),
+    );
+  }
+  const rules = toRulesView(OTHER_CONTAINERS, withExecutables(undefined, added));
+  return {
+    rules: { ...rules, effects: describeSwitches(added) },
+    /** The address has one page number, which belongs to the namespaces. */
+    violations: { ...toViolationPage(groups, { ...route, page: 0 }), pages: 1 },
+    /** Undefined while no namespace has the trial. */
+    reporting: isReporting ? reportingOf(models) : undefined,
+    /** The name of its managed policies. */
+    policyName: TRIAL_POLICY_NAME,
   };
 }
 
@@ -184,14 +249,23 @@ export function toClusterPolicyView(folded: FoldedPolicy, scope: string, page: n
 export type ExceptionRow = ReturnType<typeof toExceptionRow>;
 
 /** In the order in which they are written. @param only a namespace; empty for all */
-export function listClusterExceptions({ source, managed }: FoldedPolicy, only: string): ExceptionRow[] {
+export function listClusterExceptions(
+  { source, managed }: FoldedPolicy,
+  models: readonly NamespaceModel[],
+  only: string,
+): ExceptionRow[] {
   const covered = new Set(managed.map(({ namespace }) => namespace));
   return (source ? listExceptions(source, Date.now()) : [])
     .filter(({ namespace = only }) => only === '' || namespace === only)
-    .map((each) => toExceptionRow(each, each.namespace === undefined || covered.has(each.namespace)));
+    .map((each) => {
+      const hasEffect = each.namespace === undefined || covered.has(each.namespace);
+      return toExceptionRow(each, hasEffect, countCovered(models, each, each));
+    });
 }
 
-function toExceptionRow({ executables, mode, ...target }: ListedException, hasEffect: boolean) {
+/** @param containers how many it covers now; undefined if that is not known */
+function toExceptionRow(exception: ListedException, hasEffect: boolean, containers: number | undefined) {
+  const { executables, mode, ...target } = exception;
   const rules = withExecutables(mode && { mode }, executables ?? {});
   const { settings, lists, commands } = toRulesView('', rules);
   const changes = [
@@ -201,5 +275,5 @@ function toExceptionRow({ executables, mode, ...target }: ListedException, hasEf
   ];
   const ends = target.until === undefined ? undefined : formatRelative(target.until, Date.now());
   // The copy in a managed policy is withdrawn in its cluster policy.
-  return { ...target, changes, hasEffect, ends, isCopy: false };
+  return { ...target, changes, hasEffect, containers, ends, isOpening: isOpening(exception), isCopy: false };
 }

@@ -1,8 +1,10 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { expect, it, onTestFinished } from 'vitest';
-import { POLICIES } from '../../cluster/objects.ts';
+import { CLUSTER_POLICIES, clusterPolicyOf, PODS, POLICIES } from '../../cluster/objects.ts';
 import { createClusterCache } from './cluster-cache.ts';
 import { parseRoute } from './route.ts';
 import { toFrame } from './views.ts';
@@ -34,4 +36,56 @@ it('never shows a status that cannot be read as free of violations', async () =>
   expect(frameOf('view=policies').view).toMatchObject({
     policies: { rows: [{ violations: null, rollout: 'notConfirmed' }] },
   });
+});
+
+it('shows what a cluster policy does, whom its exceptions cover, and the violations of its trial', async () => {
+  const api = createMemoryApi();
+  const spec = {
+    mode: 'protect',
+    executables: { imageFiles: 'All' },
+    trial: { executables: { shells: 'Deny' } },
+    exceptions: [
+      { namespace: 'shop', container: 'app', mode: 'monitor', until: '2999-01-01T00:00:00Z' },
+      { namespace: 'shop', container: 'typo', mode: 'monitor', until: '2001-01-01T00:00:00Z' },
+    ],
+  };
+  const source = { apiVersion: API_VERSION, kind: 'ClusterWorkloadPolicy', metadata: { name: 'base' }, spec };
+  api.put(objectPath({ resource: CLUSTER_POLICIES, name: 'base' }), source);
+  const putPolicy = (policy: Parameters<typeof workloadPolicyObject>[0], executablePath: string) => {
+    const place = { podName: 'web', containerName: 'app', nodeName: 'node-1' };
+    const record = {
+      id: 0,
+      ...place,
+      executablePath,
+      action: 'monitor',
+      lastObservedTimestamp: '2026-01-01T00:00:00Z',
+    };
+    const path = objectPath({ resource: POLICIES, namespace: 'shop', name: policy.metadata.name });
+    api.put(path, { ...workloadPolicyObject(policy), status: { violations: [record] } });
+  };
+  putPolicy(toManagedPolicy(clusterPolicyOf(source), 'shop'), '/tmp/miner');
+  const trial = toTrialPolicy(clusterPolicyOf(source), 'shop');
+  if (trial !== undefined) putPolicy(trial, '/usr/bin/dash');
+  api.put(objectPath({ resource: PODS, ...WEB }), {
+    metadata: WEB,
+    spec: { containers: [{ name: 'app', image: 'web:1' }] },
+    status: { phase: 'Running' },
+  });
+  const cache = createClusterCache(api.client, undefined);
+  cache.start();
+  onTestFinished(async () => await cache.stop());
+  const route = parseRoute('view=cluster&name=base');
+  await expect
+    .poll(() => toFrame(cache.snapshot(), route, { context: '', scope: '' }).view, { timeout: 20_000 })
+    .toMatchObject({
+      rules: { effects: [expect.stringContaining('files of the image may run')] },
+      exceptions: [
+        { containers: 1, isOpening: true, hasEnded: false },
+        { containers: 0, hasEnded: true },
+      ],
+      trial: {
+        rules: { effects: ['a shell that the application starts is a violation'] },
+        violations: { rows: [{ executable: '/usr/bin/dash' }] },
+      },
+    });
 });

@@ -97,7 +97,7 @@ function toView(snapshot: ClusterSnapshot, route: Route, scope: string) {
       // For one namespace: the policies that apply without being named, and its exceptions from the cluster policy.
       const common = model?.implicit.map((policy) => toPolicyRow(policy, model)) ?? [];
       const exceptions = fold(common).flatMap((each) =>
-        each.managed.length > 0 ? listClusterExceptions(each, route.namespace) : [],
+        each.managed.length > 0 ? listClusterExceptions(each, models, route.namespace) : [],
       );
       return { ...toOverview(models, route), common, exceptions };
     }
@@ -126,7 +126,7 @@ function toView(snapshot: ClusterSnapshot, route: Route, scope: string) {
     case 'cluster': {
       const folded = fold(policyRows(models)).find(({ row }) => row.name === route.name);
       return folded
-        ? toClusterPolicyView(folded, scope, route.page)
+        ? toClusterPolicyView(folded, models, scope, route)
         : notFound(`Cluster policy ${route.name}`);
     }
     case 'policy': {

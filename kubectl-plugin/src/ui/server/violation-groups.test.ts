@@ -1,4 +1,4 @@
-import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { API_VERSION, CLUSTER_POLICY_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it } from 'vitest';
 import { POLICIES, policyOf } from '../../cluster/objects.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
@@ -83,5 +83,18 @@ it('shows an exec that violates two policies once, and allows it in both', () =>
       ],
       allow: { policies: [{ name: 'only-images' }, { name: 'web' }] },
     },
+  ]);
+});
+
+it('says "every pod" only of a change that is no exception', () => {
+  const record = { workloadKind: 'Deployment', workloadName: 'web' };
+  const own = violated('web', {}, record);
+  const labels = new Map([[CLUSTER_POLICY_LABEL, 'base']]);
+  const managed = { ...own, metadata: { ...own.metadata, labels } };
+  expect(groupViolations([own])[0]?.reach).toEqual([
+    'The change applies to container app in every pod that uses web.',
+  ]);
+  expect(groupViolations([managed])[0]?.reach).toEqual([
+    expect.stringMatching(/^Policy base gets an exception/),
   ]);
 });

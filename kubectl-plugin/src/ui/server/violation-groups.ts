@@ -12,7 +12,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { rolloutOf } from '@runtime-enforcer/api/status/confirmation';
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violation-rank';
 import { WORKLOADS } from '../../cluster/workloads.ts';
-import { consentFor, rulesFor } from '../../views/violation-remedies.ts';
+import { consentFor, rulesFor, scopeFor } from '../../views/violation-remedies.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
 import { formatArguments, shellWord } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
@@ -96,6 +96,8 @@ function toGroup(key: string, rows: readonly Row[]) {
     pods: distinct('podName'),
     images: distinct('image'),
     allow: { kind: 'allow', namespace, container, executable, policies: allowing } satisfies Action,
+    /** Whom `allow` reaches, as one sentence for each policy. */
+    reach: open.map(({ policy, record }) => describeReach(policy, record)),
     /** Why `allow` would not resolve it. */
     notAllowable:
       open.length === 0
@@ -107,6 +109,16 @@ function toGroup(key: string, rows: readonly Row[]) {
 /** The worst comes first. */
 export function compareGroups(one: ViolationGroup, other: ViolationGroup): number {
   return compareViolations(one.record, other.record) || compareText(one.key, other.key);
+}
+
+/** The plan chooses between the workload and the image of an exception, so only its preview names them. */
+function describeReach(policy: WorkloadPolicy, record: ViolationRecord): string {
+  const manager = managerOf(policy);
+  const name = manager ?? policy.metadata.name;
+  if (manager === undefined && scopeFor(policy, record) === undefined)
+    return `The change applies to container ${record.containerName} in every pod that uses ${name}.`;
+  const holder = isTrial(policy) ? `The trial of ${name}` : `Policy ${name}`;
+  return `${holder} gets an exception, and the preview names the containers that it covers.`;
 }
 
 /** The page offers no remedy that gives up more than some files. */

@@ -3,7 +3,7 @@ import type { ListName } from '@runtime-enforcer/api/resources/rule-settings';
 import { shellWord } from '../../../output/shell-word.ts';
 import type { ContainerRulesView, PolicyRow } from '../../server/policy-view.ts';
 import { ActionButton } from './action-button.tsx';
-import { Badge, Badges, Card, Item } from './elements.tsx';
+import { Badge, Badges, capitalize, Card, Item } from './elements.tsx';
 
 const NARROWS = 'From the next exec on, it is a violation unless another rule allows it. No pod restarts.';
 
@@ -23,7 +23,7 @@ const LISTS: Readonly<Record<ListName, { readonly title: string; readonly remova
 
 /** The allow-list of one container, with its conditions. */
 export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: ContainerRulesView }) {
-  const { container, title, settings, lists, commands } = rules;
+  const { container, title, settings, effects, lists, commands } = rules;
   const { namespace, name, managedBy } = policy;
   return (
     <Card
@@ -34,7 +34,7 @@ export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: Contain
         </span>
       }
     >
-      {lists.length + commands.length === 0 && <p class="empty">No path is listed.</p>}
+      {effects.length > 0 && <p class="padded">{effects.map((each) => `${capitalize(each)}.`).join(' ')}</p>}
       {lists.map(({ list, entries }) => {
         const { title: heading, removal } = LISTS[list];
         return (

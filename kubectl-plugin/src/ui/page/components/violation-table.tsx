@@ -41,12 +41,22 @@ const ORDERS: Readonly<Record<string, Route['sort']>> = {
   'Last seen': 'lastSeen',
 };
 
+interface ViolationTableProps {
+  readonly paged: Paged<ViolationGroup>;
+  readonly reporting: Reporting;
+  /** All rows are of one workload, so each names its container instead. */
+  readonly isOfOneWorkload?: boolean;
+}
+
 /** One line for each violation. A line opens to its details and actions. */
-export function ViolationTable({ paged, reporting }: { paged: Paged<ViolationGroup>; reporting: Reporting }) {
+export function ViolationTable({ paged, reporting, isOfOneWorkload = false }: ViolationTableProps) {
   const selection = useSelection<ViolationGroup>(
     ({ executable, namespace, workload }) => `${executable} of ${workload} in ${namespace}`,
     ({ key }) => key,
   );
+  const place = isOfOneWorkload
+    ? { Container: ({ record }: ViolationGroup) => record.containerName }
+    : { Workload: WorkloadLink };
   const hasUsers = paged.rows.some(({ users }) => users.length > 0);
   return (
     <>
@@ -62,7 +72,7 @@ export function ViolationTable({ paged, reporting }: { paged: Paged<ViolationGro
           Action: ({ record }) => <Verdict action={record.action} />,
           Count: ({ record }) => record.occurrences.toLocaleString('en'),
           Executable: (group, disclosure) => <Executable group={group} disclosure={disclosure} />,
-          Workload: WorkloadLink,
+          ...place,
           Origin: ({ record }) => record.origin,
           Caller: ({ record: { caller } }) => caller && <code>{caller}</code>,
           ...(hasUsers && {
@@ -162,7 +172,7 @@ function Details({ group }: { group: ViolationGroup }) {
           subject={executable}
           action={group.allow}
           obstacle={group.notAllowable}
-          explanation={`This is the narrowest change that lets it pass. It applies to container ${container} in every pod of ${policies.map(({ name, managedBy }) => managedBy ?? name).join(' and ')} in this namespace.`}
+          explanation={['This lets the exec pass.', ...group.reach].join(' ')}
         />
         <Acknowledge groups={[group]} subject={executable} />
       </div>

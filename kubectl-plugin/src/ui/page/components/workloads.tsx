@@ -1,5 +1,6 @@
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { useState } from 'preact/hooks';
+import { formatRelative } from '../../../base/duration.ts';
 import { counted } from '../../../output/named.ts';
 import { SCOPE_NAMES } from '../../../output/words.ts';
 import type { WorkloadPlace } from '../../server/actions.ts';
@@ -96,9 +97,9 @@ export function WorkloadTable(props: {
           </>
         ),
         Namespace: NamespaceLink,
-        State: ({ state, note }) => (
+        State: ({ state, note, openUntil }) => (
           <>
-            <State state={state} /> <small>{toSentence(note)}</small>
+            <State state={state} /> <Opening until={openUntil} /> <small>{toSentence(note)}</small>
           </>
         ),
         Violations: ({ namespace, name, kind, violations }) =>
@@ -113,6 +114,12 @@ export function WorkloadTable(props: {
       }}
     />
   );
+}
+
+/** Marks a workload that `unprotect --for` has opened. */
+export function Opening({ until }: { until: string | undefined }) {
+  if (until === undefined) return null;
+  return <Badge tone="amber">{`Opening ends ${formatRelative(until, Date.now())}`}</Badge>;
 }
 
 /** Those of its namespace and of the cluster. */

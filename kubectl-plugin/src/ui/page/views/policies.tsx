@@ -22,6 +22,7 @@ import {
 } from '../components/elements.tsx';
 import { Search, Table } from '../components/lists.tsx';
 import { RulesCard } from '../components/rules.tsx';
+import { ViolationTable } from '../components/violation-table.tsx';
 import { WorkloadTable } from '../components/workloads.tsx';
 import { NextProposal } from './proposal.tsx';
 import type { ViewOf } from '../../server/views.ts';
@@ -162,7 +163,7 @@ function Unbound({ workload: { namespace, kind, name }, policy }: { workload: Wo
 }
 
 export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
-  const { policy, rules } = view;
+  const { policy, rules, trial } = view;
   return (
     <>
       <Heading title={policy.name} above="Cluster policy" lead={<PolicyFacts {...view} />}>
@@ -174,8 +175,8 @@ export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
           <Exceptions rows={view.exceptions} />
           <div class="stack">
             <RulesCard policy={policy} rules={{ ...rules, title: 'Rules of every container' }} />
-            {view.trial && (
-              <RulesCard policy={policy} rules={{ ...view.trial, title: 'On trial, and only reported' }} />
+            {trial && (
+              <RulesCard policy={policy} rules={{ ...trial.rules, title: 'On trial, and only reported' }} />
             )}
           </div>
         </div>
@@ -185,6 +186,7 @@ export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
           that apply there.
         </p>
       )}
+      {trial && <TrialViolations name={policy.name} trial={trial} />}
       <Card title="Namespaces" lead="Open one for its rules with the exceptions applied, and for its nodes">
         <Table
           paged={view.managed}
@@ -199,6 +201,36 @@ export function ClusterPolicy({ view }: { view: ViewOf<'cluster'> }) {
         />
       </Card>
     </>
+  );
+}
+
+function TrialViolations({ name, trial }: { name: string; trial: NonNullable<ViewOf<'cluster'>['trial']> }) {
+  const { violations, reporting, policyName } = trial;
+  return (
+    <Card
+      title="Violations of the trial"
+      lead="Adoption denies these execs"
+      tools={
+        <ActionButton
+          look="primary"
+          label="Adopt"
+          subject={`the trial of ${name}`}
+          action={{ kind: 'protectCluster', name, mode: 'protect' }}
+          explanation="The rules on trial join the other rules, and all deny in every namespace of the cluster policy. The violations of the trial are deleted. No pod restarts."
+        />
+      }
+    >
+      {reporting === undefined ? (
+        <p class="empty">No namespace on this page has the trial yet, so nothing is reported.</p>
+      ) : (
+        <ViolationTable paged={violations} reporting={reporting} />
+      )}
+      {violations.total > violations.rows.length && (
+        <p class="more">
+          <a href={toHref({ view: 'violations', name: policyName })}>Show all violations of trials</a>
+        </p>
+      )}
+    </Card>
   );
 }
 
@@ -220,15 +252,17 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
               {!hasEffect && <Badge tone="amber">No effect: not covered</Badge>}
             </>
           ),
-          Container: ({ container, workload, image }) => (
+          Container: ({ container, workload, image, containers, hasEffect, hasEnded }) => (
             <>
               {container ?? <span class="muted">All</span>}
               {workload && <small>{`of ${describeWorkload(workload)}`}</small>}
               {image !== undefined && <small>{`with the image ${image}`}</small>}
+              {hasEffect && !hasEnded && <Coverage containers={containers} />}
             </>
           ),
-          Change: ({ changes, trial }) => (
-            <div class="links">
+          Change: ({ changes, trial, isOpening, hasEnded }) => (
+            <div class={hasEnded ? 'links ended' : 'links'}>
+              {isOpening && <Badge tone={hasEnded ? 'gray' : 'amber'}>Opening</Badge>}
               {trial && <Badge tone="blue">On trial</Badge>}
               {changes.map((change) => (
                 <code>{change}</code>
@@ -240,13 +274,23 @@ export function Exceptions({ rows }: { rows: readonly ExceptionRow[] }) {
               {reason ?? <span class="muted">None given</span>}
               {grantedBy !== undefined && <small>{`Granted by ${grantedBy}`}</small>}
               {ends !== undefined && !hasEnded && <small title={until}>{`Ends ${ends}`}</small>}
-              {ends !== undefined && hasEnded && <Badge tone="amber">{`Ended ${ends}`}</Badge>}
+              {ends !== undefined && hasEnded && <Badge tone="gray">{`Ended ${ends}`}</Badge>}
             </>
           ),
           Action: (row) => !row.isCopy && <WithdrawButton row={row} />,
         }}
       />
     </Card>
+  );
+}
+
+function Coverage({ containers }: { containers: number | undefined }) {
+  if (containers === undefined) return null;
+  if (containers > 0) return <small>{`Covers ${counted(containers, 'container')}`}</small>;
+  return (
+    <div>
+      <Badge tone="amber">Covers no container</Badge>
+    </div>
   );
 }
 

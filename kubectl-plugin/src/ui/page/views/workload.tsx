@@ -2,7 +2,7 @@ import { Card, Heading, Item, toSentence } from '../components/elements.tsx';
 import { More } from '../components/lists.tsx';
 import { State } from '../components/states.tsx';
 import { ViolationTable } from '../components/violation-table.tsx';
-import { AllowList, CommonPolicies, ProtectWorkloads } from '../components/workloads.tsx';
+import { AllowList, CommonPolicies, Opening, ProtectWorkloads } from '../components/workloads.tsx';
 import type { ViewOf } from '../../server/views.ts';
 
 export function Workload({ view: { workload, violations, pods } }: { view: ViewOf<'workload'> }) {
@@ -17,7 +17,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
         namespace={namespace}
         lead={
           <>
-            <State state={state} /> {toSentence(note)}
+            <State state={state} /> <Opening until={workload.openUntil} /> {toSentence(note)}
           </>
         }
       >
@@ -25,6 +25,7 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
       </Heading>
       <Card title="Violations" lead={violations.total > 0 && 'Open a row to allow or acknowledge it'}>
         <ViolationTable
+          isOfOneWorkload
           paged={violations}
           reporting={workload.violations === null ? 'unreadable' : reporting}
         />
