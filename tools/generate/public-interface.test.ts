@@ -7,10 +7,10 @@ import { currentInterface, readReleases } from './public-interface.ts';
 
 const CURRENT = new Set(currentInterface());
 
-/** A chart value whose schema no longer lists choices still accepts each of them. */
+/** A chart value or a field whose schema no longer lists choices still accepts each of them. */
 function isServed(entry: string): boolean {
   if (CURRENT.has(entry)) return true;
-  const [, value] = /^(value .*?)=/.exec(entry) ?? [];
+  const [, value] = /^((?:value|field) .*?)=/.exec(entry) ?? [];
   return (
     value !== undefined && CURRENT.has(value) && ![...CURRENT].some((each) => each.startsWith(`${value}=`))
   );
