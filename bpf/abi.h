@@ -67,8 +67,8 @@ enum policy_flag {
 	/* The rules of one workload or image, with its exceptions. Only the next agent reads this. */
 	POLICY_HAS_EXCEPTIONS = 16384,
 	/*
-	 * Monitor mode until the time in opening_ends. The word holds the mode that follows, so a program or
-	 * an agent that does not know this flag protects.
+	 * Monitor mode until the time in monitor_windows. The word holds the mode that follows, so a program
+	 * or an agent that does not know this flag protects.
 	 */
 	POLICY_HAS_OPENING = 32768,
 };

@@ -78,21 +78,13 @@ struct {
 	__type(value, __u64);
 } policies SEC(".maps");
 
-/* policy id -> end of its monitor window, in nanoseconds of CLOCK_BOOTTIME */
+/* policy id -> end of its monitor window or opening, in nanoseconds of CLOCK_BOOTTIME */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 16384);
 	__type(key, __u32);
 	__type(value, __u64);
 } monitor_windows SEC(".maps");
-
-/* policy id -> end of its opening, in the same unit. Valid only with POLICY_HAS_OPENING in the word. */
-struct {
-	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, 16384);
-	__type(key, __u32);
-	__type(value, __u64);
-} opening_ends SEC(".maps");
 
 /* See pattern.h. A single value that the agent maps into its memory, so that a hint costs no lookup. */
 struct {

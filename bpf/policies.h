@@ -57,13 +57,6 @@ __attribute__((noinline)) int is_monitor_window_open(__u32 policy_id)
 	return end && bpf_ktime_get_boot_ns() < *end;
 }
 
-__attribute__((noinline)) int is_opening_in_force(__u32 policy_id)
-{
-	__u64 *end = bpf_map_lookup_elem(&opening_ends, &policy_id);
-
-	return end && bpf_ktime_get_boot_ns() < *end;
-}
-
 /* The mode of a policy for its container, under the node's override. A missing policy protects. */
 static __always_inline enum mode mode_of(struct binding *binding)
 {
@@ -76,7 +69,7 @@ static __always_inline enum mode mode_of(struct binding *binding)
 	if (has_flag(binding->policy, POLICY_HAS_MONITOR_WINDOW) && container->flags & CONTAINER_CANARY &&
 	    is_monitor_window_open(container->policy))
 		return MODE_MONITOR;
-	if (has_flag(binding->policy, POLICY_HAS_OPENING) && is_opening_in_force(container->policy))
+	if (has_flag(binding->policy, POLICY_HAS_OPENING) && is_monitor_window_open(container->policy))
 		return MODE_MONITOR;
 	return MODE_PROTECT;
 }

@@ -25,7 +25,6 @@ export interface KernelMaps {
   readonly containerExtensions: NativeMap;
   readonly policies: NativeMap;
   readonly monitorWindows: NativeMap;
-  readonly openingEnds: NativeMap;
   readonly patternHints: NativeMap;
   readonly seen: NativeMap;
   readonly learningEvents: NativeMap;
@@ -45,7 +44,6 @@ const PRIVATE_MAPS: ReadonlySet<string> = new Set(['scratches', 'blank_scratch']
 export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'spare_scratches',
   'monitor_windows',
-  'opening_ends',
   'pattern_hints',
   'container_extensions',
   'slot_marks',
@@ -74,7 +72,6 @@ export function createKernelMaps(maps: ReadonlyMap<string, NativeMap>, plan: Loa
     containerExtensions: map('container_extensions'),
     policies: map('policies'),
     monitorWindows: map('monitor_windows'),
-    openingEnds: map('opening_ends'),
     patternHints: map('pattern_hints'),
     seen: map('seen'),
     learningEvents: map('learning_events'),

@@ -60,7 +60,11 @@ function allows(id: number, path: string): boolean {
 function hoursOpen(id: number): number {
   if (readModeInForce(maps, id) !== 'monitor') return 0;
   if (wordOf(maps, id)?.mode === 'monitor') return Infinity;
-  const endMs = Number(readU64(maps.openingEnds.lookup(u32(id)) ?? new Uint8Array(8))) / 1e6;
+  return hoursInWindow(id);
+}
+
+function hoursInWindow(id: number): number {
+  const endMs = Number(readU64(maps.monitorWindows.lookup(u32(id)) ?? new Uint8Array(8))) / 1e6;
   return Math.round((endMs - uptime() * 1_000) / HOUR_MS);
 }
 
@@ -93,6 +97,15 @@ describe('an opening', () => {
     }
     await table.apply(policyWith([]));
     expect(hoursOpen(id)).toBe(0);
+  });
+
+  it("gives way to a canary's window that lasts longer", async () => {
+    const spec = { exceptions: [OPENING], allowPodMonitorUntil: at(3) };
+    await table.apply(examplePolicy('web', { app: [] }, spec));
+    const id = (await acquire()).use.policyId;
+    expect(hoursOpen(id)).toBe(1);
+    await vi.advanceTimersByTimeAsync(HOUR_MS + 1_000);
+    await vi.waitFor(() => expect([hoursOpen(id), hoursInWindow(id)]).toEqual([0, 2]));
   });
 
   it('does not end the monitor mode of its policy', async () => {

@@ -1,4 +1,4 @@
-// The `policies` map, and the two maps of times at which the kernel changes a word's mode by itself. The kernel counts
+// The `policies` map, and `monitor_windows` with the times at which the kernel changes a word's mode by itself. The kernel counts
 // from its boot, so these times are written again when the wall clock is set.
 import { uptime } from 'node:os';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -20,11 +20,14 @@ const CLOCK_STEP_MS = 1_000;
 export interface KernelSettings extends RuleSettings {
   /** It is the rule of one workload or image, with its exceptions. */
   readonly hasExceptions?: true;
-  /** Until then the rule only monitors, whatever its mode is. In milliseconds since 1970. */
+  /**
+   * Until then the rule only monitors, whatever its mode is. In milliseconds since 1970. A policy ID has one such time, so
+   * this takes the place of `monitorUntilMs`.
+   */
   readonly openUntilMs?: number;
 }
 
-/** A decoded 64-bit value of the `policies` map, with its entries of `monitor_windows` and `opening_ends`. */
+/** A decoded 64-bit value of the `policies` map, with its entry of `monitor_windows`. */
 export interface PolicyWord extends Omit<KernelSettings, 'ownMode'> {
   readonly list: number;
   readonly mode: PolicyMode;
@@ -46,8 +49,8 @@ export interface PolicyWords {
   /** Returns the previous agent's words and marks their IDs as allocated. */
   adopt(): Promise<Map<number, PolicyWord>>;
   /**
-   * Writes the ends of monitor windows and openings again if the wall clock was set. Returns whether there are monitor
-   * windows. Throws a NativeError.
+   * Writes the ends of monitor windows and openings again if the wall clock was set. Returns whether there are
+   * any. Throws a NativeError.
    */
   followClock(): boolean;
   readonly capacity: number;
@@ -98,12 +101,11 @@ class Deadlines {
 
 /** Each word keeps the file checks attached that its flags need. */
 export function createPolicyWords(
-  maps: Pick<KernelMaps, 'policies' | 'monitorWindows' | 'openingEnds'>,
+  maps: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
   fileChecks?: FileChecks,
 ): PolicyWords {
   const map = maps.policies;
   const windows = new Deadlines(maps.monitorWindows);
-  const openings = new Deadlines(maps.openingEnds);
   const preparedWindows = new Set<object>();
   const taken = new Set<number>();
   const key = new Uint8Array(4);
@@ -124,7 +126,6 @@ export function createPolicyWords(
     capacity,
     followClock() {
       windows.followClock();
-      openings.followClock();
       return windows.size > 0 || preparedWindows.size > 0;
     },
     prepare(rule, settings) {
@@ -141,8 +142,11 @@ export function createPolicyWords(
       return last;
     },
     write(id, word) {
-      windows.set(id, word.monitorUntilMs);
-      openings.set(id, word.openUntilMs);
+      const { monitorUntilMs, ...withoutWindow } = word;
+      // While the previous word has an opening, the end of a window would open every pod.
+      if (monitorUntilMs !== undefined && hasFlag(readWord(map, id), PolicyFlag.POLICY_HAS_OPENING))
+        store(id, encodePolicyWord(withoutWindow));
+      windows.set(id, word.openUntilMs ?? monitorUntilMs);
       store(id, encodePolicyWord(word));
       fileChecks?.require(id, word.enabled);
     },
@@ -153,7 +157,6 @@ export function createPolicyWords(
     free(id) {
       taken.delete(id);
       windows.set(id, undefined);
-      openings.set(id, undefined);
     },
     async adopt() {
       const { keys, values } = await map.entries();
@@ -168,7 +171,7 @@ export function createPolicyWords(
         if (hasFlag(word, PolicyFlag.POLICY_HAS_MONITOR_WINDOW))
           decoded = { ...decoded, monitorUntilMs: windows.read(id) };
         if (hasFlag(word, PolicyFlag.POLICY_HAS_OPENING))
-          decoded = { ...decoded, openUntilMs: openings.read(id) };
+          decoded = { ...decoded, openUntilMs: windows.read(id) };
         found.set(id, decoded);
         taken.add(id);
         fileChecks?.require(id, decoded.enabled);
@@ -180,14 +183,18 @@ export function createPolicyWords(
 
 /** The mode that the kernel applies now to a pod that is no canary. Undefined if the ID has no word. */
 export function readModeInForce(
-  { policies, openingEnds }: Pick<KernelMaps, 'policies' | 'openingEnds'>,
+  { policies, monitorWindows }: Pick<KernelMaps, 'policies' | 'monitorWindows'>,
   id: number,
 ): PolicyMode | undefined {
-  const word = readU64(policies.lookup(u32(id)) ?? u64(0n));
+  const word = readWord(policies, id);
   if (word === 0n) return undefined;
   const isOpen =
-    hasFlag(word, PolicyFlag.POLICY_HAS_OPENING) && uptime() * 1_000 < readBootMs(openingEnds, id);
+    hasFlag(word, PolicyFlag.POLICY_HAS_OPENING) && uptime() * 1_000 < readBootMs(monitorWindows, id);
   return isOpen ? 'monitor' : decodePolicyWord(word).mode;
+}
+
+function readWord(policies: NativeMap, id: number): bigint {
+  return readU64(policies.lookup(u32(id)) ?? u64(0n));
 }
 
 function readBootMs(map: NativeMap, id: number): number {
@@ -208,8 +215,8 @@ function encodePolicyWord({ list, mode, ...word }: PolicyWord): bigint {
   for (const name of word.enabled) flags |= PolicyFlag[SETTINGS[name].flag];
   if (word.hasPatterns === true) flags |= PolicyFlag.POLICY_HAS_PATTERNS;
   if (word.hasExceptions === true) flags |= PolicyFlag.POLICY_HAS_EXCEPTIONS;
-  if (word.monitorUntilMs !== undefined) flags |= PolicyFlag.POLICY_HAS_MONITOR_WINDOW;
   if (word.openUntilMs !== undefined) flags |= PolicyFlag.POLICY_HAS_OPENING;
+  else if (word.monitorUntilMs !== undefined) flags |= PolicyFlag.POLICY_HAS_MONITOR_WINDOW;
   return (
     BigInt(list) | (BigInt(code) << BigInt(POLICY_MODE_SHIFT)) | (BigInt(flags) << BigInt(POLICY_FLAGS_SHIFT))
   );

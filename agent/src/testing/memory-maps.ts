@@ -46,7 +46,6 @@ const DEFINITIONS: Readonly<Record<string, Definition>> = {
   container_extensions: [ARRAY, 4, CONTAINER_EXTENSION_LAYOUT.size],
   policies: [ARRAY, 4, 8],
   monitor_windows: [ARRAY, 4, 8],
-  opening_ends: [ARRAY, 4, 8],
   pattern_hints: [ARRAY, 4, 8 << PATTERN_HINT_BITS, 1],
   slot_marks: [ARRAY, 4, 4],
 };

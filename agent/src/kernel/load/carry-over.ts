@@ -17,7 +17,7 @@ export type BindingMaps = Pick<
   KernelMaps,
   'settings' | 'cgroups' | 'mountNamespaces' | 'containers' | 'containerCounters' | 'policies' | 'allowed'
 > &
-  Partial<Pick<KernelMaps, 'containerExtensions' | 'monitorWindows' | 'openingEnds' | 'patternHints'>>;
+  Partial<Pick<KernelMaps, 'containerExtensions' | 'monitorWindows' | 'patternHints'>>;
 
 export interface CarriedOver {
   /** Containers that are bound in the new maps as they were in the old ones. */
@@ -71,7 +71,6 @@ export async function openPinnedBindings(
         ...(names.includes('monitor_windows') && {
           monitorWindows: openSized('monitor_windows', U32_BYTES, 8),
         }),
-        ...(names.includes('opening_ends') && { openingEnds: openSized('opening_ends', U32_BYTES, 8) }),
         ...(names.includes('pattern_hints') && { patternHints: open('pattern_hints') }),
         allowed: names
           .filter((name) => name.startsWith(ALLOWED_TABLE_PREFIX))
@@ -133,10 +132,8 @@ export async function carryOverBindings(from: BindingMaps, to: BindingMaps): Pro
     if (word !== undefined && !ids.has(policy)) {
       ids.set(policy, ids.size);
       to.policies.update(u32(ids.get(policy) ?? 0), resized(word, to.policies));
-      for (const ends of ['monitorWindows', 'openingEnds'] as const) {
-        const end = from[ends]?.lookup(u32(policy));
-        if (end !== undefined) to[ends]?.update(u32(ids.get(policy) ?? 0), end);
-      }
+      const windowEnd = from.monitorWindows?.lookup(u32(policy));
+      if (windowEnd !== undefined) to.monitorWindows?.update(u32(ids.get(policy) ?? 0), windowEnd);
     }
     const value = resized(content, to.containers);
     value.set(u32(ids.get(policy) ?? policy), CONTAINER_LAYOUT.offsets.policy);

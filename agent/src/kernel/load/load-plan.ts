@@ -63,7 +63,6 @@ export function planLoad(facts: LoadFacts, programs: readonly string[], capacity
     mount_namespaces: CONTAINERS_MAX,
     policies,
     monitor_windows: policies,
-    opening_ends: policies,
   };
   const keySizes: Record<string, number> = {};
   const usableKeyBytes = ALLOWED_KEY_BYTES.filter(
