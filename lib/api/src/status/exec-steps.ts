@@ -45,6 +45,7 @@ export function* explainSteps(
     selection.unresolved !== undefined ||
     deciding.some(({ applied }) => applied.role === 'named');
   yield* routineUnless(isLabelDeciding, bindingSteps(exec, selection));
+  yield* imageSteps(exec, selection);
   for (const each of decided) {
     const { applied, taken, reason } = each;
     const { policy, rules } = applied;
@@ -64,6 +65,19 @@ export function* explainSteps(
     }
     yield* modeSteps(applied, exec);
   }
+}
+
+function* imageSteps(
+  { image, otherImage }: JudgedExec,
+  { applied }: PolicySelection,
+): Generator<ExplainedStep> {
+  if (image === undefined || otherImage === undefined) return;
+  const exceptions = applied.flatMap(({ policy }) => policy.spec.exceptions ?? []);
+  if (exceptions.every((each) => each.image === undefined)) return;
+  yield {
+    question: 'Which name of the image counts for exceptions?',
+    answer: `${image}, as in the pod's spec; the name in its status, ${otherImage}, differs`,
+  };
 }
 
 function* routineUnless(isDeciding: boolean, steps: Iterable<ExplainedStep>): Generator<ExplainedStep> {
