@@ -1,5 +1,5 @@
 import { reachesInto, type PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
@@ -18,10 +18,11 @@ export function createMovableVolumeCheck(parts: {
   readonly log: Logger;
 }): (container: BoundContainer) => Promise<void> {
   const pace = createPacer();
-  return async ({ namespace, podName, containerName, pid, policies }) => {
+  return async ({ namespace, podName, containerName, workload, image, pid, policies }) => {
+    const subject = { container: containerName, workload, image };
     for (const { key } of policies) {
       const spec = parts.policy(key)?.spec;
-      const rules = spec && rulesOf(spec, containerName)?.executables;
+      const rules = spec && resolveRules(spec, subject, Date.now()).executables;
       const entries = [...(rules?.denied ?? []), ...(rules?.allowedInScripts ?? [])];
       if (rules?.readOnlyVolumes !== 'Allow' || entries.length === 0) continue;
       // The runtime must not wait for this.
