@@ -1,3 +1,4 @@
+import { REFUSAL_MARK } from '@runtime-enforcer/api/resources/container-event';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   isStaticPod,
@@ -160,7 +161,7 @@ export function createRuntimeHandlers(parts: {
       log.error({ ...namesOf(pod, container), reason }, 'container refused');
     }
     return new ContainerRefusedError(
-      `container ${shownName(pod.name)}/${shownName(container.name)} was prevented from starting by runtime-enforcer: ` +
+      `container ${shownName(pod.name)}/${shownName(container.name)} ${REFUSAL_MARK}: ` +
         `${reason}; ${setting.variable}=true in the agent's environment lets such containers start unenforced`,
       { cause },
     );

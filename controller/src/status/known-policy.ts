@@ -6,10 +6,15 @@ import {
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from '@runtime-enforcer/api/status/merge-status';
+import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/observed-rules';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
 import { statusMessage } from '@runtime-enforcer/api/status/status-message';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import {
+  parseWorkloadPolicy,
+  type WorkloadPolicy,
+  type WorkloadPolicySpec,
+} from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import {
   storedExceptionsOf,
@@ -27,6 +32,8 @@ export interface KnownPolicy {
   readonly policy: WorkloadPolicy | undefined;
   /** Digest of the spec; empty if the spec is invalid. */
   readonly digest: string;
+  /** The version before the last edit, if that changed only exceptions. */
+  readonly previous: { readonly spec: WorkloadPolicySpec; readonly digest: string } | undefined;
   readonly requests: readonly AcknowledgementRequest[];
   /** Milliseconds since 1970. */
   readonly createdAt: number;
@@ -43,9 +50,19 @@ export function toKnownPolicy(object: KubeObject, previous?: KnownPolicy): Known
     reading,
     policy,
     digest,
+    previous: isSame ? previous.previous : toPreviousVersion(previous, policy),
     requests: acknowledgementRequests(annotations),
     createdAt: Date.parse(String(creationTimestamp)) || 0,
   };
+}
+
+function toPreviousVersion(
+  known: KnownPolicy | undefined,
+  next: WorkloadPolicy | undefined,
+): KnownPolicy['previous'] {
+  if (known?.policy === undefined || next === undefined) return undefined;
+  const { spec } = known.policy;
+  return differsOnlyInExceptions(spec, next.spec) ? { spec, digest: known.digest } : undefined;
 }
 
 function readSpec(object: KubeObject): Pick<KnownPolicy, 'reading' | 'policy' | 'digest'> {

@@ -112,7 +112,11 @@ function createJudge(
     (each) => each?.mode === 'protect',
   );
   const rulesAlone = { mode: spec.mode, digest: known.digest, denies, isNew };
-  const wanted = { ...rulesAlone, digest: digestWithRoles(known.digest, roles) };
+  const wanted = {
+    ...rulesAlone,
+    digest: digestWithRoles(known.digest, roles),
+    previousDigest: known.previous && digestWithRoles(known.previous.digest, roles),
+  };
   const needsOwners =
     spec.exceptions?.some(({ workload }) => workload && isKnownOnlyByOwners(workload)) === true;
   let rolesChangedMs: number | undefined;

@@ -144,7 +144,7 @@ export function createPolicyReconciler(
     };
     const isChanged = context.policyReports.setWanted(key, wanted);
     if (!isChanged || !isSynced || known === undefined) return;
-    rolloutWrites.specChanged(key);
+    rolloutWrites.specChanged(key, known.previous === undefined ? 'rules' : 'exceptions');
     earlyWrites.specChanged(key);
   }
 
@@ -250,6 +250,7 @@ export function createPolicyReconciler(
       );
       const outcome = policyStatus({
         reading,
+        previousSpec: latest.previous?.spec,
         generation,
         before: { ...before, violations: before.violations.map((each) => withWorkload(namespace, each)) },
         ...nodes,

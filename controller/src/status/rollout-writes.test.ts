@@ -1,3 +1,4 @@
+import { findDoubt } from '@runtime-enforcer/api/status/confirmation';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import {
   advance,
@@ -57,6 +58,26 @@ it('keeps the write until the last node has the edit', async () => {
   load(digest, 'n2');
   await advance(CONFIRMED_MS);
   expect(cluster.status()).toMatchObject({ observedGeneration: generation, phase: 'Ready' });
+});
+
+it('leaves other workloads confirmed while a node lacks an exception for one', async () => {
+  const path = `${POLICIES}/web`;
+  const stored = cluster.api.get(path);
+  const exceptions = [{ workload: { kind: 'Deployment', name: 'web' }, mode: 'monitor' }];
+  const spec = { ...(stored?.['spec'] as object), exceptions };
+  cluster.api.put(path, { ...stored, metadata: { ...stored?.metadata, generation: 2 }, spec });
+  await advance(1_100);
+  const { policy, digest } = toKnownPolicy(cluster.api.get(path) ?? { metadata: { name: 'web' } });
+  const doubtAbout = (name: string) => {
+    const subjects = [{ container: 'app', workload: { kind: 'Deployment', name } }];
+    const facts = { node: { name: 'n1', hasReadyAgent: true }, subjects };
+    return findDoubt(facts, [{ ...(policy ?? expect.fail('invalid')), status: cluster.status() }])?.kind;
+  };
+  expect(['web', 'api'].map(doubtAbout)).toEqual(['notConfirmed', undefined]);
+  load(digest, 'n1', 'n2');
+  await advance(CONFIRMED_MS);
+  expect(['web', 'api'].map(doubtAbout)).toEqual([undefined, undefined]);
+  expect(cluster.outcomes).toHaveLength(2);
 });
 
 it('shows at once that a node cannot load an edit', async () => {

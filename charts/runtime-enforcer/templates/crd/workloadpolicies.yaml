@@ -212,7 +212,7 @@ spec:
                       description: The digest and the scope of each exception, in order.
                       maxItems: 100
                       x-kubernetes-list-type: atomic
-                      items:
+                      items: &observedException
                         type: object
                         required:
                           - digest
@@ -238,6 +238,12 @@ spec:
                           container:
                             type: string
                             maxLength: 63
+                    previousExceptions:
+                      type: array
+                      description: The exceptions that nodes with the reason PreviousExceptions still have.
+                      maxItems: 100
+                      x-kubernetes-list-type: atomic
+                      items: *observedException
                 observedTemporaryExceptions:
                   type: string
                   description: The digest of the temporary exceptions that this status describes. They change no generation.
@@ -336,7 +342,7 @@ spec:
                           - Transitioning
                       reason:
                         type: string
-                        description: The cause for programs, such as OtherRules or AgentTooOld. Other causes have only a message.
+                        description: The cause for programs, such as PreviousExceptions or AgentTooOld. Other causes have only a message.
                         maxLength: 63
                       message:
                         type: string

@@ -36,7 +36,7 @@ export const NODE_REASONS = [
   'Detached',
   'OverrideOff',
   'OverrideMonitor',
-  'OtherRules',
+  'PreviousExceptions',
   'AgentTooOld',
 ] as const;
 
@@ -74,10 +74,14 @@ const observedException = object(
     container: text({ max: 63 }),
   },
 );
+const observedExceptions = list(observedException, { max: MAX_OBSERVED_EXCEPTIONS });
 /** `digest` covers the spec without its exceptions. */
 const observedRules = object(
-  { generation: count, digest, exceptions: list(observedException, { max: MAX_OBSERVED_EXCEPTIONS }) },
-  {},
+  { generation: count, digest, exceptions: observedExceptions },
+  {
+    /** What the nodes with the reason `PreviousExceptions` have in place of `exceptions`. */
+    previousExceptions: observedExceptions,
+  },
 );
 
 const acknowledgedViolation = object(

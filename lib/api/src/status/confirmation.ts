@@ -3,7 +3,7 @@ import { type NodeIssue, reasonOf } from '../resources/workload-policy-status.ts
 import { workloadOfProposal } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { ExceptionSubject } from '../policy/exceptions.ts';
-import { isUntouchedByEdit } from './observed-rules.ts';
+import { isUntouchedByEdit, isUntouchedOnLateNode } from './observed-rules.ts';
 import { MORE_NODES, type NodeVerdict } from './node-status.ts';
 
 /** What is known about the components that enforce the policies of a pod. */
@@ -111,7 +111,8 @@ function doubtAbout(
   if (issue?.code === 'Ready' && node?.verdictOf) return undefined;
   const override = issue && overrideOf(issue);
   if (override !== undefined) return { kind: override, note: issue?.message ?? '' };
-  if (issue !== undefined && issue.code !== 'Ready') {
+  const isSpared = issue?.reason === 'PreviousExceptions' && isUntouchedOnLateNode(policy, subjects);
+  if (issue !== undefined && issue.code !== 'Ready' && !isSpared) {
     const note = issue.message ?? `the node reports ${issue.code}`;
     return { kind: issue.code === 'Failed' ? 'failed' : 'notConfirmed', note };
   }

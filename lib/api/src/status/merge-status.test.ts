@@ -34,7 +34,7 @@ describe('nodeVerdict', () => {
     ],
     ['not loaded', { kind: 'reported', node: NODE }, 'Missing', 'not loaded'],
     ['another mode', reported({ mode: 'monitor' }), 'Transitioning', 'mode monitor'],
-    ['other rules', reported({ digest: 'e' }), 'Transitioning', 'other rules', 'OtherRules'],
+    ['other rules', reported({ digest: 'e' }), 'Transitioning', 'other rules'],
     ['no digest', reported({ digest: '' }), 'Ready', ''],
     ['an error', reported({ state: 'error', message: 'full' }), 'Failed', 'full'],
     ['an error without a word', reported({ state: 'error' }), 'Failed', 'policy is in error state'],

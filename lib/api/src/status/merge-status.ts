@@ -26,6 +26,8 @@ export type SpecReading =
 
 export interface StatusInput {
   readonly reading: SpecReading;
+  /** The version before the last edit, if that changed only exceptions. */
+  readonly previousSpec?: WorkloadPolicySpec | undefined;
   readonly generation: number | undefined;
   readonly before: WorkloadPolicyStatus;
   readonly verdicts: readonly NamedVerdict[];
@@ -87,11 +89,14 @@ export function policyStatus(input: StatusInput): StatusOutcome {
 }
 
 /** The previous status, with what identifies the rules that the next one describes. */
-function withObservedVersion({ reading, generation, before }: StatusInput): WorkloadPolicyStatus {
+function withObservedVersion(input: StatusInput): WorkloadPolicyStatus {
+  const { reading, generation, before, verdicts, previousSpec } = input;
   const { observedRules: _previous, ...others } = before;
   if (!reading.ok) return withObservedExceptions(others, undefined);
   const status = withObservedExceptions(others, temporaryDigestOf(reading.spec));
-  const observedRules = generation === undefined ? undefined : toObservedRules(reading.spec, generation);
+  if (generation === undefined) return status;
+  const hasLateNodes = verdicts.some(({ reason }) => reason === 'PreviousExceptions');
+  const observedRules = toObservedRules(reading.spec, generation, hasLateNodes ? previousSpec : undefined);
   return observedRules === undefined ? status : { ...status, observedRules };
 }
 

@@ -39,6 +39,8 @@ export interface PolicyFacts {
 export interface WantedPolicy {
   readonly mode: PolicyMode;
   readonly digest: string;
+  /** The digest of the previous version, if that differs only in its exceptions. */
+  readonly previousDigest?: string | undefined;
   /** Whether the policy, or one of its containers, is in protect mode. */
   readonly denies: boolean;
   /** Nodes may not have received it yet. */
@@ -52,6 +54,11 @@ export interface NodeVerdict {
 }
 
 const READY: NodeVerdict = { code: 'Ready', message: '' };
+const PREVIOUS_EXCEPTIONS: NodeVerdict = {
+  code: 'Transitioning',
+  reason: 'PreviousExceptions',
+  message: 'the node has the previous exceptions',
+};
 const DETACHED: NodeVerdict = {
   code: 'Failed',
   reason: 'Detached',
@@ -99,14 +106,9 @@ function readyVerdict(wanted: WantedPolicy, policy: PolicyFacts): NodeVerdict {
   if (policy.mode !== wanted.mode) {
     return { code: 'Transitioning', message: `the node has the mode ${policy.mode}` };
   }
-  if (policy.digest !== '' && policy.digest !== wanted.digest) {
-    return {
-      code: 'Transitioning',
-      reason: 'OtherRules',
-      message: 'the node has other rules or another binding',
-    };
-  }
-  return READY;
+  if (policy.digest === '' || policy.digest === wanted.digest) return READY;
+  if (policy.digest === wanted.previousDigest) return PREVIOUS_EXCEPTIONS;
+  return { code: 'Transitioning', message: 'the node has other rules or another binding' };
 }
 
 export interface NamedVerdict extends NodeVerdict {

@@ -13,7 +13,10 @@ const OF_PROXY = { image: 'example.org/proxy', executables: { allowed: ['/data/t
 /** A policy for all pods whose spec has changed since the controller wrote its status. */
 function edited(previous: object, next: object, { edits = 1, verdict = READY } = {}): WorkloadPolicy {
   const toPolicy = (spec: object) =>
-    policyWith({ executables: { allowed: ['/app'] } }, { binding: { allPods: true }, ...spec });
+    policyWith(
+      { executables: { allowed: ['/app'] } },
+      { binding: { allPods: true }, exceptions: [OF_PROXY], ...spec },
+    );
   const { status } = policyStatus({
     reading: { ok: true, spec: toPolicy(previous).spec },
     generation: 1,
@@ -48,11 +51,16 @@ function statesUnder(policy: WorkloadPolicy): string[] {
 
 describe('an edit that no node has confirmed', () => {
   it.each([
-    ['adds an exception', [], [OF_WEB], ['unknown', 'protected']],
+    ['adds an exception', [OF_PROXY], [OF_PROXY, OF_WEB], ['unknown', 'protected']],
     ['withdraws one', [OF_PROXY, OF_WEB], [OF_PROXY], ['unknown', 'protected']],
     ['changes an end', [OF_WEB], [{ ...OF_WEB, until: '2030-01-01T00:00:00Z' }], ['unknown', 'protected']],
     ['adds one for an image', [OF_WEB], [OF_WEB, OF_PROXY], ['protected', 'unknown']],
-    ['adds one for a container', [], [{ container: 'app', mode: 'protect' }], ['unknown', 'unknown']],
+    [
+      'adds one for a container',
+      [OF_WEB],
+      [OF_WEB, { container: 'app', mode: 'protect' }],
+      ['unknown', 'unknown'],
+    ],
   ])('concerns only the pods that it covers, if it %s', (_, previous, next, states) => {
     expect(statesUnder(edited({ exceptions: previous }, { exceptions: next }))).toEqual(states);
   });
@@ -64,11 +72,14 @@ describe('an edit that no node has confirmed', () => {
       edited({}, { rulesByContainer: { app: { executables: { allowed: ['/other'] } } } }),
     ],
     ['changes the binding', edited({ binding: {} }, {})],
-    ['follows another one', edited({}, { exceptions: [OF_WEB] }, { edits: 2 })],
-    ['is older than the status, as after a restore', edited({}, { exceptions: [OF_WEB] }, { edits: -1 })],
+    ['follows another one', edited({}, { exceptions: [OF_PROXY, OF_WEB] }, { edits: 2 })],
+    [
+      'is older than the status, as after a restore',
+      edited({}, { exceptions: [OF_PROXY, OF_WEB] }, { edits: -1 }),
+    ],
     [
       'follows one that the node lacks',
-      edited({}, { exceptions: [OF_WEB] }, { verdict: { ...READY, code: 'Transitioning' } }),
+      edited({}, { exceptions: [OF_PROXY, OF_WEB] }, { verdict: { ...READY, code: 'Transitioning' } }),
     ],
     [
       'is of a policy with too many exceptions for a summary',

@@ -1,6 +1,7 @@
 /**
  * Many workloads share one policy, and most edits are an exception for one of them. The status keeps a summary of the
- * version that it describes, so that it still speaks for the containers that the next edit leaves alone.
+ * version that it describes, so that it still speaks for the containers that an edit leaves alone. A policy without
+ * exceptions has no summary, because a controller of 0.2.0 discards a status with an unknown field.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { exceptionKey, exceptionsFor, type ExceptionSubject, fingerprint } from '../policy/exceptions.ts';
@@ -9,15 +10,40 @@ import type { PolicyException } from '../resources/policy-exception.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { MAX_OBSERVED_EXCEPTIONS, type ObservedRules } from '../resources/workload-policy-status.ts';
 
-type Summary = Omit<ObservedRules, 'generation'>;
+type Summary = Pick<ObservedRules, 'digest' | 'exceptions'>;
 type ObservedException = Summary['exceptions'][number];
 
 const summaries = new WeakMap<WorkloadPolicySpec, Summary>();
 
-/** Undefined if the policy has too many exceptions for a status. */
-export function toObservedRules(spec: WorkloadPolicySpec, generation: number): ObservedRules | undefined {
-  if ((spec.exceptions?.length ?? 0) > MAX_OBSERVED_EXCEPTIONS) return undefined;
-  return { generation, ...summarize(spec) };
+/**
+ * Undefined without exceptions, and with too many for a status.
+ * @param previous the version that some nodes still have, if it {@link differsOnlyInExceptions}
+ */
+export function toObservedRules(
+  spec: WorkloadPolicySpec,
+  generation: number,
+  previous: WorkloadPolicySpec | undefined,
+): ObservedRules | undefined {
+  const most = Math.max(spec.exceptions?.length ?? 0, previous?.exceptions?.length ?? 0);
+  if (most === 0 || most > MAX_OBSERVED_EXCEPTIONS) return undefined;
+  const observed = { generation, ...summarize(spec) };
+  return previous === undefined
+    ? observed
+    : { ...observed, previousExceptions: summarize(previous).exceptions };
+}
+
+export function differsOnlyInExceptions(one: WorkloadPolicySpec, other: WorkloadPolicySpec): boolean {
+  if (one.exceptions === undefined && other.exceptions === undefined) return false;
+  return summarize(one).digest === summarize(other).digest;
+}
+
+/** Whether these containers have their current rules also on a node with the reason `PreviousExceptions`. */
+export function isUntouchedOnLateNode(
+  { spec, status }: WorkloadPolicy,
+  subjects: readonly ExceptionSubject[],
+): boolean {
+  const previous = status?.observedRules?.previousExceptions;
+  return previous !== undefined && hasSameExceptions(spec, previous, subjects);
 }
 
 /** Whether the status describes the previous version of a policy, and these containers have the same rules in both. */
@@ -26,18 +52,25 @@ export function isUntouchedByEdit(
   subjects: readonly ExceptionSubject[],
 ): boolean {
   const observed = status?.observedRules;
-  if (observed === undefined || metadata.generation === undefined || subjects.length === 0) return false;
+  if (observed === undefined || metadata.generation === undefined) return false;
   // After two edits, a node may have the version between them. A temporary exception changes no generation.
   const edits = metadata.generation - observed.generation;
   if (edits !== 0 && edits !== 1) return false;
-  const current = summarize(spec);
-  if (current.digest !== observed.digest) return false;
-  return subjects.every((subject) =>
+  return summarize(spec).digest === observed.digest && hasSameExceptions(spec, observed.exceptions, subjects);
+}
+
+function hasSameExceptions(
+  spec: WorkloadPolicySpec,
+  others: readonly ObservedException[],
+  subjects: readonly ExceptionSubject[],
+): boolean {
+  const { exceptions } = summarize(spec);
+  const isSame = (subject: ExceptionSubject): boolean =>
     isDeepStrictEqual(
-      exceptionsFor({ ...spec, exceptions: observed.exceptions }, subject),
-      exceptionsFor({ ...spec, exceptions: current.exceptions }, subject),
-    ),
-  );
+      exceptionsFor({ ...spec, exceptions: others }, subject),
+      exceptionsFor({ ...spec, exceptions }, subject),
+    );
+  return subjects.length > 0 && subjects.every(isSame);
 }
 
 function summarize(spec: WorkloadPolicySpec): Summary {
