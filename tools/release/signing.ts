@@ -31,6 +31,7 @@ export async function openSigner(key: string | undefined): Promise<Signer | unde
   const [, version, major] = /GitVersion:\s*v?((\d+)\.\S+)/.exec(printed) ?? [];
   if (Number(major) < COSIGN_MAJOR)
     throw new Error(`cosign ${version ?? ''} is on PATH; signing needs cosign ${COSIGN_MAJOR} or later`);
+  // cosign deprecates --tlog-upload. It accepts the flag only together with --use-signing-config=false.
   const identity =
     key === undefined ? [] : ['--key', key, '--use-signing-config=false', '--tlog-upload=false'];
   const signer: Signer = {
