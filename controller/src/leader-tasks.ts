@@ -23,7 +23,7 @@ export interface LeaderTasksContext {
   readonly log: Logger;
   readonly metrics: ControllerMetrics;
   readonly reportsMissingDriver: boolean;
-  /** The key of the taint. Undefined: nodes are not watched. */
+  /** The key of the taint. Undefined: no taint is removed. */
   readonly startupTaint: string | undefined;
   readonly exemptNamespaces: readonly string[];
   readonly status: Omit<StatusLoopOptions, 'client' | 'events' | 'log'>;
@@ -62,8 +62,8 @@ export function createLeaderTasks(context: LeaderTasksContext): LeaderTasks {
     });
   }
 
-  function createTaintTask(client: ApiClient, key: string, { agentOn }: StatusLoop): LeaderTask {
-    const remover = createStartupTaintRemover({ client, key, agentOn, log });
+  function createTaintTask(client: ApiClient, key: string, { agentOn, exclusionOf }: StatusLoop): LeaderTask {
+    const remover = createStartupTaintRemover({ client, key, agentOn, exclusionOf, log });
     taintRemover = remover;
     return {
       ...remover,

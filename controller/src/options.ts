@@ -1,4 +1,5 @@
 import { UsageError } from '@runtime-enforcer/api/base/errors';
+import { type AgentPlacement, parseAgentPlacement } from '@runtime-enforcer/api/status/agent-placement';
 import {
   parseWorkloadTypes,
   WORKLOAD_KINDS_FLAG,
@@ -80,6 +81,10 @@ export const FLAGS = {
   'report-missing-csi-driver': {
     help: "record Events on agents that wait for cert-manager's CSI driver",
     default: 'false',
+  },
+  'agent-placement': {
+    value: 'JSON',
+    help: 'nodeSelector and nodeSelectorTerms of the agents; other nodes need no agent. Empty: every node needs one',
   },
   'startup-taint': {
     value: 'KEY',
@@ -164,7 +169,9 @@ export interface ControllerOptions {
   /** In the controller's namespace. Absent: sessions are not recorded. */
   readonly sessionConfigMap?: string;
   readonly reportsMissingDriver: boolean;
-  /** The key of the taint. Absent: nodes are not watched. */
+  /** Absent: every node needs an agent. */
+  readonly agentPlacement?: AgentPlacement;
+  /** The key of the taint. Absent: no taint is removed. */
   readonly startupTaint?: string;
   readonly exemptNamespaces: readonly string[];
   readonly status: {
@@ -221,6 +228,9 @@ export function readControllerOptions(
   const startupTaint = flags.parse('startup-taint', (text) =>
     text === '' || TAINT_KEY.test(text) ? text : expected('the key of a taint, without value and effect'),
   );
+  const agentPlacement = flags.parse('agent-placement', (text) =>
+    text === '' ? undefined : parseAgentPlacement(text),
+  );
   const agentServerName = flags.text('wp-status-reconciler-agent-grpc-server-name');
   const generatedCertificates = readGeneratedCertificates(flags);
   const otlp = readOtlpOptions(flags.given, environment);
@@ -256,6 +266,7 @@ export function readControllerOptions(
     },
     ...(generatedCertificates && { generatedCertificates }),
     ...(sessionConfigMap && { sessionConfigMap }),
+    ...(agentPlacement && { agentPlacement }),
     ...(startupTaint && { startupTaint }),
     ...(reportsManagedBy && { reportsManagedBy }),
     ...(otlp && { otlp }),

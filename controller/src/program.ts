@@ -170,6 +170,7 @@ async function start(options: ControllerOptions, log: Logger, stops: Stop[]): Pr
     status: {
       namespace,
       ...asked,
+      agentPlacement: options.agentPlacement,
       ...(agentServerName !== undefined && { agentServerName }),
       ...(agentCertificates && { certificates: agentCertificates }),
       ...(sessions && { sessionsOf: sessions.sessionsOf }),

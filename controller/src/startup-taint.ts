@@ -1,3 +1,4 @@
+import { type ExclusionReason, isPlatformExclusion } from '@runtime-enforcer/api/status/agent-placement';
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isConflict, isNotFound } from '@runtime-enforcer/kube/api-error';
@@ -9,6 +10,7 @@ import { NODES, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from './leadership/leadership.ts';
+import { AGENT_GRACE_MS } from './status/agent-fleet.ts';
 import type { AgentStream } from './status/agent-stream.ts';
 
 /** Interval at which the last report of a tainted node's agent is read. That needs no request. */
@@ -41,6 +43,8 @@ interface TaintedNode {
   readonly uid: string | undefined;
   readonly resourceVersion: string | undefined;
   readonly otherTaints: readonly unknown[];
+  /** Milliseconds since 1970. */
+  readonly createdAt: number;
 }
 
 export interface StartupTaintRemover extends LeaderTask {
@@ -52,19 +56,29 @@ export interface StartupTaintOptions {
   readonly client: ApiClient;
   readonly key: string;
   readonly agentOn: (nodeName: string) => AgentStream | undefined;
+  readonly exclusionOf: (nodeName: string) => ExclusionReason | undefined;
   readonly log: Logger;
 }
 
-/** Removes the startup taint from each node whose agent enforces. Never adds it, and backs off if something else does. */
+/**
+ * Removes the startup taint from each node whose agent enforces, or that cannot have an agent. Never adds it, and backs
+ * off if something else does.
+ */
 export function createStartupTaintRemover(options: StartupTaintOptions): StartupTaintRemover {
-  const { client, key, agentOn, log } = options;
+  const { client, key, agentOn, exclusionOf, log } = options;
 
   function toTaintedNode({ metadata, spec }: KubeObject): TaintedNode | undefined {
     const taints: readonly unknown[] =
       isJsonObject(spec) && Array.isArray(spec['taints']) ? spec['taints'] : [];
     const otherTaints = taints.filter((taint) => !isJsonObject(taint) || taint['key'] !== key);
     const { uid, resourceVersion } = metadata;
-    return otherTaints.length === taints.length ? undefined : { uid, resourceVersion, otherTaints };
+    if (otherTaints.length === taints.length) return undefined;
+    return {
+      uid,
+      resourceVersion,
+      otherTaints,
+      createdAt: Date.parse(String(metadata['creationTimestamp'])),
+    };
   }
 
   const removals = new Map<string, Removal>();
@@ -101,7 +115,7 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
         const waitMs = remainingBackOffMs(name, previous);
         if (waitMs > 0) return waitMs;
       }
-      if (!isEnforcing(agentOn(name))) return POLL_MS;
+      if (!isEnforcing(agentOn(name)) && !staysWithoutAgent(node, exclusionOf(name))) return POLL_MS;
       try {
         // The patch replaces the list, so the resource version protects taints that others add or remove meanwhile.
         await client.request({
@@ -141,6 +155,12 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
     },
     taintedNodes: () => Array.from(store.entries(), ([name]) => name),
   };
+}
+
+/** The label by which the agent selects a node can arrive after the node has joined. */
+function staysWithoutAgent(node: TaintedNode, exclusion: ExclusionReason | undefined): boolean {
+  if (exclusion === undefined) return false;
+  return isPlatformExclusion(exclusion) || Date.now() - node.createdAt >= AGENT_GRACE_MS;
 }
 
 /** A degraded node counts: that state lasts. The report of an agent whose connection was just lost does not. */

@@ -165,11 +165,17 @@ groups:
           description: >-
             Bound containers stay enforced. New containers start unchecked, unless the container runtime requires the
             agent.
+      # The controller names the nodes that cannot have an agent. A kubelet reports its own operating system, so that
+      # counts only while no controller is scraped.
       - alert: RuntimeEnforcerNodeWithoutAgent
         expr: |
-          max by (node) (kube_node_info{os_image!~"Windows.*"})
+          max by (node) (kube_node_info)
           unless on (node)
           max by (node) (kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"})
+          unless on (node)
+          label_replace(last_over_time(runtime_enforcer_controller_excluded_node[5m]), "node", "$1", "node_name", "(.*)")
+          unless on (node)
+          (kube_node_info{os_image=~"Windows.*"} unless on () last_over_time(runtime_enforcer_controller_leader[5m]) == 1)
         for: 10m
         keep_firing_for: 5m
         labels:
@@ -177,7 +183,7 @@ groups:
           namespace: RELEASE-NAMESPACE
         annotations:
           summary: Node {{ $labels.node }} has no agent
-          description: The node has no enforcement or learning. Check its taints and free resources, and the agent's node selector.
+          description: The node has no enforcement or learning. Check its taints and free resources.
       # The agent restarts and reattaches within a minute. A release detaches the program just before the role changes.
       - alert: RuntimeEnforcerAgentDetached
         expr: |

@@ -52,6 +52,7 @@ function context(
     find: () => undefined,
     namespaces: () => new Set(),
     podsIn: () => [],
+    podsOn: () => [],
     podsOf: () => nodes.map((nodeName) => ({ nodeName }) as IndexedPod),
   };
   const base = {

@@ -1,3 +1,4 @@
+import type { ExclusionReason } from '@runtime-enforcer/api/status/agent-placement';
 import { digestWithRoles, type ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
 import type { StatusInput } from '@runtime-enforcer/api/status/merge-status';
 import {
@@ -39,7 +40,7 @@ export function judgeNodes(
   context: StatusContext,
   policy: JudgedPolicy,
   { podNodes, before }: { readonly before: WorkloadPolicyStatus; readonly podNodes: ReadonlySet<string> },
-): Pick<StatusInput, 'verdicts' | 'readyNodes' | 'weaknesses'> {
+): Pick<StatusInput, 'verdicts' | 'readyNodes' | 'weaknesses' | 'excluded'> {
   const { reading } = policy.known;
   const fleet = context.fleet();
   const verdicts: NamedVerdict[] = [];
@@ -74,11 +75,20 @@ export function judgeNodes(
     const degraded = agent?.node?.degraded ?? '';
     if (degraded !== '' && verdict.code === 'Ready') weaknesses.set(nodeName, degraded);
   }
+  const excluded = new Map<string, ExclusionReason>();
   for (const nodeName of podNodes) {
-    if (!byName.has(nodeName)) verdicts.push({ nodeName, ...judge(nodeName, undefined) });
+    if (byName.has(nodeName)) continue;
+    const reason = context.exclusions.reasonOf(nodeName);
+    if (reason === undefined) verdicts.push({ nodeName, ...judge(nodeName, undefined) });
+    else excluded.set(nodeName, reason);
   }
   // Nodes that join or leave count only if there are no others, so that an autoscaler does not change the phase.
-  return { verdicts: verdicts.length + readyNodes > 0 ? verdicts : passing, readyNodes, weaknesses };
+  return {
+    verdicts: verdicts.length + readyNodes > 0 ? verdicts : passing,
+    readyNodes,
+    weaknesses,
+    excluded,
+  };
 }
 
 /** The state of a policy on one node. */

@@ -78,6 +78,8 @@ export interface PodIndex {
   podsOf(policy: string): readonly IndexedPod[];
   /** The unfinished pods of the namespace. */
   podsIn(namespace: string): readonly IndexedPod[];
+  /** The unfinished pods on these nodes. It reads all pods. */
+  podsOn(nodeNames: ReadonlySet<string>): readonly IndexedPod[];
   /** The namespaces with pods, finished ones included. */
   namespaces(): ReadonlySet<string>;
 }
@@ -156,6 +158,8 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     find: (key) => store.get(key) ?? deleted.get(key),
     podsOf: (policy) => store.byIndex('policy', policy),
     podsIn: (namespace) => store.byIndex('namespace', namespace),
+    podsOn: (nodeNames) =>
+      [...store.values()].filter((pod) => !pod.isFinished && nodeNames.has(pod.nodeName)),
     namespaces: () => new Set(Array.from(store.values(), ({ namespace }) => namespace)),
   };
 }

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { listedExclusion, omitsExcludedNodes } from '@runtime-enforcer/api/status/excluded-nodes';
 import {
   isImplicit,
   isTrial,
@@ -63,7 +64,11 @@ export function createPolicyReconciler(
   readonly podCountQueue: PodCountQueue;
   readonly earlyWrites: EarlyWrites;
   readonly rolloutWrites: RolloutWrites;
-  podChanged(pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>): void;
+  /** @param phase of the status loop. While it starts, the agents are not known yet. */
+  podChanged(
+    pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>,
+    phase: 'starting' | 'running' | 'stopped',
+  ): void;
   /** The valid policies of a namespace. */
   readonly policiesIn: (namespace: string) => WorkloadPolicy[];
   readonly verdictOn: (policy: string, nodeName: string) => NodeVerdict;
@@ -308,6 +313,17 @@ export function createPolicyReconciler(
     return matchedUsers.length === 0 ? entry : { ...entry, violation: { ...entry.violation, matchedUsers } };
   }
 
+  /** Whether the status has yet to name a node without an agent. Users who cannot list the agents depend on it. */
+  function lacksNode({ object }: KnownPolicy, nodeName: string): boolean {
+    if (fleet().nodes().byName.has(nodeName)) return false;
+    const status = statusOf(object);
+    const isNamed =
+      listedExclusion(status, nodeName) !== undefined ||
+      status.nodesWithIssues.has(nodeName) ||
+      status.nodesTransitioning.some((each) => each.nodeName === nodeName);
+    return !isNamed && !omitsExcludedNodes(status);
+  }
+
   function violatedIn(namespace: string): ViolatedPolicy[] {
     return store.byIndex('namespace', namespace).map(({ object }) => {
       const { name, uid = '' } = object.metadata;
@@ -330,13 +346,15 @@ export function createPolicyReconciler(
     podCountQueue,
     earlyWrites,
     rolloutWrites,
-    podChanged({ namespace, policy, nodeName }) {
+    podChanged({ namespace, policy, nodeName }, phase) {
       // Whether the status lists a node without a ready agent depends on its pods.
       const hasAgent = fleet().nodes().byName.get(nodeName)?.isReady() === true;
       for (const key of [...implicitKeys(namespace), policy]) {
-        if (store.get(key) === undefined) continue;
+        const known = store.get(key);
+        if (known === undefined) continue;
         if (hasAgent) podCountQueue.add(key);
         else writer.enqueue(key);
+        if (phase === 'running' && lacksNode(known, nodeName)) earlyWrites.request(key);
       }
     },
     policiesIn: (namespace) => store.byIndex('namespace', namespace).flatMap(({ policy }) => policy ?? []),

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { AgentPlacement, ExclusionReason } from '@runtime-enforcer/api/status/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { ReflectorTimings } from '@runtime-enforcer/kube/reflector';
@@ -16,8 +17,9 @@ import { type AgentFleet, createAgentFleet } from './agent-fleet.ts';
 import type { AgentStream } from './agent-stream.ts';
 import { createCacheCompleteness } from './entry-validation.ts';
 import { statusOf } from './known-policy.ts';
+import { NodeExclusions } from './node-exclusions.ts';
 import type { Rejection } from './pending-entries.ts';
-import { type AgentPod, createPodIndex } from './pod-index.ts';
+import { type AgentPod, createPodIndex, type IndexedPod } from './pod-index.ts';
 import { createPolicyReconciler } from './policy-reconciler.ts';
 import { createPolicyReports } from './policy-reports.ts';
 import { createProposalReconciler } from './proposal-reconciler.ts';
@@ -43,6 +45,8 @@ export interface StatusLoopOptions {
   /** Namespace of the controller and the agents. */
   readonly namespace: string;
   readonly agentSelector: string;
+  /** Undefined: every node needs an agent. */
+  readonly agentPlacement?: AgentPlacement | undefined;
   readonly agentPort: number;
   /** Server name in the certificate of every agent; undefined: each certificate names its own pod. */
   readonly agentServerName?: string;
@@ -64,6 +68,8 @@ export interface StatusLoop extends LeaderTask {
   gauges(): StatusGauges;
   /** The agent that reports for a node. */
   readonly agentOn: (nodeName: string) => AgentStream | undefined;
+  /** Why a node cannot have an agent. */
+  readonly exclusionOf: (nodeName: string) => ExclusionReason | undefined;
 }
 
 /**
@@ -78,6 +84,8 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   const policyReports = createPolicyReports();
   /** Whether the state of a node changed during the current debounce. */
   let isNodeChanged = false;
+  /** The nodes that became excluded, or ceased to be, during the current debounce. */
+  const changedExclusions = new Set<string>();
   let state: 'starting' | 'running' | 'stopped' = 'starting';
   let acknowledgeTimer: NodeJS.Timeout | undefined;
 
@@ -99,19 +107,25 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     client,
     timings,
     productNamespace: namespace,
-    onChange(pod) {
-      policies.podChanged(pod);
-      onNamespaceChange(pod.namespace);
-    },
+    onChange: onPodChange,
     onOwnerRead: onNamespaceChange,
     onOwnerError: (err, retryMs) =>
       options.log.warn({ err, retryMs }, "failed to read a pod's owner; will retry"),
     onWatchError: (error, retryMs) => onWatchError('pods', error, retryMs),
   });
+  const exclusions = new NodeExclusions({
+    client,
+    log,
+    timings,
+    placement: options.agentPlacement,
+    hasAgentPod: (nodeName) => fleet.nodes().byName.has(nodeName),
+    onChange: onExclusionChange,
+  });
   const context = {
     ...options,
     timings,
     fleet: () => fleet,
+    exclusions,
     policyReports,
     pods,
     completeness,
@@ -153,6 +167,10 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   });
   const reportQueue = createWorkQueue({
     process() {
+      if (changedExclusions.size > 0) {
+        for (const pod of pods.podsOn(changedExclusions)) onPodChange(pod);
+        changedExclusions.clear();
+      }
       const changed = policyReports.takeChanged();
       const keys = isNodeChanged ? Array.from(policies.store.entries(), ([key]) => key) : changed;
       isNodeChanged = false;
@@ -176,6 +194,17 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     workloads,
     ...(reportWriter ? [reportWriter] : []),
   ];
+
+  function onPodChange(pod: Pick<IndexedPod, 'namespace' | 'policy' | 'nodeName'>): void {
+    policies.podChanged(pod, state);
+    onNamespaceChange(pod.namespace);
+  }
+
+  function onExclusionChange(nodeName: string): void {
+    if (state !== 'running') return;
+    changedExclusions.add(nodeName);
+    reportQueue.addDebounced('reports', REPORT_DEBOUNCE);
+  }
 
   function onNamespaceChange(changed: string): void {
     workloads.invalidate(changed);
@@ -211,9 +240,10 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     await policies.watch.synced;
     if (state !== 'stopped') fleet.start();
     await Promise.all([...watches, fleet].map(({ synced }) => synced));
-    // A status that is written earlier would list nodes as missing whose agents have not been read yet.
+    // A status that is written earlier would list nodes as missing whose agents or labels have not been read yet.
     const deadlineMs = performance.now() + FIRST_REPORTS_MS;
-    while (fleet.isConnecting() && performance.now() < deadlineMs) await sleep(FIRST_REPORTS_POLL_MS);
+    const isReading = () => state === 'starting' && (fleet.isConnecting() || exclusions.isLoading());
+    while (isReading() && performance.now() < deadlineMs) await sleep(FIRST_REPORTS_POLL_MS);
     if (state === 'stopped') return;
     state = 'running';
     policyReports.takeChanged();
@@ -227,15 +257,17 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   return {
     name: 'status',
     agentOn: (nodeName) => fleet.nodes().byName.get(nodeName),
+    // Before the pods of the agents are known, a node can seem to have none.
+    exclusionOf: (nodeName) => (state === 'running' ? exclusions.reasonOf(nodeName) : undefined),
     start() {
-      for (const watch of watches) watch.start();
+      for (const watch of [...watches, exclusions]) watch.start();
       void startQueues();
     },
     async stop() {
       state = 'stopped';
       clearInterval(acknowledgeTimer);
       await Promise.all(queues.map((queue) => queue.stop()));
-      await Promise.all([...watches, fleet].map((watch) => watch.stop()));
+      await Promise.all([...watches, fleet, exclusions].map((watch) => watch.stop()));
     },
     gauges() {
       const oldestMs = Math.min(policies.pending.oldestMs(), proposals.pending.oldestMs());
@@ -243,6 +275,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
         agents: fleet.counts(),
         silentNodes: () =>
           fleet.nodes().others.flatMap(({ nodeName, agent }) => (agent?.isReporting() ? [] : [nodeName])),
+        excludedNodes: () => exclusions.all(),
         knownPolicies: () => (state === 'running' ? Array.from(policies.store.values()) : undefined),
         activeViolations: () =>
           Array.from(policies.store.entries(), ([key, { object }]) => [

@@ -1,3 +1,4 @@
+import { EXCLUSION_REASONS } from '@runtime-enforcer/api/status/agent-placement';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import {
@@ -24,6 +25,8 @@ export interface StatusGauges {
   readonly agents: Readonly<Record<string, number>>;
   /** The nodes that have the pod of an agent, and no agent that reports. */
   readonly silentNodes: () => Iterable<string>;
+  /** The nodes that cannot have an agent. */
+  readonly excludedNodes: () => Iterable<readonly [nodeName: string, reason: string]>;
   readonly knownPolicies: ReadPolicies;
   /** Number of records in the status of each policy. */
   readonly activeViolations: () => Iterable<readonly [policy: string, count: number]>;
@@ -68,6 +71,16 @@ export function createStatusMetrics(
     collect() {
       this.reset();
       for (const name of gauges()?.silentNodes() ?? []) this.set({ node_name: name }, 1);
+    },
+  });
+  new Gauge({
+    name: 'runtime_enforcer_controller_excluded_node',
+    help: `1 for each node that cannot have an agent, by reason: ${EXCLUSION_REASONS.join(', ')}.`,
+    labelNames: ['node_name', 'reason'],
+    registers,
+    collect() {
+      this.reset();
+      for (const [name, reason] of gauges()?.excludedNodes() ?? []) this.set({ node_name: name, reason }, 1);
     },
   });
   observeViolations(registry, () => gauges()?.knownPolicies());

@@ -11,6 +11,7 @@ import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { NotLeaderError } from '../leadership/leader-client.ts';
 import type { AgentFleet } from './agent-fleet.ts';
 import { CACHE_DELAY_MS, type CacheCompleteness } from './entry-validation.ts';
+import type { NodeExclusions } from './node-exclusions.ts';
 import {
   createPendingEntries,
   type PendingEntries,
@@ -43,6 +44,7 @@ export interface StatusContext {
   readonly metrics?: StatusMetrics;
   /** Available after construction: the fleet passes its entries to the writers. */
   readonly fleet: () => AgentFleet;
+  readonly exclusions: NodeExclusions;
   readonly policyReports: PolicyReports;
   readonly pods: PodIndex;
   readonly completeness: CacheCompleteness;

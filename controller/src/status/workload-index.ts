@@ -51,7 +51,7 @@ export interface WorkloadIndex {
 }
 
 export function createWorkloadIndex(
-  context: Pick<StatusContext, 'client' | 'log' | 'timings' | 'pods' | 'fleet'> & {
+  context: Pick<StatusContext, 'client' | 'log' | 'timings' | 'pods' | 'fleet' | 'exclusions'> & {
     /** The valid policies of a namespace. */
     readonly policiesIn: (namespace: string) => readonly WorkloadPolicy[];
     readonly verdictOn: (policy: string, nodeName: string) => NodeVerdict;
@@ -59,7 +59,7 @@ export function createWorkloadIndex(
     readonly onEvent: (namespace: string) => void;
   },
 ): WorkloadIndex {
-  const { client, log, timings, pods, fleet, policiesIn, verdictOn, onEvent } = context;
+  const { client, log, timings, pods, fleet, exclusions, policiesIn, verdictOn, onEvent } = context;
   /** By namespace. Counts also expire when a monitor window or an exception ends. */
   const cache = new Map<string, { readonly counts: Promise<StateCounts>; readonly untilMs: number }>();
   let isStarted = false;
@@ -97,6 +97,7 @@ export function createWorkloadIndex(
         name: nodeName,
         hasReadyAgent: fleet().nodes().byName.get(nodeName)?.isReady() === true,
         isAgentDown: fleet().nodes().byName.get(nodeName)?.isReady() === false,
+        exclusion: exclusions.reasonOf(nodeName),
         verdictOf: ({ metadata }: WorkloadPolicy) => verdictOn(toPolicyKey(metadata), nodeName),
       };
       const { labels, isProductPod, containers } = traits;

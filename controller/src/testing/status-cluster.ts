@@ -1,3 +1,4 @@
+import { parseAgentPlacement } from '@runtime-enforcer/api/status/agent-placement';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { type MemoryApi, createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
@@ -14,7 +15,7 @@ export const NOW = new Date().toISOString();
 export const MADE = new Date(Date.parse(NOW) - 60_000).toISOString();
 
 /** A cluster in this process: nodes with agents, and pods of the policy `web` on each. */
-export function createCluster(nodeNames: readonly string[]) {
+export function createCluster(nodeNames: readonly string[], agentPlacement?: string) {
   const api = createMemoryApi();
   const agents = new Map<string, FakeAgent>();
   const events = createEventCollector();
@@ -54,6 +55,7 @@ export function createCluster(nodeNames: readonly string[]) {
         log,
         namespace: 'runtime-enforcer',
         agentSelector: 'app=agent',
+        agentPlacement: agentPlacement === undefined ? undefined : parseAgentPlacement(agentPlacement),
         agentPort: 1,
         intervalMs,
         emit: (event) => void emitted.push(event),

@@ -1,6 +1,8 @@
+import { findPlatformExclusion } from '@runtime-enforcer/api/status/agent-placement';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
+import { labelsOf } from '../base/kube-types.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { CommandContext, CommandOptions, RunCommand } from '../cluster/command-context.ts';
 import { listObjects, NODES } from '../cluster/objects.ts';
@@ -92,9 +94,12 @@ const examineRollback: Examine = async ({ connect }, options) => {
 const examineNodes: Examine = async ({ connect, flags, interruption }, options) => {
   const { client } = await connect();
   const selector = [LINUX_NODES, options.text('selector')].filter(Boolean).join(',');
-  const nodes = await listObjects(client, NODES, undefined, selector);
-  if (nodes.length === 0)
-    throw new PluginError(`no node matches ${selector}`, 'kubectl get nodes --show-labels');
+  const listed = await listObjects(client, NODES, undefined, selector);
+  const nodes = listed.filter((node) => findPlatformExclusion(labelsOf(node)) === undefined);
+  if (nodes.length === 0) {
+    const others = listed.length === 0 ? '' : ', except nodes of Fargate or of a virtual kubelet';
+    throw new PluginError(`no node matches ${selector}${others}`, 'kubectl get nodes --show-labels');
+  }
   // Never the image of a pod in the cluster: a tenant can label a pod as an agent, and the check is privileged.
   const image = options.text('image') ?? DEFAULT_IMAGE;
   const signal = interruption();

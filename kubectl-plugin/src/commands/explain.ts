@@ -27,7 +27,7 @@ import type { Connection } from '../cluster/connection.ts';
 import { ignoreForbidden, listObjects, objectAt, PODS, POLICIES, policyOf } from '../cluster/objects.ts';
 import { containerNames, splitTypeAndName } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
-import { uncheckedReason } from '../views/pod-protection.ts';
+import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
 import { mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
 import { allowCommand, describeDebugAccess, rulesFor } from '../views/violation-remedies.ts';
@@ -79,6 +79,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
     podWorkload,
     workload,
     node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent: agentNodes?.has(nodeName) },
+    selectedExclusion: findSelectedExclusion(pod),
     outage,
     container,
     containerId: workload ? undefined : running?.containerID,
@@ -93,6 +94,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   });
   const { basis, ...fields } = verdict;
   const { file, objecting } = basis;
+  const isExcluded = basis.doubt?.kind === 'unsupported' || basis.doubt?.kind === 'deselected';
   const isViolation = verdict.outcome === 'denied' || verdict.outcome === 'reported';
   const { workload: { kind: workloadKind = '', name: workloadName = '' } = {}, image = '' } = basis.subject;
   const exec = { ...file, podName, workloadKind, workloadName, image };
@@ -128,7 +130,8 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
     return isViolation ? EXIT_FINDING : EXIT_OK;
   }
   const { green, red, yellow } = terminal.colors;
-  const isPlain = verdict.answer === 'runs' && objecting.length === 0 && verdict.outcome !== 'unbound';
+  const isPlain =
+    verdict.answer === 'runs' && objecting.length === 0 && verdict.outcome !== 'unbound' && !isExcluded;
   const paint = verdict.answer === 'denied' ? red : isPlain ? green : yellow;
   terminal.write(`${paint(escapeUnprintable(describeVerdict(verdict)))}\n\n`);
   const showsAll = verdict.steps.length <= FEW_STEPS || (format.kind === 'table' && format.wide);
@@ -147,7 +150,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   if (shown.length < verdict.steps.length) note(`To see all ${verdict.steps.length} steps, add -o wide.`);
   if (basis.doubt?.kind.startsWith('override') === true)
     note(`To end the override, run "agent override --mode clear" in the agent's pod on node ${nodeName}.`);
-  if (verdict.answer === 'notConfirmed')
+  if (verdict.answer === 'notConfirmed' && !isExcluded)
     note('To see why it is not confirmed: kubectl runtime-enforcer doctor');
   return isViolation ? EXIT_FINDING : EXIT_OK;
 };

@@ -1,3 +1,4 @@
+import { describeExclusion } from '@runtime-enforcer/api/status/agent-placement';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
@@ -27,7 +28,7 @@ import {
   withReadStatus,
 } from '../cluster/objects.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
-import { counted } from '../output/named.ts';
+import { counted, shortList } from '../output/named.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { fetchPodCounts, findAgents } from '../views/protection-facts.ts';
 import { remedyNotes } from '../views/violation-remedies.ts';
@@ -97,6 +98,8 @@ function describePolicy(
     for (const [node, issue] of status.nodesWithIssues) {
       terminal.write(yellow(escapeUnprintable(`  ${node}: ${issue.code} ${issue.message ?? ''}`)) + '\n');
     }
+    for (const { reason, nodeNames } of status.nodesExcluded ?? [])
+      line(`Excluded:    ${shortList(nodeNames)}: ${describeExclusion(reason)}`);
     for (const condition of status.conditions) {
       line(`Condition:   ${condition.type}=${condition.status} (${condition.reason}) ${condition.message}`);
     }

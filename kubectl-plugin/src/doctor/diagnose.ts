@@ -1,4 +1,5 @@
 import { checkAgentMetrics, checkAgents, checkRuntimes } from './agent-checks.ts';
+import { checkExcludedNodes } from './excluded-nodes.ts';
 import type { ClusterFacts, Finding, Severity } from './facts.ts';
 import { checkImages, PUSH_COMMAND, PUSHED_VALUES } from './image-checks.ts';
 import {
@@ -23,6 +24,7 @@ const INSTALLATION_CHECKS = [
   checkAgents,
   checkAgentMetrics,
   checkStartupTaints,
+  checkExcludedNodes,
 ];
 
 /** Facts that RBAC may hide from the user. */

@@ -3,6 +3,7 @@ import type {
   V1MutatingWebhookConfiguration,
   V1Secret,
 } from '@kubernetes/client-node';
+import type { ExclusionReason } from '@runtime-enforcer/api/status/agent-placement';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
@@ -26,7 +27,10 @@ export interface ClusterFacts {
   readonly controllers: Known<readonly Pod[]>;
   /** The pods of all components that have not started. */
   readonly pendingPods: Known<readonly Pod[]>;
+  /** Without the excluded nodes. */
   readonly nodes: Known<readonly Node[]>;
+  /** The nodes that cannot have an agent. */
+  readonly excludedNodes?: ReadonlyMap<string, ExclusionReason>;
   readonly csiNodes: Known<readonly KubeObject[]>;
   /** The Events of DaemonSets that could not create a pod. */
   readonly creationFailures: Known<readonly Event[]>;

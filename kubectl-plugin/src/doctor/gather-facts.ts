@@ -39,6 +39,7 @@ import { reportError } from '../base/error-text.ts';
 import { mapInParallel } from '@runtime-enforcer/api/base/parallel';
 import type { Event, Pod, Stored } from '../base/kube-types.ts';
 import { podProtections } from '../views/pod-protection.ts';
+import { separateExcludedNodes } from './excluded-nodes.ts';
 import { type ClusterFacts, type CustomResource, itemsOf, type Known, type Secret } from './facts.ts';
 import { portOf, PRIVILEGED_LABEL } from './platform-checks.ts';
 import { readStream } from '../base/input-file.ts';
@@ -103,7 +104,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
       .filter(({ isBound, enforcement }) => isBound && enforcement.state !== 'finished')
       .map(({ namespace, podName }) => `${namespace}/${podName}`),
   );
-  return {
+  return separateExcludedNodes({
     nowMs: now.getTime(),
     customResources: mapKnown(crds, (all) => all.filter((crd) => crd.spec?.group === GROUP)),
     webhooks: mapKnown(mutating, (one) => [...one, ...itemsOf(validating)]),
@@ -130,7 +131,7 @@ export async function gatherFacts({ client }: Connection, now: Date): Promise<Cl
       pods.filter(({ metadata }) => metadata.labels?.[POLICY_LABEL] !== undefined),
     ),
     workloads,
-  };
+  });
 }
 
 async function listWorkloads(client: ApiClient) {

@@ -1,3 +1,4 @@
+import { listTransitioning } from '@runtime-enforcer/api/status/excluded-nodes';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -96,10 +97,11 @@ function checkNodes(facts: ClusterFacts, explained: readonly Finding[]): readonl
 }
 
 function issuesOf(policy: WorkloadPolicy): readonly PolicyIssue[] {
-  const { nodesWithIssues = [], nodesTransitioning = [] } = policy.status ?? {};
+  const { status } = policy;
+  if (status === undefined) return [];
   return [
-    ...Array.from(nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue })),
-    ...nodesTransitioning,
+    ...Array.from(status.nodesWithIssues, ([nodeName, issue]) => ({ nodeName, ...issue })),
+    ...listTransitioning(status),
   ]
     .filter(({ nodeName }) => nodeName !== MORE_NODES)
     .map((issue) => ({ ...issue, policy }));

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_POLICY_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -14,13 +14,14 @@ import {
   objectAt,
   type ObjectHandle,
   PODS,
+  POLICIES,
   policyOf,
   storedManagerOf,
   withReadStatus,
 } from '../cluster/objects.ts';
 import { templatePolicy, type WorkloadName } from '../cluster/workloads.ts';
 import { counted, shortList } from '../output/named.ts';
-import { fetchPodCounts } from '../views/protection-facts.ts';
+import { fetchPodCounts, parsePolicies } from '../views/protection-facts.ts';
 import { hasRollouts, progressOf } from '../views/rollout-progress.ts';
 import { groupByWorkload } from '../views/workload-pods.ts';
 import { PLUGIN, type Wait } from './plan.ts';
@@ -75,13 +76,16 @@ export function awaitPolicy(
       const nodes = status.totalNodes === 1 ? 'on the only node' : `on all ${total}`;
       const isUnused =
         (await fetchPodCounts(client, namespace))?.has(toPolicyKey({ namespace, name })) === false;
-      return { done: [`${title} is ${isUnused ? `known ${nodes}. No pod uses it` : `in force ${nodes}`}.`] };
+      const done = [`${title} is ${isUnused ? `known ${nodes}. No pod uses it` : `in force ${nodes}`}.`];
+      if (status.excludedNodes === undefined) return { done };
+      const excluded = counted(status.excludedNodes, 'other node');
+      return { done: [...done, `Its pods on ${excluded} are not enforceable, because no agent runs there.`] };
     },
   };
 }
 
 /** Until the cluster policy has the change, and is in force in all of its namespaces. */
-export function awaitClusterPolicy({ name, title, get }: ObjectHandle, change?: Change): Wait {
+export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, change?: Change): Wait {
   const message = `${title} was written, and is not in force in all namespaces yet`;
   return {
     async check() {
@@ -96,8 +100,10 @@ export function awaitClusterPolicy({ name, title, get }: ObjectHandle, change?: 
       const notes = namespacesWithIssues.map((each) => ({
         warning: `namespace ${each.namespace}: ${each.message}`,
       }));
-      if (status.phase === 'Ready')
-        return { notes, done: [`${title} is in force in ${counted(readyNamespaces, 'namespace')}.`] };
+      if (status.phase === 'Ready') {
+        const inForce = `${title} is in force in ${counted(readyNamespaces, 'namespace')}.`;
+        return { notes, done: [inForce, ...(await describeExcludedPods(client, name))] };
+      }
       // A namespace also counts as failed while an agent restarts, so only the timeout ends the wait.
       return {
         notes,
@@ -106,6 +112,20 @@ export function awaitClusterPolicy({ name, title, get }: ObjectHandle, change?: 
       };
     },
   };
+}
+
+/** Names the namespaces in which a cluster policy has pods on nodes that cannot have an agent. */
+async function describeExcludedPods(client: Connection['client'], name: string): Promise<readonly string[]> {
+  const selector = `${CLUSTER_POLICY_LABEL}=${name}`;
+  const managed = await listObjects(client, POLICIES, undefined, selector).catch(ignoreForbidden);
+  const namespaces = new Set<string>();
+  for (const { metadata, status } of parsePolicies(managed ?? []).policies.values()) {
+    if (status?.excludedNodes !== undefined) namespaces.add(metadata.namespace);
+  }
+  if (namespaces.size === 0) return [];
+  return [
+    `Some pods in ${shortList([...namespaces])} are not enforceable, because no agent runs on their nodes.`,
+  ];
 }
 
 /** Until the pod template and all pods name the policy, and the new pods are available. Undefined: name none. */

@@ -1,3 +1,4 @@
+import { type ExclusionReason, findPlatformExclusion } from '@runtime-enforcer/api/status/agent-placement';
 import { isProductPod, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { containerFieldPath } from '@runtime-enforcer/api/resources/container-event';
@@ -15,7 +16,7 @@ import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { findOpeningEnd } from '@runtime-enforcer/api/policy/opening-end';
 import { statusErrorOf } from '../cluster/objects.ts';
-import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
+import { isFinished, labelsOf, type Pod, textsOf } from '../base/kube-types.ts';
 import { findWorkloadOf, type PodOwners } from '../cluster/pod-owners.ts';
 
 /** A pod and its enforcement state. */
@@ -97,6 +98,7 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
         containers: containers.active,
         isProductPod: isProductPod({ namespace, labels }, productNamespaces),
         node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent, isAgentDown },
+        selectedExclusion: findSelectedExclusion(pod),
         former: former.get(namespace),
         problem: findPodProblem(containers, containerEvents && eventsOfPod(pod.metadata, containerEvents)),
         outage,
@@ -131,6 +133,11 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
       openUntil: findOpeningEnd(applied, subjects, nowMs),
     };
   });
+}
+
+/** The platform without agents that a pod or template demands. It can only lower the state of a pod without a node. */
+export function findSelectedExclusion({ spec }: Pod): ExclusionReason | undefined {
+  return spec?.os?.name === 'windows' ? 'Windows' : findPlatformExclusion(textsOf(spec?.nodeSelector));
 }
 
 /** The names of the policies that a pod uses. The one that it names counts even if it is missing. */

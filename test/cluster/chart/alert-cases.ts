@@ -170,7 +170,9 @@ export const ALERT_CASES: readonly AlertCase[] = [
     atMinute: 15,
     fires: {
       'kube_node_info{node="n1"}': '1+0x20',
-      'kube_node_info{node="n2"}': '1+0x20',
+      // A kubelet can report any operating system.
+      'kube_node_info{node="n2", os_image="Windows Server 2022 Datacenter"}': '1+0x20',
+      runtime_enforcer_controller_leader: '1+0x20',
       [`kube_pod_info{${AGENT_POD}, node="n1"}`]: '1+0x20',
       'kube_pod_info{namespace="other", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET", node="n2"}':
         '1+0x20',
@@ -178,6 +180,11 @@ export const ALERT_CASES: readonly AlertCase[] = [
     quiet: [
       { 'kube_node_info{node="n1"}': '1+0x20', [`kube_pod_info{${AGENT_POD}, node="n1"}`]: '1+0x20' },
       { 'kube_node_info{node="n3", os_image="Windows Server 2022 Datacenter"}': '1+0x20' },
+      {
+        'kube_node_info{node="fargate-1"}': '1+0x20',
+        'runtime_enforcer_controller_excluded_node{node="n1", node_name="fargate-1", reason="Fargate"}':
+          '1+0x20',
+      },
     ],
   },
   {

@@ -214,6 +214,20 @@ async function isSandboxCounted(): Promise<boolean> {
   }
 }
 
+/** Whether a new controller finds a node that the agents do not select. */
+async function isExclusionFound(): Promise<boolean> {
+  const name = fresh();
+  await send('POST', '/api/v1/nodes', { metadata: { name } });
+  const started = await fixture.start({ args: ['--agent-placement={"nodeSelector":{"pool":"a"}}'] });
+  const sample = `runtime_enforcer_controller_excluded_node{node_name="${name}",reason="NodeSelector"} 1`;
+  try {
+    await started.ready();
+    return await succeeds(async () => (await metricsOf(started)).text.includes(sample));
+  } finally {
+    await started.stop();
+  }
+}
+
 async function metricsOf(of: ControllerProcess): ReturnType<typeof readMetrics> {
   const reader = await plane.serviceAccount('monitoring', 'prometheus');
   return await readMetrics(plane, of, await readFile(reader.tokenFile, 'utf8'));
@@ -366,6 +380,7 @@ const FUNCTIONS: readonly VisibleFunction[] = [
   ['a new controller watches policies', 'list,watch workloadpolicies', isFollowed],
   ['a new controller watches proposals', 'list,watch workloadpolicyproposals', isFollowed],
   ['a new controller watches pods', 'list,watch pods', isFollowed],
+  ['a node that cannot have an agent is found', 'list,watch nodes', isExclusionFound],
   ['a sandboxed workload counts as not enforceable', 'list,watch events', isSandboxCounted],
   [
     'a processed acknowledgement is removed',

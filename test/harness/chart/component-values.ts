@@ -49,6 +49,17 @@ export function placedCases(component: string, key: string, wrap: (values: objec
       ],
     },
   };
+  const withoutPlatforms = [
+    ...matchExpressions,
+    { key: 'eks.amazonaws.com/compute-type', operator: 'NotIn', values: ['fargate'] },
+    { key: 'type', operator: 'NotIn', values: ['virtual-kubelet'] },
+  ];
+  const ofAgent = {
+    requiredDuringSchedulingIgnoredDuringExecution: {
+      nodeSelectorTerms: [{ matchExpressions: withoutPlatforms }],
+    },
+  };
+  const renderedAffinity = component === 'agent' ? { ...affinity, nodeAffinity: ofAgent } : affinity;
   const tolerations = [{ key: 'dedicated', operator: 'Exists', effect: 'NoSchedule' }];
   return [
     [
@@ -72,7 +83,7 @@ export function placedCases(component: string, key: string, wrap: (values: objec
       podOf(component, 'nodeSelector'),
       { 'kubernetes.io/os': 'linux', disk: 'ssd' },
     ],
-    [`${key}.affinity`, wrap({ affinity }), podOf(component, 'affinity'), affinity],
+    [`${key}.affinity`, wrap({ affinity }), podOf(component, 'affinity'), renderedAffinity],
     [`${key}.tolerations`, wrap({ tolerations }), podOf(component, 'tolerations'), tolerations],
     [
       `${key}.resources`,

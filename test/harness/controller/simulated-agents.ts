@@ -46,6 +46,8 @@ export interface SimulatedAgentOptions {
   readonly index: number;
   readonly port: number;
   readonly nodeName?: string;
+  /** Of a pod that exists already. */
+  readonly pod?: { readonly name: string; readonly address: string };
   /** Sources for the container lists; empty by default. */
   readonly sources?: Pick<ObserverSources, 'containers' | 'kernel'>;
 }
@@ -53,9 +55,9 @@ export interface SimulatedAgentOptions {
 /** Nothing listens until it is started. */
 export async function createSimulatedAgent(options: SimulatedAgentOptions): Promise<SimulatedAgent> {
   const { authority, index, port, nodeName = `node-${index}` } = options;
-  const podName = `agent-${index}`;
+  const podName = options.pod?.name ?? `agent-${index}`;
   const pair = await agentPair(authority, podName);
-  const address = agentAddress(index);
+  const address = options.pod?.address ?? agentAddress(index);
   const policies = new PolicyStateMap();
   const createLog = () => createCumulativeLog<ReportedViolation>({ incarnation: randomUUID() });
   let violations = createLog();

@@ -96,6 +96,7 @@ export async function controllerMetricsText(): Promise<string> {
   const status = createStatusMetrics(metrics.registry, () => ({
     agents: { reporting: 3, silent: 1 },
     silentNodes: () => ['node-2'],
+    excludedNodes: () => [['node-3', 'Windows']],
     knownPolicies: () => [toKnownPolicy(object)],
     activeViolations: () => [['shop/web', 4]],
     workloads: () => Promise.resolve(new Map([['shop', counts]])),

@@ -1,4 +1,5 @@
 {{- $agent := include "runtime-enforcer.values" (list . "agent") | fromJson }}
+{{- $_ := set $agent "affinity" (include "runtime-enforcer.agentAffinity" . | fromJson) }}
 {{- $args := list
   (printf "--log-level=%s" $agent.logLevel)
   "--nri-socket-path=/var/run/nri/nri.sock"

@@ -29,6 +29,7 @@
   (printf "--wp-status-reconciler-update-interval=%s" $controller.wpStatusUpdateInterval)
   (printf "--wp-status-reconciler-agent-grpc-port=%d" (int .Values.agent.grpcExporterPort))
   (printf "--wp-status-reconciler-agent-label-selector=%s" (include "runtime-enforcer.agentSelectorText" .))
+  (printf "--agent-placement=%s" (include "runtime-enforcer.agentPlacement" .))
   "--wp-status-reconciler-agent-grpc-mtls-cert-dir=/etc/runtime-enforcer/certs"
   "--webhook-cert-path=/tmp/k8s-webhook-server/serving-certs"
 }}

@@ -51,6 +51,10 @@ rules:
   - apiGroups: ['']
     resources: [pods]
     verbs: [list, watch]
+  # Find the nodes that cannot have an agent, by their labels.
+  - apiGroups: ['']
+    resources: [nodes]
+    verbs: [list, watch]
   # Complete and check the owner of a proposal, and find the pods whose workload is deleted.
   - apiGroups: [apps]
     resources: [daemonsets, deployments, replicasets, statefulsets]

@@ -285,7 +285,7 @@ spec:
                   minimum: 0
                 transitioningNodes:
                   type: integer
-                  description: The nodes that still hold other rules or another mode.
+                  description: The nodes that still hold other rules or another mode. At least 20 if nodesTransitioning is truncated.
                   format: int32
                   minimum: 0
                 nodesWithIssues:
@@ -320,7 +320,7 @@ spec:
                         format: date-time
                 nodesTransitioning:
                   type: array
-                  description: Transitioning nodes, sorted by name. If the list is truncated, its 20th entry is "...".
+                  description: Transitioning nodes, and for older plugins the excluded nodes, sorted by name. If the list is truncated, its 20th entry is "...".
                   maxItems: 20
                   x-kubernetes-list-type: atomic
                   items:
@@ -342,7 +342,7 @@ spec:
                           - Transitioning
                       reason:
                         type: string
-                        description: The cause for programs, such as PreviousExceptions or AgentTooOld. Other causes have only a message.
+                        description: The cause for programs, such as PreviousExceptions, AgentTooOld or Excluded. Other causes have only a message.
                         maxLength: 63
                       message:
                         type: string
@@ -351,6 +351,33 @@ spec:
                         type: string
                         description: The time at which the node's code last changed.
                         format: date-time
+                excludedNodes:
+                  type: integer
+                  description: The nodes that run pods of the policy and cannot have an agent. They are not part of totalNodes.
+                  format: int32
+                  minimum: 0
+                nodesExcluded:
+                  type: array
+                  description: The first 250 excluded nodes, by reason. Their pods are not enforceable.
+                  maxItems: 20
+                  x-kubernetes-list-type: atomic
+                  items:
+                    type: object
+                    required:
+                      - reason
+                      - nodeNames
+                    properties:
+                      reason:
+                        type: string
+                        description: Windows, Fargate, VirtualKubelet, NodeSelector or Affinity.
+                        maxLength: 63
+                      nodeNames:
+                        type: array
+                        maxItems: 250
+                        x-kubernetes-list-type: atomic
+                        items:
+                          type: string
+                          maxLength: 253
                 violationCount:
                   type: integer
                   format: int64

@@ -3,7 +3,6 @@ import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/appli
 import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { nodeOf } from '../../cluster/components.ts';
 import { type CheckedContainers, listCheckedContainers } from '../../views/exception-coverage.ts';
 import { ownersIn } from '../../views/workload-pods.ts';
 import { countPodsByPolicy } from '../../views/pod-protection.ts';
@@ -43,8 +42,11 @@ export function toNamespaceModel(contents: NamespaceContents) {
   const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);
   const managedBy = clusterWide && managerOf(clusterWide);
   const rows = listWorkloadSteps(contents).map((row): ShownWorkload => ({ ...row, managedBy }));
-  const withoutAgent = pods
-    .map(nodeOf)
+  const judged = judgeInNamespace(contents, pods);
+  // A node without the pod of an agent can be an excluded one. Only the status of a policy shows which it is.
+  const withoutAgent = judged
+    .filter(({ nodeName, doubt }) => doubt === 'notConfirmed' || contents.installedNodes?.has(nodeName))
+    .map(({ nodeName }) => nodeName)
     .filter((name) => name !== '' && agentNodes?.has(name) === false)
     .map((name) => ({ name, code: 'Missing', message: 'no agent is ready on the node' }));
   let checked: CheckedContainers | undefined;
@@ -55,7 +57,7 @@ export function toNamespaceModel(contents: NamespaceContents) {
     /** The policies that apply without being named, the widest first. */
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),
     /** Undefined if the user may not see pods. */
-    podCounts: contents.pods && countPodsByPolicy(judgeInNamespace(contents, pods)),
+    podCounts: contents.pods && countPodsByPolicy(judged),
     /** Computed on first use, because only exceptions need it. Undefined if the user may not see pods. */
     checkedContainers: () => {
       if (contents.pods === undefined) return undefined;

@@ -1,3 +1,4 @@
+import { listTransitioning } from '@runtime-enforcer/api/status/excluded-nodes';
 import { clusterPolicyWarnings, pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { isTrial, managerOf, type PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
@@ -62,7 +63,7 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
     warnings: [...(notReady?.map(({ message }) => message) ?? [NOT_REPORTED]), ...pathWarnings(spec)],
     nodes: [
       ...reportedProblems(policy),
-      ...(status?.nodesTransitioning ?? []).map((each) => toNodeRow(each.nodeName, each)),
+      ...(status ? listTransitioning(status) : []).map((each) => toNodeRow(each.nodeName, each)),
     ],
     lastChange: lastChangeOf(metadata),
     containers: Array.from(writtenRules(spec), ([container, rules]) => toRulesView(container, rules)),

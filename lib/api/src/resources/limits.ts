@@ -18,6 +18,8 @@ export const MAX_LEARNED_BYTES = 16 * 1024;
 export const MAX_OBSERVED_NAMES = 10;
 /** Nodes listed in a policy's status; the last entry marks truncation. */
 export const MAX_STATUS_NODES = 20;
+/** The excluded nodes that a status names. On Fargate, each pod has a node of its own. */
+export const MAX_EXCLUDED_NODES = 250;
 export const MAX_VIOLATION_RECORDS = 100;
 /** JSON size of each of the two violation lists in a status. An object is limited to 1.5 MiB. */
 export const MAX_VIOLATION_RECORD_BYTES = 192 * 1024;

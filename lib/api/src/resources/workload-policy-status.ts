@@ -1,5 +1,6 @@
 import { conditions } from './condition.ts';
 import {
+  MAX_EXCLUDED_NODES,
   MAX_MESSAGE_CHARACTERS,
   MAX_STATUS_NODES,
   MAX_USER_CHARACTERS,
@@ -38,6 +39,7 @@ export const NODE_REASONS = [
   'OverrideMonitor',
   'PreviousExceptions',
   'AgentTooOld',
+  'Excluded',
 ] as const;
 
 /** Controllers up to 0.3.0 write no reason. These are their messages, which no longer change. */
@@ -63,6 +65,10 @@ export const usage = { pods: count, state: oneOf([...POLICY_PHASES, 'Unused']) }
 
 const nodeIssue = object({ code: oneOf(NODE_CODES) }, issue);
 const transitioningNode = object({ nodeName, code: oneOf(NODE_CODES) }, issue);
+const exclusion = object(
+  { reason: text({ max: 63 }), nodeNames: list(nodeName, { max: MAX_EXCLUDED_NODES }) },
+  {},
+);
 
 export const MAX_OBSERVED_EXCEPTIONS = 100;
 const digest = text({ max: 63 });
@@ -130,6 +136,9 @@ export const workloadPolicyStatus = withDefaults(
       nodesWithIssues: mapOf(nodeName, nodeIssue, { max: MAX_STATUS_NODES }),
       /** Sorted by node name; at most 20, the last of which may be the marker `...`. */
       nodesTransitioning: list(transitioningNode, { max: MAX_STATUS_NODES }),
+      /** Nodes that run pods of the policy and cannot have an agent; see status/excluded-nodes.ts. */
+      excludedNodes: count,
+      nodesExcluded: list(exclusion, { max: MAX_STATUS_NODES }),
       /** All occurrences ever reported, including those of removed records. */
       violationCount: count,
       activeViolationCount: count,

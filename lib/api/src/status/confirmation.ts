@@ -1,8 +1,10 @@
+import { describeExclusion, isPlatformExclusion } from './agent-placement.ts';
 import { MAX_STATUS_NODES } from '../resources/limits.ts';
 import { type NodeIssue, reasonOf } from '../resources/workload-policy-status.ts';
 import { workloadOfProposal } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { ExceptionSubject } from '../policy/exceptions.ts';
+import { countTransitioning, listedExclusion, omitsExcludedNodes } from './excluded-nodes.ts';
 import { isUntouchedByEdit, isUntouchedOnLateNode } from './observed-rules.ts';
 import { MORE_NODES, type NodeVerdict } from './node-status.ts';
 
@@ -10,6 +12,8 @@ import { MORE_NODES, type NodeVerdict } from './node-status.ts';
 export interface EnforcementFacts {
   /** Undefined for a pod template, or a pod that is not scheduled. */
   readonly node: PodNode | undefined;
+  /** For a pod without a node: why none of the nodes that it selects can have an agent. */
+  readonly selectedExclusion?: string | undefined;
   /** The containers in question. Without them, every edit of a policy counts. */
   readonly subjects?: readonly ExceptionSubject[];
   /** Of the namespace's policies, those that {@link mayHaveApplied}. */
@@ -24,16 +28,26 @@ interface PodNode {
   readonly hasReadyAgent: boolean | undefined;
   /** The node has an agent that is not ready, so its kernel may enforce policies that were deleted since. */
   readonly isAgentDown?: boolean | undefined;
+  /** For a caller that watches the nodes: why the node cannot have an agent. Otherwise the statuses say it. */
+  readonly exclusion?: string | undefined;
   /** For a caller that reads the agents. Without it, the status of each policy counts. */
   readonly verdictOf?: (policy: WorkloadPolicy) => NodeVerdict;
 }
 
 /** From the doubt that overrules the others to the weakest. */
-const DOUBTS = ['overrideOff', 'overrideMonitor', 'failed', 'notConfirmed'] as const;
+const DOUBTS = [
+  'unsupported',
+  'deselected',
+  'overrideOff',
+  'overrideMonitor',
+  'failed',
+  'notConfirmed',
+] as const;
 
 /**
  * Why the kernel may decide otherwise than the policies. `failed`: the node cannot load one. `notConfirmed`: its kernel
- * enforces what it last loaded, and that is not known.
+ * enforces what it last loaded, and that is not known. An excluded node is `unsupported` if its platform has no agents,
+ * and otherwise `deselected`: its kernel still enforces what an earlier agent has loaded, if there was one.
  */
 export interface Doubt {
   readonly kind: (typeof DOUBTS)[number];
@@ -41,11 +55,11 @@ export interface Doubt {
 }
 
 /** Undefined if the node has confirmed each of the policies as it is now. Every statement about a pod rests on this. */
-export function findDoubt(
-  { node, outage, subjects = [] }: EnforcementFacts,
-  policies: readonly WorkloadPolicy[],
-): Doubt | undefined {
+export function findDoubt(facts: EnforcementFacts, policies: readonly WorkloadPolicy[]): Doubt | undefined {
+  const { node, outage, subjects = [] } = facts;
   if (outage !== undefined) return notConfirmed(outage);
+  const excluded = findExclusionDoubt(facts, policies);
+  if (excluded !== undefined) return excluded;
   if (node?.hasReadyAgent === false) return notConfirmed('no agent is ready on the node');
   const doubts = policies.flatMap((policy) => {
     const doubt = doubtAbout(policy, node, subjects);
@@ -54,6 +68,26 @@ export function findDoubt(
     return [isOwn ? { ...doubt, note: `policy ${policy.metadata.name}: ${doubt.note}` } : doubt];
   });
   return doubts.sort((one, other) => DOUBTS.indexOf(one.kind) - DOUBTS.indexOf(other.kind))[0];
+}
+
+/** Set if the node of a pod cannot have an agent. Any policy that has pods on the node can show that. */
+export function findExclusionDoubt(
+  { node, outage, selectedExclusion }: EnforcementFacts,
+  policies: readonly WorkloadPolicy[],
+): Doubt | undefined {
+  if (node === undefined) {
+    if (selectedExclusion === undefined) return undefined;
+    return { kind: 'unsupported', note: describeExclusion(selectedExclusion) };
+  }
+  // A status can be older than the agent.
+  if (outage !== undefined || node.hasReadyAgent === true) return undefined;
+  const reason =
+    node.exclusion ?? policies.map(({ status }) => listedExclusion(status, node.name)).find(Boolean);
+  if (reason === undefined) return undefined;
+  return {
+    kind: isPlatformExclusion(reason) ? 'unsupported' : 'deselected',
+    note: describeExclusion(reason),
+  };
 }
 
 /** Why a node may still deny under a policy that no longer applies to the pod. */
@@ -116,10 +150,16 @@ function doubtAbout(
     const note = issue.message ?? `the node reports ${issue.code}`;
     return { kind: issue.code === 'Failed' ? 'failed' : 'notConfirmed', note };
   }
-  const { failedNodes = 0, transitioningNodes = 0, phase } = policy.status ?? {};
-  if (node !== undefined && Math.max(failedNodes, transitioningNodes) >= MAX_STATUS_NODES)
-    return notConfirmed('more nodes have an issue than its status can name');
-  if (phase === undefined) return notConfirmed('no node has reported the policy yet');
+  const { status } = policy;
+  if (node !== undefined && status !== undefined) {
+    if (Math.max(status.failedNodes, countTransitioning(status)) >= MAX_STATUS_NODES)
+      return notConfirmed('more nodes have an issue than its status can name');
+    if (listedExclusion(status, node.name) !== undefined)
+      return notConfirmed('the new agent of the node has not reported the policy yet');
+    if (omitsExcludedNodes(status) && node.hasReadyAgent !== true)
+      return notConfirmed('more nodes cannot have an agent than its status can name');
+  }
+  if (status?.phase === undefined) return notConfirmed('no node has reported the policy yet');
   if (isReported(policy) || isUntouchedByEdit(policy, subjects)) return undefined;
   return notConfirmed('nodes have not reported the latest change');
 }

@@ -4,7 +4,14 @@ import { toFileFacts } from '../resources/file-state.ts';
 import { isConditionReason } from '../resources/violation.ts';
 import type { NodeIssue } from '../resources/workload-policy-status.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import { findDoubt, findFormerDoubt, issueOnNode, mayHaveApplied, type Doubt } from './confirmation.ts';
+import {
+  findDoubt,
+  findExclusionDoubt,
+  findFormerDoubt,
+  issueOnNode,
+  mayHaveApplied,
+  type Doubt,
+} from './confirmation.ts';
 import { selectAmong, type AppliedPolicy, type PolicySelection } from '../policy/applied-policies.ts';
 import { explainSteps, type ExplainedStep } from './exec-steps.ts';
 import { findKnownFile, type JudgedExec, type KnownFile } from './known-file.ts';
@@ -78,8 +85,11 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   const enforcement = { ...exec, subjects: [subject], former };
   const doubt = selection.isExempt
     ? undefined
-    : (findDoubt(enforcement, used) ?? findFormerDoubt(enforcement));
-  const isUnchecked = exec.unchecked !== undefined || doubt?.kind === 'overrideOff';
+    : (findExclusionDoubt(enforcement, exec.policies) ??
+      findDoubt(enforcement, used) ??
+      findFormerDoubt(enforcement));
+  const isUnchecked =
+    exec.unchecked !== undefined || doubt?.kind === 'overrideOff' || doubt?.kind === 'unsupported';
   const isLifted = isUnchecked || doubt?.kind === 'overrideMonitor';
   const violation = isUnchecked ? 'unenforced' : byPolicy === 'denied' && !isLifted ? 'denied' : 'reported';
   const isViolation = objections.length > 0;
@@ -120,12 +130,18 @@ const OUTCOME_WORDS = {
 } as const satisfies Record<ExecVerdict['outcome'], string>;
 
 /** The answer in the words of every tool: "Runs", "Denied" or "Not confirmed", and then why. Not escaped. */
-export function describeVerdict({ answer, note, outcome, assumptions, resolvedPath }: ExecVerdict): string {
+export function describeVerdict(verdict: ExecVerdict): string {
+  const { answer, note, outcome, assumptions, resolvedPath, basis } = verdict;
   const condition = assumptions.length === 0 ? '' : `, if ${assumptions.join(', and if ')}`;
   const claim = (words: string) => `${resolvedPath} ${words}${condition}.`;
   const why = note.replace(/\.$/, '');
-  if (answer === 'notConfirmed')
-    return `Not confirmed: ${why}. By the policies, ${claim(outcome === 'denied' ? 'is denied' : OUTCOME_WORDS[outcome])}`;
+  if (basis.doubt?.kind === 'unsupported')
+    return `Runs: ${claim(OUTCOME_WORDS.unenforced)} The pod is not enforceable: ${why}.`;
+  if (answer === 'notConfirmed') {
+    const byPolicies = `By the policies, ${claim(outcome === 'denied' ? 'is denied' : OUTCOME_WORDS[outcome])}`;
+    if (basis.doubt?.kind !== 'deselected') return `Not confirmed: ${why}. ${byPolicies}`;
+    return `Not confirmed: the pod is not enforceable, because ${why}. Nothing is checked there, unless an earlier agent has bound the container. ${byPolicies}`;
+  }
   const cause = why === '' ? '' : ` ${why.charAt(0).toUpperCase()}${why.slice(1)}.`;
   return `${answer === 'denied' ? 'Denied' : 'Runs'}: ${claim(OUTCOME_WORDS[outcome])}${cause}`;
 }

@@ -1,5 +1,7 @@
 import { acknowledge, type AcknowledgementRequest } from './acknowledgement.ts';
 import { setCondition, type Condition } from '../resources/condition.ts';
+import type { ExclusionReason } from './agent-placement.ts';
+import { withExcludedNodes } from './excluded-nodes.ts';
 import { nodeStatus, type NamedVerdict, type NodeStatus } from './node-status.ts';
 import { toObservedRules } from './observed-rules.ts';
 import { statusMessage } from './status-message.ts';
@@ -33,6 +35,8 @@ export interface StatusInput {
   readonly verdicts: readonly NamedVerdict[];
   /** Nodes that are ready and have no verdict of their own. */
   readonly readyNodes?: number;
+  /** Nodes that run pods of the policy and cannot have an agent. They have no verdict. */
+  readonly excluded?: ReadonlyMap<string, ExclusionReason>;
   /** Nodes on which enforcement is weaker than it should be, and why. */
   readonly weaknesses: ReadonlyMap<string, string>;
   /** The number of pods that use the policy. */
@@ -68,7 +72,7 @@ export function policyStatus(input: StatusInput): StatusOutcome {
     (record) => !reading.ok || !isAllowedNow(record, reading.spec, Date.parse(now)),
   );
   const acknowledged = acknowledge({ ...before, violations: active }, requests, now);
-  const unbounded = {
+  const computed = {
     ...withObservedVersion(input),
     ...nodes,
     phase,
@@ -78,6 +82,7 @@ export function policyStatus(input: StatusInput): StatusOutcome {
     acknowledgedViolations: acknowledged.acknowledgedViolations,
     conditions: policyConditions(input, nodes),
   };
+  const unbounded = withExcludedNodes(computed, input.excluded ?? new Map());
   const violations = boundedRecords(acknowledged.violations, roomForRecords(unbounded));
   const remaining = new Set(violations.map(({ id }) => id));
   return {
@@ -104,13 +109,13 @@ type ConditionState = Pick<Condition, 'status' | 'reason' | 'message'>;
 
 /** The conditions `Ready`, `Progressing`, `Degraded`, `NamespaceDefault` and `AllPods`; others stay as they are. */
 function policyConditions(
-  { reading, before, weaknesses, supersededBy, allPodsSupersededBy, generation, now }: StatusInput,
+  { reading, before, weaknesses, excluded, supersededBy, allPodsSupersededBy, generation, now }: StatusInput,
   nodes: NodeStatus,
 ): readonly Condition[] {
   const isCandidate = reading.ok && reading.spec.binding.namespaceDefault === true;
   const isForAll = reading.ok && reading.spec.binding.allPods === true;
   const states = {
-    Ready: ready(reading, nodes),
+    Ready: ready(reading, nodes, excluded?.size ?? 0),
     Progressing: progressing(nodes),
     Degraded: degraded(nodes, weaknesses),
     ...(isCandidate && { NamespaceDefault: namespaceDefault(supersededBy) }),
@@ -142,16 +147,21 @@ function allPods(supersededBy: string | undefined): ConditionState {
 function ready(
   reading: SpecReading,
   { totalNodes, successfulNodes, failedNodes }: NodeStatus,
+  excludedNodes: number,
 ): ConditionState {
   if (!reading.ok) return { status: 'False', reason: 'InvalidPolicy', message: reading.problem };
   if (totalNodes === 0) {
     return { status: 'False', reason: 'NoNodes', message: 'no agent runs on any node' };
   }
   if (successfulNodes === totalNodes) {
+    const gap =
+      excludedNodes === 0
+        ? ''
+        : `; ${ofNodes(excludedNodes)} with its pods cannot have an agent: see nodesExcluded`;
     return {
       status: 'True',
       reason: 'AllNodesReady',
-      message: `${nodesThat(totalNodes, 'enforces', 'enforce')} the policy`,
+      message: `${nodesThat(totalNodes, 'enforces', 'enforce')} the policy${gap}`,
     };
   }
   const reason = failedNodes > 0 ? 'NodesFailed' : 'NodesTransitioning';

@@ -3,7 +3,13 @@ import { decideRecorded } from '../policy/recorded-exec.ts';
 import type { PolicyMode } from '../resources/container-rules.ts';
 import { hasConditions, isEnabled } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import { type Doubt, type EnforcementFacts, findDoubt, findFormerDoubt } from './confirmation.ts';
+import {
+  type Doubt,
+  type EnforcementFacts,
+  findDoubt,
+  findExclusionDoubt,
+  findFormerDoubt,
+} from './confirmation.ts';
 import { SHELL_ACCESS, shellAccessOf } from '../policy/shell-access.ts';
 import type { PodWorkload } from '../resources/workload.ts';
 import { earlier } from '../schema/timestamp.ts';
@@ -111,7 +117,7 @@ export function judgePod(
   if (pod.problem !== undefined) return verdict('notEnforceable', pod.problem);
   if (unresolved !== undefined) return verdict('notEnforceable', 'the policy does not exist');
   const used = new Set([...(named ? [named] : []), ...applied.flat().map(({ policy }) => policy)]);
-  const doubt = findDoubt(enforcement, [...used]);
+  const doubt = findExclusionDoubt(enforcement, [...uses.keys()]) ?? findDoubt(enforcement, [...used]);
   if (doubt !== undefined) return doubted(doubt);
   const free = pod.containers.filter((_, index) => applied[index]?.length === 0);
   if (free.length > 0) return unprotected('withoutPolicy', `unrestricted containers: ${free.join(', ')}`);

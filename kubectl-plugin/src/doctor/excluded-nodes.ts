@@ -1,0 +1,58 @@
+import {
+  type AgentPlacement,
+  describeExclusion,
+  type ExclusionReason,
+  findExclusion,
+  parseAgentPlacement,
+} from '@runtime-enforcer/api/status/agent-placement';
+import { groupsOf } from '../base/groups.ts';
+import { labelsOf } from '../base/kube-types.ts';
+import { nodeOf } from '../cluster/components.ts';
+import { counted, shortList } from '../output/named.ts';
+import { type ClusterFacts, controllerFlag, type Finding, itemsOf } from './facts.ts';
+
+/** Moves the nodes that cannot have an agent out of `nodes`, so that no check expects an agent there. */
+export function separateExcludedNodes(facts: ClusterFacts): ClusterFacts {
+  const placement = readPlacement(facts);
+  if (placement === undefined || !facts.nodes.ok) return facts;
+  const withAgent = new Set(itemsOf(facts.agents).map(nodeOf));
+  const excludedNodes = new Map<string, ExclusionReason>();
+  for (const node of facts.nodes.value) {
+    const { name } = node.metadata;
+    const reason = findExclusion({ name, labels: labelsOf(node) }, placement);
+    if (reason !== undefined && !withAgent.has(name)) excludedNodes.set(name, reason);
+  }
+  const others = facts.nodes.value.filter(({ metadata }) => !excludedNodes.has(metadata.name));
+  return { ...facts, nodes: { ok: true, value: others }, excludedNodes };
+}
+
+function readPlacement(facts: ClusterFacts): AgentPlacement | undefined {
+  // Only the webhooks name the controller's namespace. Without them, the pod of a tenant could pass for a controller.
+  if (itemsOf(facts.webhooks).length === 0) return undefined;
+  const flag = controllerFlag(facts, 'agent-placement');
+  try {
+    return flag === undefined ? undefined : parseAgentPlacement(flag);
+  } catch {
+    // The controller does not start with this value, which another check reports.
+    return undefined;
+  }
+}
+
+/** One note for each reason. */
+export function checkExcludedNodes({ excludedNodes = new Map(), pods }: ClusterFacts): readonly Finding[] {
+  return groupsOf([...excludedNodes], ([, reason]) => reason).map((group): Finding => {
+    const names = new Set(group.map(([name]) => name));
+    const [[firstName, reason]] = group;
+    const subject = names.size === 1 ? `node ${firstName}` : `${names.size} nodes (${shortList([...names])})`;
+    const base = { check: 'excluded-nodes', severity: 'note', subject } as const;
+    const affected = itemsOf(pods).filter(
+      ({ nodeName, enforcement }) => names.has(nodeName) && enforcement.state !== 'finished',
+    );
+    if (affected.length === 0) return { ...base, message: describeExclusion(reason) };
+    return {
+      ...base,
+      message: `${describeExclusion(reason)}, so policies are not enforceable for ${counted(affected.length, 'pod')}`,
+      repair: 'kubectl runtime-enforcer workloads -A --state not-enforceable -o wide',
+    };
+  });
+}

@@ -1,0 +1,302 @@
+// The README's commands on a cluster with nodes that cannot have an agent. The scheduler, the DaemonSet controller, Helm,
+// the controller and the plugin are real. Kubelets and the agent of the one Linux node are simulated.
+
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import { createAuthority } from '@runtime-enforcer/certs/authority';
+import { toKnownPolicy } from '@runtime-enforcer/controller/status/known-policy';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { createObjectStore } from '@runtime-enforcer/kube/object-store';
+import { createReflector } from '@runtime-enforcer/kube/reflector';
+import { NODES, objectPath } from '@runtime-enforcer/kube/resource-path';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { runHostCommand } from '../../../tools/host/host-command.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { UNTAGGED_RELEASES } from '../../../tools/release/version.ts';
+import { documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
+import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
+import { startFakeKubelets } from '../../harness/control-plane/fake-kubelets.ts';
+import { freePorts } from '../../harness/control-plane/port.ts';
+import { chartObjects, createAll, withWebhooksAt } from '../../harness/controller/chart-objects.ts';
+import {
+  type ControllerProcess,
+  createControllerFixture,
+} from '../../harness/controller/controller-process.ts';
+import { createSimulatedAgent } from '../../harness/controller/simulated-agents.ts';
+import { createPluginRunner, type PluginRunner } from '../../harness/plugin/plugin-runner.ts';
+import { createUser, startUi, type User, VIEWER } from '../../harness/plugin/ui-process.ts';
+import { releasedPlugin } from '../../harness/released/released-programs.ts';
+import { directRequest } from '../controller/direct-request.ts';
+import { type FakeMetrics, startFakeMetrics } from './fake-metrics.ts';
+
+const README = documentBlocks(await readFile(join(REPOSITORY, 'README.md'), 'utf8')).flatMap(typedCommands);
+const STARTUP_TAINT = 'runtimeenforcer.kubewarden.io/agent-not-ready';
+const FARGATE = 'eks.amazonaws.com/compute-type';
+const YEAR_MS = 365 * 86_400_000;
+const REASONS = {
+  fargate: 'no agent can run on Fargate',
+  virtual: 'no agent can run on a virtual kubelet',
+  windows: 'no agent can run on Windows',
+};
+
+let plane: ControlPlane;
+let shell: PluginRunner;
+let metrics: FakeMetrics;
+let controller: ControllerProcess;
+let tenant: User;
+const stops: (() => Promise<void> | void)[] = [];
+
+/** Runs a command line that must succeed. */
+async function run(line: string): Promise<string> {
+  const { code, stdout, stderr } = await shell.command(line);
+  expect(code, `${line}\n${stdout}${stderr}`).toBe(0);
+  return stdout;
+}
+
+async function addPod(namespace: string, name: string, spec: object): Promise<void> {
+  const containers = [{ name: 'app', image: 'app' }];
+  const body = { metadata: { name }, spec: { containers, ...spec } };
+  await plane.admin.client.request({ method: 'POST', path: `/api/v1/namespaces/${namespace}/pods`, body });
+}
+
+async function patchNode(name: string, body: object, subresource?: 'status'): Promise<void> {
+  const path = objectPath({ resource: NODES, name, ...(subresource && { subresource }) });
+  await plane.admin.client.request({
+    method: 'PATCH',
+    path,
+    patchType: 'application/merge-patch+json',
+    body,
+  });
+}
+
+beforeAll(async () => {
+  plane = await startControlPlane();
+  stops.push(async () => await plane.stop());
+  shell = await createPluginRunner(plane, 'default');
+  metrics = await startFakeMetrics();
+  const kubelets = await startFakeKubelets(plane.admin.client, ['linux', ...Object.keys(REASONS)]);
+  kubelets.podAddress = metrics.address;
+  stops.push(
+    async () => await shell.stop(),
+    () => metrics.stop(),
+    async () => await kubelets.stop(),
+  );
+  const mark = async (name: string, labels: object, ...keys: string[]) => {
+    const taints = keys.map((key) => ({ key, effect: 'NoSchedule' }));
+    await patchNode(name, { metadata: { labels }, spec: { taints } });
+  };
+  await mark('fargate', { [FARGATE]: 'fargate' }, FARGATE);
+  await mark('virtual', { type: 'virtual-kubelet' }, 'virtual-kubelet.io/provider');
+  await mark('windows', { 'kubernetes.io/os': 'windows' }, 'os', STARTUP_TAINT);
+  // A Fargate node is made for one pod, and has no room for another.
+  await patchNode('fargate', { status: { allocatable: { pods: '1' } } }, 'status');
+  await plane.serviceAccount('payments', 'default');
+  await addPod('payments', 'fargate', { nodeName: 'fargate' });
+  await plane.startControllers();
+});
+afterAll(async () => {
+  for (const stop of stops.toReversed()) await stop();
+});
+
+/** Starts the processes that the pods of the release stand for. */
+async function startComponents(): Promise<void> {
+  const { client } = plane.admin;
+  const podsOf = (component: string, path: string) =>
+    run(
+      `kubectl -n runtime-enforcer get pods -l app.kubernetes.io/component=${component} -o jsonpath='{.items[0].${path}}'`,
+    );
+  const [port = 0] = await freePorts(1);
+  const { authority } = plane.credentials;
+  const pod = { name: await podsOf('agent', 'metadata.name'), address: metrics.address };
+  const agent = await createSimulatedAgent({ authority, index: 0, port, nodeName: 'linux', pod });
+  await agent.start();
+  const policies = createReflector({
+    client,
+    resource: WORKLOAD_POLICIES,
+    store: createObjectStore<KubeObject>({ transform: (object) => object }),
+    onChange({ value }) {
+      const { policy, digest } = toKnownPolicy(value);
+      if (policy === undefined) return;
+      agent.policies.set(objectKey(value), { state: 'ready', mode: policy.spec.mode, paths: 0, digest });
+      agent.changed();
+    },
+  });
+  policies.start();
+  const fixture = await createControllerFixture(plane);
+  stops.push(
+    async () => await agent.stop(),
+    async () => await policies.stop(),
+    async () => await fixture.stop(),
+  );
+  const installed = JSON.parse(await podsOf('controller', 'spec.containers[0].args')) as string[];
+  const args = installed.filter((arg) => /agent-placement|agent-label-selector|startup-taint/.test(arg));
+  controller = await fixture.start({
+    args: [...args, `--wp-status-reconciler-agent-grpc-port=${port}`, '--metrics-secure=false'],
+  });
+  await controller.ready();
+  // doctor checks the expiry of the first authority, and that of the control plane is short-lived.
+  const lasting = await createAuthority({ commonName: 'lasting', now: new Date(), validForMs: YEAR_MS });
+  const bundle = `${lasting.certificate}\n${authority.certificate}`;
+  await run('kubectl delete mutatingwebhookconfigurations,validatingwebhookconfigurations --all');
+  const webhooks = await chartObjects('controller/webhooks.yaml');
+  await createAll(
+    client,
+    webhooks.map((each) => withWebhooksAt(each, controller.webhookPort, bundle)),
+  );
+}
+
+/** The state and note of each workload. */
+function statesIn(json: string): Record<string, string> {
+  const rows = JSON.parse(json) as { name: string; state: string; note: string }[];
+  return Object.fromEntries(rows.map(({ name, state, note }) => [name, `${state}: ${note}`]));
+}
+
+it("installs with the README's command, and puts an agent only on the Linux node", async () => {
+  const values = join(shell.directory, 'values.yaml');
+  const settings = { agent: { metricsPort: metrics.port }, startupTaint: { enabled: true } };
+  await writeFile(values, JSON.stringify(settings));
+  const install = README.find((line) => line.startsWith('helm install')) ?? '';
+  expect(install).toContain('--wait');
+  await run(install.replace('images/dist/values.yaml', values));
+  const agents = 'kubectl -n runtime-enforcer get pods -l app.kubernetes.io/component=agent';
+  expect(await run(`${agents} -o jsonpath='{.items[*].spec.nodeName}'`)).toBe('linux');
+  await startComponents();
+});
+
+it("runs the README's commands, and protects the cluster", async () => {
+  // No container runs here, so the exec is left out.
+  const [create = '', ...others] = README.filter((line) => /^kubectl (?!.* exec )/.test(line));
+  expect(others).toHaveLength(3);
+  await run(create);
+  await plane.serviceAccount('shop', 'default');
+  const windows = { nodeSelector: { 'kubernetes.io/os': 'windows' }, os: { name: 'windows' } };
+  await addPod('shop', 'windows', { ...windows, tolerations: [{ key: 'os', operator: 'Exists' }] });
+  await addPod('shop', 'virtual', { nodeName: 'virtual' });
+  // The pod does not tolerate the startup taint.
+  await run('kubectl -n shop wait pod/windows --for=condition=Ready --timeout=2m');
+  for (const line of others) await run(line);
+  expect(await run('kubectl runtime-enforcer protect cluster --mode protect --yes 2>&1')).toContain(
+    'Some pods in payments, shop are not enforceable',
+  );
+  const phases = await run(
+    `kubectl get workloadpolicies,clusterworkloadpolicies -A -o jsonpath='{.items[*].status.phase}'`,
+  );
+  expect(new Set(phases.split(' '))).toEqual(new Set(['Ready']));
+});
+
+it('shows their pods as not enforceable, with the reason', async () => {
+  await expect
+    .poll(async () => statesIn(await run('kubectl runtime-enforcer workloads -A -o json')))
+    .toMatchObject({
+      web: 'protected: ',
+      fargate: `notEnforceable: ${REASONS.fargate}`,
+      virtual: `notEnforceable: ${REASONS.virtual}`,
+      windows: `notEnforceable: ${REASONS.windows}`,
+    });
+  const scraped = await (await fetch(`http://127.0.0.1:${controller.metricsPort}/metrics`)).text();
+  for (const sample of [
+    'workloads{k8s_namespace_name="shop",state="notEnforceable"} 2',
+    'workloads{k8s_namespace_name="shop",state="protected"} 1',
+    'workloads{k8s_namespace_name="payments",state="protected"} 0',
+    'controller_excluded_node{node_name="fargate",reason="Fargate"} 1',
+  ])
+    expect(scraped).toContain(`runtime_enforcer_${sample}`);
+  expect(scraped).not.toMatch(/_(silent_node|startup_taint)\{/);
+
+  const report = await run('kubectl runtime-enforcer doctor');
+  expect(report).toContain('No problems found.');
+  for (const [node, reason] of Object.entries(REASONS))
+    expect(report).toContain(`node ${node}: ${reason}, so policies are not enforceable for 1 pod`);
+  expect(await run('kubectl runtime-enforcer workloads -A --state not-enforceable -o wide')).toContain(
+    REASONS.fargate,
+  );
+});
+
+it('shows the same to a tenant who can list neither nodes nor agents', async () => {
+  tenant = await createUser(plane, 'tenant', { rules: VIEWER });
+  const { stdout } = await shell.plugin('workloads -o json', { env: tenant });
+  expect(statesIn(stdout)).toMatchObject({
+    web: 'protected: ',
+    windows: `notEnforceable: ${REASONS.windows}`,
+  });
+  expect((await shell.plugin('explain windows /tmp/miner --changed', { env: tenant })).stdout).toContain(
+    `Runs: /tmp/miner is not checked. The pod is not enforceable: ${REASONS.windows}.`,
+  );
+
+  const ui = await startUi(tenant, '--no-browser', '-n', 'shop');
+  onTestFinished(ui.stop);
+  const { origin, hash } = new URL(ui.url);
+  const headers = { authorization: `Bearer ${hash.replace('#token=', '')}` };
+  const view = `${origin}/api/view?view=workload&namespace=shop&name=Pod/windows`;
+  await expect
+    .poll(async () => await (await fetch(view, { headers })).text())
+    .toContain(`"node":"windows","state":"notEnforceable","note":"${REASONS.windows}"`);
+});
+
+it('lets the plugin of the latest release call none of their pods protected', async () => {
+  const plugin = await releasedPlugin(UNTAGGED_RELEASES.at(-1) ?? expect.fail());
+  const json = await runHostCommand([process.execPath, plugin, 'workloads', '-o', 'json'], { env: tenant });
+  expect(statesIn(json)).toMatchObject({
+    web: 'protected: ',
+    windows: expect.stringMatching(/^unknown: .*Windows/) as string,
+    virtual: expect.stringMatching(/^unknown: .*virtual kubelet/) as string,
+  });
+});
+
+/** The API server's answer to a kubelet that changes the labels of its node, in a dry run. */
+async function relabel(labels: object, subresource = ''): Promise<string> {
+  const { status, body } = await directRequest(plane, {
+    method: 'PATCH',
+    path: `/api/v1/nodes/linux${subresource}?dryRun=All`,
+    body: { metadata: { labels } },
+    as: { user: 'system:node:linux', groups: ['system:nodes'] },
+  });
+  return status === 200 ? 'accepted' : String(body['message']);
+}
+const REFUSAL = 'a kubelet may not change the labels of its node';
+
+it('lets no kubelet label its node out of the selection', async () => {
+  for (const subresource of ['', '/status']) {
+    for (const labels of [
+      { type: 'virtual-kubelet' },
+      { [FARGATE]: 'fargate' },
+      { 'kubernetes.io/os': 'windows' },
+      { 'kubernetes.io/os': null },
+    ])
+      expect(await relabel(labels, subresource), JSON.stringify(labels)).toContain(REFUSAL);
+    expect(await relabel({ type: 'large' }, subresource)).toBe('accepted');
+  }
+
+  const matchExpressions = [
+    { key: 'cores', operator: 'Gt', values: ['4'] },
+    { key: 'gpu', operator: 'DoesNotExist' },
+  ];
+  const matchFields = [{ key: 'metadata.name', operator: 'In', values: ['other'] }];
+  const required = { nodeSelectorTerms: [{}, { matchExpressions }, { matchFields }] };
+  const affinity = { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: required } };
+  await run('kubectl label node linux cores=8');
+  await run('kubectl delete validatingadmissionpolicy runtime-enforcer-node-labels');
+  await createAll(
+    plane.admin.client,
+    await chartObjects('admission/node-labels.yaml', { agent: { affinity } }),
+  );
+  await expect.poll(async () => await relabel({ gpu: 'yes' })).toContain(REFUSAL);
+  for (const cores of ['4', 'many']) expect(await relabel({ cores })).toContain(REFUSAL);
+  expect(await relabel({ cores: '16' })).toBe('accepted');
+});
+
+it('still reports a node that has lost its agent, whatever its pods declare', async () => {
+  const elsewhere = JSON.stringify({ spec: { template: { spec: { nodeSelector: { pool: 'none' } } } } });
+  await run(`kubectl -n runtime-enforcer patch daemonset runtime-enforcer-agent -p '${elsewhere}'`);
+  await addPod('shop', 'pretender', { nodeName: 'linux', os: { name: 'windows' } });
+  await expect
+    .poll(async () => statesIn((await shell.plugin('workloads -o json', { env: tenant })).stdout))
+    .toMatchObject({
+      web: expect.stringMatching(/^unknown: .*no agent runs/) as string,
+      pretender: expect.stringMatching(/^unknown: .*no agent runs/) as string,
+    });
+  expect((await shell.plugin('doctor')).code).toBe(3);
+  const scraped = await (await fetch(`http://127.0.0.1:${controller.metricsPort}/metrics`)).text();
+  expect(scraped).not.toContain('excluded_node{node_name="linux"');
+});
