@@ -18,6 +18,13 @@ import {
   refused,
 } from './admission-review.ts';
 
+/** The schema of the CRD checks `allowed` completely. */
+const CHECKED_FIELDS = [
+  ...LIST_NAMES.filter((name) => name !== 'allowed'),
+  'allowedCommands',
+  'allowedShellCommands',
+] as const;
+
 const allRules = objectOf(
   { rulesByContainer, defaultRules: containerRules, exceptions: policyExceptions },
   {},
@@ -49,7 +56,7 @@ export function reviewAllowLists({
   // Other errors are reported in the policy's status.
   policyExceptions(exceptions, ['spec', 'exceptions'], findings);
   for (const place of [['defaultRules'], ...Object.keys(rules).map((name) => ['rulesByContainer', name])]) {
-    for (const field of [...LIST_NAMES.filter((name) => name !== 'allowed'), 'allowedCommands' as const]) {
+    for (const field of CHECKED_FIELDS) {
       const at = ['spec', ...place, 'executables', field];
       SETTINGS[field].check(
         at.reduce<unknown>((json, name) => fieldOf(json, name), object) ?? [],

@@ -3,6 +3,7 @@ import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { formatShellCommand } from '@runtime-enforcer/api/resources/shell-commands';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
 import type { RulesByContainer } from '@runtime-enforcer/api/resources/container-rules';
@@ -154,6 +155,8 @@ function describeRules(terminal: Terminal, rules: RulesByContainer): void {
       terminal.write(`  in scripts ${escapeUnprintable(entry)}\n`);
     for (const entry of executables.allowedCommands ?? [])
       terminal.write(`  command ${formatCommand(entry)}\n`);
+    for (const entry of executables.allowedShellCommands ?? [])
+      terminal.write(`  shell command ${formatShellCommand(entry)}\n`);
     for (const entry of executables.denied ?? []) terminal.write(`  denied ${escapeUnprintable(entry)}\n`);
   }
   for (const warning of pathWarnings({ rulesByContainer: rules }))

@@ -107,7 +107,9 @@ export const simulatePolicy: RunCommand = async ({ terminal, flags, connect, now
 function isCallAssumed({ executables }: EffectiveRules, exec: SimulatedExec): boolean {
   const { decision, caller } = exec;
   if (decision.outcome !== 'violation' || !isConditionReason(decision.reason)) return false;
-  return caller === undefined || (exec.arguments === undefined && isEnabled(executables, 'allowedCommands'));
+  const hasCommands =
+    isEnabled(executables, 'allowedCommands') || isEnabled(executables, 'allowedShellCommands');
+  return caller === undefined || (exec.arguments === undefined && hasCommands);
 }
 
 function printSimulation(terminal: Terminal, simulation: PolicySimulation, headers: boolean): void {

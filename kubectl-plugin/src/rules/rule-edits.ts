@@ -117,6 +117,10 @@ function refusalError(refusal: RulesRefusal, policy: string, container: string):
       "change its default rules instead, with the container name '*'",
     ],
     tooManyCommands: [`${exceeds} ${MAX_COMMANDS_PER_CONTAINER} commands`],
+    tooManyShellCommands: [
+      `${exceeds} the limits of allowedShellCommands`,
+      `a container has at most ${MAX_COMMANDS_PER_CONTAINER} entries, and fewer if they are long or overlap`,
+    ],
     tooManyPaths: [`${exceeds} ${MAX_PATHS_PER_CONTAINER} paths`],
     tooManyPatterns: [
       `${exceeds} ${MAX_PATHS_PER_CONTAINER} patterns, or ${PATTERN_LIMITS.shapesPerDirectory} different positions of wildcards below one directory`,

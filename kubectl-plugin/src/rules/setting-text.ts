@@ -1,7 +1,6 @@
 import { executables } from '@runtime-enforcer/api/resources/container-rules';
 import {
   LIST_NAMES,
-  LISTS,
   SWITCH_NAMES,
   SWITCHES,
   type Settings,
@@ -13,6 +12,8 @@ import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { UsageError, validValue } from '../base/plugin-error.ts';
 import type { RuleChange } from './rule-edits.ts';
 
+const ALL_LISTS: readonly string[] = [...LIST_NAMES, 'allowedCommands', 'allowedShellCommands'];
+
 /** Parses `NAME=VALUE`, `LIST+=ENTRY` or `LIST-=ENTRY`. Throws a UsageError. */
 export function parseChange(container: string, text: string): RuleChange {
   const [, name = '', operator, value = ''] = /^(\w+)([+-]?=)(.*)$/s.exec(text) ?? [];
@@ -20,16 +21,19 @@ export function parseChange(container: string, text: string): RuleChange {
     return { verb: value === 'true' ? 'extend' : 'detach', container, settings: {} };
   if (Object.hasOwn(SWITCHES, name) && operator === '=')
     return { verb: 'allow', container, settings: parseSetting(name, value) };
-  if ((Object.hasOwn(LISTS, name) || name === 'allowedCommands') && operator !== '=') {
-    const settings = parseSetting(name, [
-      name === 'allowedCommands' ? parseCommand(value) : parseExecutableArgument(value),
-    ]);
+  if (ALL_LISTS.includes(name) && operator !== '=') {
+    const settings = parseSetting(name, [parseEntry(name, value)]);
     return { verb: operator === '+=' ? 'allow' : 'deny', container, settings };
   }
   throw new UsageError(
     `invalid setting ${quote(text)}`,
-    `write NAME=VALUE for ${SWITCH_NAMES.join(', ')}, extendsDefault; or NAME+=ENTRY or NAME-=ENTRY for ${LIST_NAMES.join(', ')}, allowedCommands`,
+    `write NAME=VALUE for ${SWITCH_NAMES.join(', ')}, extendsDefault; or NAME+=ENTRY or NAME-=ENTRY for ${ALL_LISTS.join(', ')}`,
   );
+}
+
+function parseEntry(list: string, text: string): unknown {
+  if (list === 'allowedShellCommands') return text;
+  return list === 'allowedCommands' ? parseCommand(text) : parseExecutableArgument(text);
 }
 
 /** Reads an entry of `allowedCommands`, or only its arguments, as JSON or YAML. */

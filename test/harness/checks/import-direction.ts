@@ -32,7 +32,8 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
   'lib/api/src': [
     ['base'],
     ['schema'],
-    ['paths', 'platform'],
+    ['paths', 'platform', 'policy/known-programs.ts'],
+    ['shell'],
     ['resources'],
     ['policy'],
     ['learning'],

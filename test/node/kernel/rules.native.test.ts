@@ -41,6 +41,7 @@ const LIST_VALUES = {
   allowedDrift: [[], [PATH]],
   shellCallers: [[], [SERVER]],
   allowedCommands: [[], [{ command: COMMAND }], [{ command: COMMAND, startedBy: 'Anyone' }]],
+  allowedShellCommands: [[]],
 } satisfies Record<Exclude<SettingName, SwitchName>, unknown[]>;
 
 /** Policies whose index has one digit for each setting. The switches change fastest. */

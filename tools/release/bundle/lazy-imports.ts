@@ -6,7 +6,8 @@ const NAMESPACE = 'lazy-imports';
 const NODE_MODULES = /^(node:)?(crypto|fs|http|net|tls|util)$/;
 
 /** Packages that few runs need. They must have no side effects, and no importer may use their default export. */
-export const RARELY_USED = /^(hpagent|js-yaml|jsonpath-plus|openid-client|socks|socks-proxy-agent|yaml)$/;
+export const RARELY_USED =
+  /^(hpagent|js-yaml|jsonpath-plus|openid-client|socks|socks-proxy-agent|unbash|yaml)$/;
 
 const KUBERNETES_CLIENTS = /\/(lib\/kube\/src|@kubernetes\/client-node\/dist)\//;
 

@@ -166,7 +166,8 @@ webhooks:
         expression: >-
           object.spec.?exceptions.orValue([]).exists(e, has(e.executables)
           && (oldObject == null || !(e in oldObject.spec.?exceptions.orValue([]))))
-          || ['allowedPatterns', 'allowedLibraries', 'allowedDrift', 'shellCallers', 'denied'].exists(f,
+          || ['allowedPatterns', 'allowedLibraries', 'allowedDrift', 'shellCallers', 'denied',
+          'allowedShellCommands'].exists(f,
           (object.spec.?defaultRules.?executables[?f].hasValue()
           && (oldObject == null || object.spec.defaultRules.executables[f]
           != oldObject.spec.?defaultRules.?executables[?f].orValue([])))

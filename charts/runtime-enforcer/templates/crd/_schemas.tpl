@@ -106,6 +106,18 @@ properties:
         moreArguments:
           type: boolean
           description: Whether further arguments may follow. Such a command has at most 4 arguments.
+  allowedShellCommands:
+    type: array
+    description: >-
+      Texts that the application may give to a POSIX shell with -c, although shells is Deny or the shell is in
+      allowedInScripts. "{}" stands for a value that is no shell syntax, no further argument and no option. A text has
+      at most 1,000 bytes. The controller's webhook checks where "{}" stands.
+    maxItems: 100
+    x-kubernetes-list-type: set
+    items:
+      type: string
+      minLength: 1
+      maxLength: 1000
   shells:
     type: string
     description: >-

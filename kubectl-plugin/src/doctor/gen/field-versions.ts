@@ -51,6 +51,12 @@ export const FIELD_VERSIONS = {
     {
       kind: 'WorkloadPolicy',
       plural: 'workloadpolicies',
+      path: 'spec.rulesByContainer.*.executables.allowedShellCommands',
+      since: '0.4.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
       path: 'spec.rulesByContainer.*.executables.shells',
       since: '0.3.0',
     },
@@ -148,6 +154,12 @@ export const FIELD_VERSIONS = {
     {
       kind: 'WorkloadPolicy',
       plural: 'workloadpolicies',
+      path: 'spec.defaultRules.executables.allowedShellCommands',
+      since: '0.4.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
       path: 'spec.defaultRules.executables.shells',
       since: '0.3.0',
     },
@@ -183,6 +195,12 @@ export const FIELD_VERSIONS = {
     },
     { kind: 'WorkloadPolicy', plural: 'workloadpolicies', path: 'spec.exceptions', since: '0.3.0' },
     {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
+      path: 'spec.exceptions[].executables.allowedShellCommands',
+      since: '0.4.0',
+    },
+    {
       kind: 'WorkloadPolicyProposal',
       plural: 'workloadpolicyproposals',
       path: 'spec.rulesByContainer.*.mode',
@@ -211,6 +229,12 @@ export const FIELD_VERSIONS = {
       plural: 'workloadpolicyproposals',
       path: 'spec.rulesByContainer.*.executables.allowedCommands',
       since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicyProposal',
+      plural: 'workloadpolicyproposals',
+      path: 'spec.rulesByContainer.*.executables.allowedShellCommands',
+      since: '0.4.0',
     },
     {
       kind: 'WorkloadPolicyProposal',
@@ -294,6 +318,12 @@ export const FIELD_VERSIONS = {
     {
       kind: 'ClusterWorkloadPolicy',
       plural: 'clusterworkloadpolicies',
+      path: 'spec.executables.allowedShellCommands',
+      since: '0.4.0',
+    },
+    {
+      kind: 'ClusterWorkloadPolicy',
+      plural: 'clusterworkloadpolicies',
       path: 'spec.executables.shells',
       since: '0.3.0',
     },
@@ -330,6 +360,12 @@ export const FIELD_VERSIONS = {
     {
       kind: 'ClusterWorkloadPolicy',
       plural: 'clusterworkloadpolicies',
+      path: 'spec.exceptions[].executables.allowedShellCommands',
+      since: '0.4.0',
+    },
+    {
+      kind: 'ClusterWorkloadPolicy',
+      plural: 'clusterworkloadpolicies',
       path: 'spec.exceptions[].executables.shells',
       since: '0.3.0',
     },
@@ -346,5 +382,17 @@ export const FIELD_VERSIONS = {
       since: '0.3.0',
     },
     { kind: 'ClusterWorkloadPolicy', plural: 'clusterworkloadpolicies', path: 'spec.trial', since: '0.3.0' },
+    {
+      kind: 'ClusterWorkloadPolicy',
+      plural: 'clusterworkloadpolicies',
+      path: 'spec.trial.executables.allowedShellCommands',
+      since: '0.4.0',
+    },
+    {
+      kind: 'ClusterWorkloadPolicy',
+      plural: 'clusterworkloadpolicies',
+      path: 'spec.trial.exceptions[].executables.allowedShellCommands',
+      since: '0.4.0',
+    },
   ],
 };

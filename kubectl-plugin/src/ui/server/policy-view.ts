@@ -128,6 +128,7 @@ function toRulesView(container: string, rules: ContainerRules) {
       ({ entries }) => entries.length > 0,
     ),
     commands: executables.allowedCommands ?? [],
+    shellCommands: executables.allowedShellCommands ?? [],
   };
 }
 
@@ -268,11 +269,12 @@ export function listClusterExceptions(
 function toExceptionRow(exception: ListedException, hasEffect: boolean, containers: number | undefined) {
   const { executables, mode, ...target } = exception;
   const rules = withExecutables(mode && { mode }, executables ?? {});
-  const { settings, lists, commands } = toRulesView('', rules);
+  const { settings, lists, commands, shellCommands } = toRulesView('', rules);
   const changes = [
     ...settings,
     ...lists.flatMap(({ list, entries }) => entries.map((entry) => `${list}: ${entry}`)),
     ...commands.map((command) => `allowedCommands: ${formatCommand(command)}`),
+    ...shellCommands.map((entry) => `allowedShellCommands: ${entry}`),
   ];
   const ends = target.until === undefined ? undefined : formatRelative(target.until, Date.now());
   // The copy in a managed policy is withdrawn in its cluster policy.

@@ -1,5 +1,6 @@
 import { commandBytes, formatCommand, type AllowedCommand } from '../resources/allowed-command.ts';
 import { entriesOf, hasConditions, isEnabled, type Settings } from '../resources/rule-settings.ts';
+import { quote } from '../schema/field-error.ts';
 import { isOpenShell } from './shell-command.ts';
 
 /** The longest command that a kernel before Linux 5.11 can compare. */
@@ -35,6 +36,7 @@ export function* conditionWarnings(own: Settings, merged: Settings | undefined):
     yield 'without drift: Deny, shells: Deny does not stop a program that copies a shell, or renames its own file to one';
   if (isEnabled(own, 'allowedCommands') && !hasConditions(merged))
     yield 'allowedCommands has no effect without allowedInScripts, unlistedCommands: Deny or shells: Deny';
+  yield* shellCommandWarnings(own, merged);
   for (const entry of own.allowedCommands ?? []) {
     const mistake = mistakeIn(entry);
     if (mistake === undefined) continue;
@@ -42,6 +44,16 @@ export function* conditionWarnings(own: Settings, merged: Settings | undefined):
     const shown =
       text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS).toWellFormed()}…` : text;
     yield `the command ${shown} ${mistake}`;
+  }
+}
+
+function* shellCommandWarnings(own: Settings, merged: Settings | undefined): Generator<string> {
+  const { allowedShellCommands: entries = [] } = own;
+  if (entries.length > 0 && !isEnabled(merged, 'shells') && !isEnabled(merged, 'allowedInScripts'))
+    yield 'allowedShellCommands has no effect without shells: Deny or allowedInScripts';
+  for (const entry of entries) {
+    if (isOpenShell({ command: ['sh', '-c', entry] }))
+      yield `the shell command ${quote(entry)} gives the application a shell that runs anything`;
   }
 }
 

@@ -170,7 +170,8 @@ describe('decide', () => {
       for (const fileState of FILE_STATES)
         for (const loadedAs of FILE_USES)
           decide(strict, attempt('/a', { ...place, fileState, loadedAs }), undefined, steps);
-    decide(policyOf(rules([], { shells: 'Deny' })), attempt('/bin/sh'), undefined, steps);
+    const withoutShells = rules([], { shells: 'Deny', allowedShellCommands: ['date'] });
+    decide(policyOf(withoutShells), attempt('/bin/sh'), undefined, steps);
     const deciding = Object.entries(SETTINGS).filter(([, { effect }]) => effect !== 'reports');
     expect([...new Set(steps.map(({ setting }) => setting))].sort()).toEqual(
       deciding.map(([name]) => name).sort(),

@@ -1,4 +1,7 @@
-import { hasShellName } from './known-programs.ts';
+import { hasShellName, isMultiCall, isShell, namesPosixShell } from './known-programs.ts';
+import { shellTextOf } from '../shell/shell-entry.ts';
+import { compileShellCommands, fitsShellTable } from '../shell/shell-table.ts';
+import { MAX_COMMAND_BYTES } from '../resources/limits.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { commandBytes, type AllowedCommand } from '../resources/allowed-command.ts';
 import { FIRST_PROGRAM, RUNTIME, type ExecCaller } from '../resources/exec-origin.ts';
@@ -170,6 +173,7 @@ interface Reader {
   /** Whether the caller may start the programs of `allowedInScripts`, or the shells. */
   trustsCaller(setting: CallerList): boolean;
   listsCommand(): boolean;
+  listsShellCommand(): boolean;
 }
 
 function createReader(
@@ -203,7 +207,27 @@ function createReader(
           (entry) => fitsCommand(entry, attempt) && commandBytes(entry.command) + 2 <= maxPathBytes,
         ),
       }),
+    listsShellCommand: () =>
+      isEnabled(rules, 'allowedShellCommands') &&
+      take({ setting: 'allowedShellCommands', holds: fitsShellCommands(rules, attempt) }),
   };
+}
+
+/** The text that an exec gives to a POSIX shell, if the exec has the form of `system()` and the kernel reads it whole. */
+export function findShellText(path: string, command: readonly string[] = []): string | undefined {
+  const [name = ''] = command;
+  // A multi-call binary chooses its applet by the first argument.
+  const isPosixShell = namesPosixShell(path) || (isShell(path) && isMultiCall(path));
+  const isCalledAsShell = namesPosixShell(name) && !name.startsWith('-');
+  const isWhole = commandBytes(command) <= MAX_COMMAND_BYTES;
+  return isPosixShell && isCalledAsShell && isWhole ? shellTextOf(command) : undefined;
+}
+
+function fitsShellCommands(rules: Settings | undefined, { path, command }: ExecAttempt): boolean {
+  const text = findShellText(new TextDecoder().decode(path), command);
+  if (text === undefined) return false;
+  const table = compileShellCommands(rules?.allowedShellCommands ?? []);
+  return table !== undefined && fitsShellTable(table, text);
 }
 
 /** Whether `allowedInScripts` has this very path, or a pattern that matches it. */
@@ -299,7 +323,7 @@ function match(
 
 function isShellOfApplication(rules: Reader, { caller }: CallFacts): boolean {
   if (caller === FIRST_PROGRAM || caller === RUNTIME || !rules.isShell()) return false;
-  return !rules.trustsCaller('shellCallers') && !rules.listsCommand();
+  return !rules.trustsCaller('shellCallers') && !rules.listsCommand() && !rules.listsShellCommand();
 }
 
 /** The condition that is against the exec, if any. */
@@ -308,9 +332,8 @@ function findObjection(rules: Reader, { caller }: CallFacts): 'Caller' | 'Comman
   if (caller === FIRST_PROGRAM) return undefined;
   if (caller === RUNTIME)
     return (isRestricted || rules.isOn('unlistedCommands')) && !rules.listsCommand() ? 'Command' : undefined;
-  return isRestricted && !rules.trustsCaller('allowedInScripts') && !rules.listsCommand()
-    ? 'Caller'
-    : undefined;
+  if (!isRestricted || rules.trustsCaller('allowedInScripts')) return undefined;
+  return rules.listsCommand() || rules.listsShellCommand() ? undefined : 'Caller';
 }
 
 /** Whether the file may run without being on the allow-list. */

@@ -18,6 +18,8 @@ import {
   type SettingName,
 } from '../resources/rule-settings.ts';
 import { commandKey, formatCommand, type AllowedCommand } from '../resources/allowed-command.ts';
+import { formatShellCommand } from '../resources/shell-commands.ts';
+import { compileShellCommands } from '../shell/shell-table.ts';
 import { mergedRules } from './binding.ts';
 import { lookedUpInVolume } from '../paths/dated-directory.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
@@ -92,6 +94,10 @@ function settingsOf(rules: ContainerRules | undefined): Readonly<Record<string, 
     ...SWITCH_NAMES.map((name) => [name, switchValue(executables, name)] as const),
     ...lists.map((name) => [name, `[${entriesOf(executables, name).toSorted().join(', ')}]`] as const),
     ['allowedCommands', `[${(executables.allowedCommands ?? []).map(formatCommand).sort().join(', ')}]`],
+    [
+      'allowedShellCommands',
+      `[${(executables.allowedShellCommands ?? []).toSorted().map(formatShellCommand).join(', ')}]`,
+    ],
     ['mode', mode],
   ]);
 }
@@ -101,6 +107,7 @@ export type RulesRefusal =
   | 'unknownContainer'
   | 'tooManyContainers'
   | 'tooManyCommands'
+  | 'tooManyShellCommands'
   | 'tooManyPaths'
   | 'tooManyPatterns';
 
@@ -142,14 +149,18 @@ export function allowEntries(
   );
   const known = new Set(effective.executables.allowedCommands?.map(commandKey));
   const commands = (wanted.allowedCommands ?? []).filter((each) => !known.has(commandKey(each)));
+  const texts = compareLists(effective.executables.allowedShellCommands, wanted.allowedShellCommands).added;
   const added: Settings = Object.fromEntries<unknown>([
     ...lists,
+    ...(texts.length > 0 ? [['allowedShellCommands', texts] as const] : []),
     ...(commands.length > 0 ? [['allowedCommands', commands] as const] : []),
     ...switches.map((name) => [name, wanted[name]] as const),
   ]);
   const result = joinSettings(effective.executables, added);
   if ((result.allowedCommands?.length ?? 0) > MAX_COMMANDS_PER_CONTAINER)
     return { ok: false, refusal: 'tooManyCommands' };
+  if (texts.length > 0 && !isWithinShellLimits(result.allowedShellCommands ?? []))
+    return { ok: false, refusal: 'tooManyShellCommands' };
   for (const [name] of lists) {
     const all = entriesOf(result, name);
     const hasExcess = name !== 'allowed' && findExcessShape(all.filter(isPattern)) !== undefined;
@@ -161,6 +172,7 @@ export function allowEntries(
   return withEntry(rules, containerName, withExecutables(base, joinSettings(base.executables, added)), [
     ...lists.flatMap(([name, each]) => each.map((one) => describeEntry(name, one))),
     ...commands.map(describeCommand),
+    ...texts.map(describeShellCommand),
     ...switches.map((name) =>
       name === 'foreignRoot' && wanted[name] === 'Allow' ? HOST_FILES : `${name}: ${wanted[name] ?? ''}`,
     ),
@@ -193,6 +205,13 @@ export function denyEntries(
           keys.has(commandKey(each)) ? 'removed' : 'left',
         );
         changed.push(...removed.map(describeCommand));
+        return left.length > 0 ? [[name, left]] : [];
+      }
+      if (name === 'allowedShellCommands') {
+        const { removed = [], left = [] } = Object.groupBy(executables.allowedShellCommands ?? [], (each) =>
+          unwanted.allowedShellCommands?.includes(each) === true ? 'removed' : 'left',
+        );
+        changed.push(...removed.map(describeShellCommand));
         return left.length > 0 ? [[name, left]] : [];
       }
       const list = name as ListName;
@@ -268,6 +287,14 @@ function toSettings({ paths = [], patterns = [], settings = {} }: RuleEntries): 
 
 function describeCommand(entry: AllowedCommand): string {
   return `${formatCommand(entry)} (allowedCommands)`;
+}
+
+function describeShellCommand(entry: string): string {
+  return `${formatShellCommand(entry)} (allowedShellCommands)`;
+}
+
+function isWithinShellLimits(entries: readonly string[]): boolean {
+  return entries.length <= MAX_COMMANDS_PER_CONTAINER && compileShellCommands(entries) !== undefined;
 }
 
 function describeEntry(list: ListName, entry: ListEntry): string {

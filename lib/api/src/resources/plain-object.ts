@@ -67,6 +67,7 @@ function containerRulesObject({ mode, extendsDefault, executables }: ContainerRu
   const allowedCommands = executables.allowedCommands
     ?.toSorted((one, other) => (commandKey(one) < commandKey(other) ? -1 : 1))
     .map(withoutCommandDefaults);
+  const allowedShellCommands = executables.allowedShellCommands?.toSorted();
   return {
     ...(mode !== undefined && { mode }),
     ...(extendsDefault === true && { extendsDefault }),
@@ -76,6 +77,7 @@ function containerRulesObject({ mode, extendsDefault, executables }: ContainerRu
       ...settings,
       ...sorted,
       ...(allowedCommands && { allowedCommands }),
+      ...(allowedShellCommands && { allowedShellCommands }),
       ...(otherMountNamespaces !== SWITCHES.otherMountNamespaces.off && { otherMountNamespaces }),
     },
   };

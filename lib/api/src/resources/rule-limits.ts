@@ -14,6 +14,7 @@ import {
   joinSettings,
   type Settings,
 } from './rule-settings.ts';
+import { checkShellTables, type JoinedShellCommands } from './shell-commands.ts';
 
 interface LimitedSpec {
   readonly rulesByContainer: RulesByContainer;
@@ -27,6 +28,31 @@ export function checkRuleLimits(spec: LimitedSpec, at: readonly PathSegment[], f
   checkRules(spec, at, findings);
   const problem = findings.errors.length > before ? undefined : exceptionProblem(spec);
   if (problem !== undefined) report(findings, [...at, 'exceptions'], problem);
+  if (findings.errors.length === before && !findings.isTolerant)
+    checkShellTables(listShellCommands(spec, at), findings);
+}
+
+/** The shell commands of each container: its own, those that it has from `defaultRules`, and those of all exceptions. */
+function* listShellCommands(
+  { rulesByContainer, defaultRules, exceptions = [] }: LimitedSpec,
+  at: readonly PathSegment[],
+): Generator<JoinedShellCommands> {
+  const ofDefaults = defaultRules?.executables.allowedShellCommands ?? [];
+  const ofExceptions = [
+    ...new Set(exceptions.flatMap((each) => each.executables?.allowedShellCommands ?? [])),
+  ];
+  const toJoined = (own: readonly string[], place: readonly PathSegment[]): JoinedShellCommands => ({
+    entries: [...own, ...ofExceptions],
+    at:
+      ofExceptions.length > 0
+        ? [...at, 'exceptions']
+        : [...at, ...place, 'executables', 'allowedShellCommands'],
+  });
+  yield toJoined(ofDefaults, ['defaultRules']);
+  for (const [container, { executables, extendsDefault }] of rulesByContainer) {
+    const { allowedShellCommands: own = [] } = executables;
+    yield toJoined(extendsDefault === true ? [...ofDefaults, ...own] : own, ['rulesByContainer', container]);
+  }
 }
 
 /** A pod's author can make one container fit every exception. */

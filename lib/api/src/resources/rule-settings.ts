@@ -9,6 +9,7 @@ import { fieldError, quote, type Parsed, type PathSegment } from '../schema/fiel
 import { list, mapped, oneOf, report, type Check } from '../schema/validators.ts';
 import { allowedCommand, toCommandEntries, uniqueCommands } from './allowed-command.ts';
 import { MAX_COMMANDS_PER_CONTAINER, MAX_PATHS_PER_CONTAINER } from './limits.ts';
+import { shellCommands } from './shell-commands.ts';
 
 /** Below every limit of a pattern, with room for the mark of the entry in the BPF maps. */
 export const MAX_MARKED_BYTES = 240;
@@ -177,7 +178,13 @@ const allowedCommands = {
   question: 'Is the command in allowedCommands for this caller?',
 } as const satisfies Setting;
 
-export const SETTINGS = { ...LISTS, allowedCommands, ...SWITCHES };
+const allowedShellCommands = {
+  check: shellCommands,
+  effect: 'permits',
+  question: 'Does the text after -c fit an entry of allowedShellCommands?',
+} as const satisfies Setting;
+
+export const SETTINGS = { ...LISTS, allowedCommands, allowedShellCommands, ...SWITCHES };
 
 /** The settings under which the caller of an exec can decide about it. */
 export const CONDITIONS = [
@@ -234,7 +241,10 @@ export function joinSettings(settings: Settings, added: Settings): Settings {
   const commands = added.allowedCommands && {
     allowedCommands: uniqueCommands([...(settings.allowedCommands ?? []), ...added.allowedCommands]),
   };
-  return { ...settings, ...added, ...Object.fromEntries(lists), ...commands };
+  const joined = { ...settings, ...added, ...Object.fromEntries(lists), ...commands };
+  if (added.allowedShellCommands === undefined) return joined;
+  const texts = new Set([...(settings.allowedShellCommands ?? []), ...added.allowedShellCommands]);
+  return { ...joined, allowedShellCommands: [...texts] };
 }
 
 /** Whether an exec's caller can decide about it. Commands alone only lift conditions. */

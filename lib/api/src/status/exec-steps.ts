@@ -14,12 +14,13 @@ import { managerOf, type AppliedPolicy, type PolicySelection } from '../policy/a
 import { isCanary, monitorWindowOf, readPolicyBinding } from '../policy/binding.ts';
 import type { JudgedExec, KnownFile } from './known-file.ts';
 import type { MatcherStep } from '../policy/matcher.ts';
-import { decideRecorded, toCallFacts } from '../policy/recorded-exec.ts';
+import { decideRecorded, toCallFacts, type RecordedExec } from '../policy/recorded-exec.ts';
+import { describeShellMismatch } from '../policy/shell-mismatch.ts';
 import { describeException } from '../policy/remedy.ts';
 import { resolveRules, type EffectiveRules } from '../policy/effective-rules.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 
-/** One step of the decision. Names and paths are the only tenant input in its texts. */
+/** One step of the decision. Names, paths and quoted shell texts are the only tenant input in its texts. */
 export interface ExplainedStep {
   readonly question: string;
   readonly answer: string;
@@ -191,8 +192,7 @@ function* settingSteps(
   const steps = taken.filter((step) => isWorthAStep(step, rules));
   for (const step of steps) {
     const { setting, holds, pattern, isOfCaller } = step;
-    const isUnknown = setting === 'allowedCommands' && file.arguments === undefined;
-    const no = isUnknown ? 'assumed not to be; give the command after --' : 'no';
+    const no = describeNo(step, rules, file);
     const answer = pattern === undefined ? (holds ? 'yes' : no) : `yes: ${pattern}`;
     const subject = isOfCaller
       ? `the caller${file.callerChanged === true ? ' unchanged and' : ''}`
@@ -206,6 +206,15 @@ function* settingSteps(
       (holds && setting !== 'imageFiles');
     yield* routineUnless(isDeciding, [{ question, answer }]);
   }
+}
+
+function describeNo({ setting }: MatcherStep, rules: ExecutableRules, file: RecordedExec): string {
+  if (setting === 'allowedShellCommands') {
+    if (file.arguments === undefined) return 'assumed not to; give the command after --';
+    return `no: ${describeShellMismatch(rules, file) ?? 'the entries are too large for the kernel'}`;
+  }
+  const isUnknown = setting === 'allowedCommands' && file.arguments === undefined;
+  return isUnknown ? 'assumed not to be; give the command after --' : 'no';
 }
 
 /** An absent setting is worth a step only where the file is a special case. */

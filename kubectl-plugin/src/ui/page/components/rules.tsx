@@ -23,7 +23,7 @@ const LISTS: Readonly<Record<ListName, { readonly title: string; readonly remova
 
 /** The allow-list of one container, with its conditions. */
 export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: ContainerRulesView }) {
-  const { container, title, settings, effects, lists, commands } = rules;
+  const { container, title, settings, effects, lists, commands, shellCommands } = rules;
   const { namespace, name, managedBy } = policy;
   return (
     <Card
@@ -62,6 +62,16 @@ export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: Contain
         <>
           <h3 class="band">Listed commands</h3>
           <ul class="rows dense">{commands.map(toCommandItem)}</ul>
+        </>
+      )}
+      {shellCommands.length > 0 && (
+        <>
+          <h3 class="band">Shell commands of the application, in which {'{}'} stands for one value</h3>
+          <ul class="rows dense">
+            {shellCommands.map((entry) => (
+              <Item key={entry} title={<code>{entry}</code>} />
+            ))}
+          </ul>
         </>
       )}
     </Card>

@@ -1,0 +1,41 @@
+import type { Settings } from '../resources/rule-settings.ts';
+import { formatShellCommand } from '../resources/shell-commands.ts';
+import { findDeparture } from '../shell/shell-entry.ts';
+import { findShellText } from './matcher.ts';
+import { toCallFacts, UNKNOWN_ARGUMENT, type RecordedExec } from './recorded-exec.ts';
+
+/** So many characters are shown on each side of the place where a text leaves its entry. */
+const SHOWN_CHARACTERS = 40;
+
+/**
+ * Why the arguments of an exec fit no entry of `allowedShellCommands`, as a clause that quotes them. Undefined if they
+ * fit, if they are not known, or if the rules have no entry.
+ */
+export function describeShellMismatch(rules: Settings | undefined, exec: RecordedExec): string | undefined {
+  const entries = rules?.allowedShellCommands ?? [];
+  const { command } = toCallFacts(exec);
+  if (entries.length === 0 || command === undefined) return undefined;
+  if (command.includes(UNKNOWN_ARGUMENT)) return 'its arguments are too long, or are not text';
+  const text = findShellText(exec.executablePath, command);
+  if (text === undefined) return 'it is not a POSIX shell with -c TEXT or -c -- TEXT, of at most 1,018 bytes';
+  const departure = findDeparture(entries, text);
+  if (departure === undefined) return undefined;
+  const { entry, fitting, rest } = departure;
+  // A few common letters do not make a text a form of that entry.
+  if (!/\s/.test(fitting) && fitting !== entry) return `no entry begins like ${showStart(text)}`;
+  const which = `the entry ${formatShellCommand(entry)}`;
+  if (rest === '') return `the text ends before ${which} does, after ${showEnd(fitting)}`;
+  return `the text leaves ${which} at ${showStart(rest)}, after ${showEnd(fitting)}`;
+}
+
+function showStart(text: string): string {
+  const characters = Array.from(text);
+  const start = characters.slice(0, SHOWN_CHARACTERS).join('');
+  return formatShellCommand(characters.length > SHOWN_CHARACTERS ? `${start}…` : start);
+}
+
+function showEnd(text: string): string {
+  const characters = Array.from(text);
+  const end = characters.slice(-SHOWN_CHARACTERS).join('');
+  return formatShellCommand(characters.length > SHOWN_CHARACTERS ? `…${end}` : end);
+}

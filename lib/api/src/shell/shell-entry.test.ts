@@ -1,0 +1,164 @@
+import { describe, expect, it } from 'vitest';
+import {
+  findDeparture,
+  findEntryProblem,
+  fitsShellEntry,
+  MAX_SHELL_ENTRY_BYTES,
+  shellTextOf,
+} from './shell-entry.ts';
+
+describe('an entry', () => {
+  it.each([
+    'ping -c1 {}',
+    'test ! -f /archive/{} && cp pg_wal/{} /archive/{}',
+    'gzip < pg_wal/{} > /archive/{}.gz',
+    `convert '{}' thumb-{}.png &`,
+    'gzip -c "{}" | wc -c',
+    '/controller/manager wal-archive --log-destination /log/postgres.json pg_wal/{} 2>&1',
+    'exec "/usr/lib/postgresql/17/bin/postgres" -D "/data/{}" < "/dev/null" >/dev/null 2>&1',
+    'kill -9 {}',
+    'LANG=C timeout 5 nice -n 5 busybox ping {} &>/dev/null',
+    'set -e; cd /work; if [ -d {} ]; then rm -r {}; else (printf "%s\\n" {}); fi',
+    'cp "$PGDATA/pg_wal/{}" ${TARGET} *.log',
+    'curl --max-time={} https://{}/health',
+    'python3 /app/resize.py {}',
+    'sh /app/archive.sh {}; sh /app/archive.sh {}',
+    'tar cz /data | gpg -o /backup/{}',
+    'echo é "😀" {}',
+    // Without a hole, nothing needs to be known of a text.
+    'for each in $(ls); do eval "$each"; done',
+  ])('may be %s', (entry) => {
+    expect(findEntryProblem(entry)).toBeUndefined();
+  });
+
+  it.each([
+    ['', 'is not a shell command'],
+    ['-x', 'is not a shell command'],
+    ['a\0', 'is not a shell command'],
+    ['é'.repeat(MAX_SHELL_ENTRY_BYTES / 2 + 1), 'has 1002 bytes'],
+    ['{} -c1 host', 'would choose the program'],
+    ['/opt/{}/run', 'would choose the program'],
+    ['exec {}', 'would choose the program'],
+    ['timeout 5 {}', 'would choose the program'],
+    ['busybox {}', 'would choose the program'],
+    ['$TOOL {}', 'not constant'],
+    ['timeout {} ping a', 'not constant'],
+    ['nice --adj 5 {}', 'where the command of nice begins'],
+    ['env -S "ping -c1" {}', 'where the command of env begins'],
+    ['exec -a {} ping', 'exec has options'],
+    ['exec < /in/{}', 'without a program'],
+    ['HOST={} ping', 'in an assignment'],
+    ['A+=b ping {}', 'shells differ'],
+    ['export A={}', 'declares a variable'],
+    ['echo $(({}))', 'the shell evaluates'],
+    ['echo $(cat {})', 'the shell evaluates'],
+    ['cp {} `date`', 'the shell evaluates'],
+    [`echo $'{}'`, 'the shell evaluates'],
+    ['echo ${A:-{}}', 'expansion of a variable'],
+    ['echo ${}', 'expansion of a variable'],
+    ['echo {}; ping $_', 'not a plain variable'],
+    ['echo {} $=_', 'shells differ'],
+    ['cat "$DIR"{}', 'no "/" follows'],
+    ['echo \\{}', 'a pattern or an escape'],
+    ['echo "{}\\""', 'a pattern or an escape'],
+    ['rm {}/*', 'a pattern or an escape'],
+    ['ls ~{}', 'a pattern or an escape'],
+    ['ls {a,{}}', 'a pattern or an escape'],
+    ['ping -{}', 'taken for an option'],
+    ['ping "-v"{}', 'taken for an option'],
+    ['echo {}>out', 'file descriptor'],
+    ['echo a >&{}', 'follows >&'],
+    ['echo a > {}', 'a device or a connection'],
+    ['echo a > /dev/tcp/{}/80', 'a device or a connection'],
+    ['ping &>/dev/null {}', 'after &>'],
+    ['cat <<END\n{}\nEND', 'here-document'],
+    ['(sh) < /in/{}', 'group of commands'],
+    ['ping a # {}', 'neither in an argument'],
+    ['ping {}{}', 'adjacent'],
+    ['echo $\\\n{}', 'continued line'],
+    ['echo "{}', 'not valid shell syntax'],
+    ['f() { "$1"; }; f {}', 'not a simple command'],
+    ['for a in {}; do ls; done', 'not a simple command'],
+    ['[[ {} -eq 1 ]]', 'not a simple command'],
+    ['time ping {}', 'shells differ'],
+    ['sh < /tmp/pipe & echo {} > /tmp/pipe', 'in the background'],
+    ['eval {}', 'the builtin eval'],
+    ['. /etc/{}', 'the builtin .'],
+    [`trap '{}' EXIT`, 'the builtin trap'],
+    ['read "{}"', 'the builtin read'],
+    ['alias ping=sh\nping {}', 'declares a variable'],
+    ['hash -p /bin/sh ping; ping {}', 'the builtin hash'],
+    ['set -k; ping {}', 'set has other options'],
+    ['cd {} && ./run', 'the builtin cd'],
+    ['test -v "{}"', 'a hole in test'],
+    ['[ {} -eq 1 ]', 'a hole in test'],
+    ['printf -v "{}" a', 'format of printf'],
+    ['printf %n "{}"', 'format of printf'],
+    [`sh -c '{}'`, 'not a script file'],
+    ['python3.12 {}', 'not a script file'],
+    ['echo {} | bash', 'not a script file'],
+    ['echo {} | perl /dev/stdin', 'not a script file'],
+    ['sh < /in/{}', 'not a script file'],
+    ['echo {} > /tmp/a; sh /tmp/a', 'an earlier command could write'],
+    ['cp {} /tmp/a && /tmp/./a', 'an earlier command could write'],
+    [`awk '{}'`, 'for code'],
+    ['sed s/a/{}/', 'for code'],
+    ['ssh host {}', 'for code'],
+    ['sudo ping {}', 'for code'],
+    ['echo {} | xargs env', 'for code'],
+    ['find . -exec rm {} +', 'for code'],
+    ['/opt/loader sh -c {}', 'among the operands'],
+    ['sort --compress-program={}', 'names a command'],
+    ['tool --exec {}', 'names a command'],
+    [`${'( '.repeat(33)}ls {}${' )'.repeat(33)}`, 'opening brackets'],
+  ])('may not be %j', (entry, reason) => {
+    expect(findEntryProblem(entry)?.message).toContain(reason);
+    expect(fitsShellEntry(entry, entry.replaceAll('{}', 'a'))).toBe(false);
+  });
+});
+
+describe('a text', () => {
+  it.each<[string, string, boolean]>([
+    ['ping -c1 {}', 'ping -c1 host.example', true],
+    ['ping -c1 {}', 'ping -c1 host.example; id', false],
+    ['ping -c1 {}', 'ping -c1 $(id)', false],
+    ['ping -c1 {}', 'ping -c1 a b', false],
+    ['ping -c1 {}', 'ping -c1 ', false],
+    ['ping -c1 {}', 'ping -c1 a\0', false],
+    ['ping -c1 {}', 'ping -c1 -f', false],
+    ['cc ""{}', 'cc ""@options', false],
+    ['cat "{}"', 'cat "-n"', false],
+    ['cat a{}', 'cat a-n', true],
+    ['cat {}.txt', 'cat a.txt.txt', true],
+    [`cat '{}'`, `cat 'a "$b" é'`, true],
+    [`cat '{}'`, `cat 'a';id;'b'`, false],
+    [`cat '{}'`, `cat 'a\nb'`, false],
+    ['cat "{}"', `cat "it's; é"`, true],
+    ['cat "{}"', 'cat "$HOME"', false],
+    // In GBK, the last byte of the value and the `|` would be one character.
+    ['cat {}|wc', 'cat 一|wc', false],
+    // In GB18030, the closing quote would be the third byte of a character.
+    [`cat '{}' '{}'`, `cat '一1' 'a'`, false],
+    [`cat '{}1'`, `cat '一1'`, false],
+    [`cat '{}'`, `cat '一1.txt'`, true],
+  ])('under %s, %j fits: %s', (entry, text, fits) => {
+    expect(fitsShellEntry(entry, text)).toBe(fits);
+  });
+
+  it('leaves the entry that it follows furthest', () => {
+    const entries = ['ping -6 {}', 'ping -c1 {}', 'date'];
+    expect(findDeparture(entries, 'ping -c1 a; id')).toEqual({
+      entry: 'ping -c1 {}',
+      fitting: 'ping -c1 a',
+      rest: '; id',
+    });
+    expect(findDeparture(entries, 'date')).toBeUndefined();
+  });
+
+  it('is the last argument of the two forms of system()', () => {
+    expect(shellTextOf(['sh', '-c', 'a'])).toBe('a');
+    expect(shellTextOf(['sh', '-c', '--', 'a'])).toBe('a');
+    expect(shellTextOf(['sh', '-c', 'a', 'b'])).toBeUndefined();
+    expect(shellTextOf(['sh', '-ic', 'a'])).toBeUndefined();
+  });
+});
