@@ -17,6 +17,11 @@ export function execOfKey(key: RecordKey): string {
   return key.split('.').slice(-2).join('.');
 }
 
+/** The rest of the key: it changes when the container is rebound or its rules change. */
+export function rulesOfKey(key: RecordKey): string {
+  return key.split('.').slice(0, -2).join('.');
+}
+
 /** Encodes a key that {@link recordKey} returned as a `struct seen_key`. */
 export function toSeenKey(key: RecordKey): Uint8Array {
   const [slot, generation, list, modeAndReason, hash] = key.split('.');

@@ -170,8 +170,11 @@ export function createContainerTracks({ counters }: { readonly counters: AgentCo
   };
 }
 
-function sizeOf(path: ExecutablePath, { callers, loads }: ExecTraits): number {
-  return [callers, loads].reduce((sum, each) => sum + (each ? JSON.stringify(each).length : 0), path.length);
+function sizeOf(path: ExecutablePath, { callers, shellStarts, loads }: ExecTraits): number {
+  return [callers, shellStarts, loads].reduce(
+    (sum, each) => sum + (each ? JSON.stringify(each).length : 0),
+    path.length,
+  );
 }
 
 /** The alias shows a Job that an operator controls. */

@@ -158,6 +158,25 @@ describe('learning', () => {
     expect(reporting.counters.value('learned_callers_lost')).toBe(1);
   });
 
+  it('counts each text of a shell, with its first and last time', async () => {
+    const learner = await started({ learnCommands: true });
+    const shell = (text: string) =>
+      learned(WEB, '/bin/dash', {
+        caller: '/app',
+        origin: 'entrypoint',
+        arguments: ['sh', '-c', text],
+        key: fakeKey(text),
+      });
+    const events = [shell('getconf CLK_TCK'), shell('getconf PAGESIZE')];
+    learner.events(events);
+    learner.counts([fakeSeen(WEB, 'getconf PAGESIZE', 7n, { mode: undefined, lastMs: 9_000 })]);
+    await learner.stop();
+    expect((await proposal()).status?.observations[0]?.shellStarts).toMatchObject([
+      { caller: '/app', command: ['sh', '-c', 'getconf CLK_TCK'], count: 1 },
+      { command: ['sh', '-c', 'getconf PAGESIZE'], count: 7, lastSeen: '1970-01-01T00:00:09.000Z' },
+    ]);
+  });
+
   it('records what keeps running, without counting it or listing a removed path again', async () => {
     const read = Promise.withResolvers<undefined>();
     const path = Buffer.from('/bin/server');

@@ -10,6 +10,7 @@ import {
 } from '@runtime-enforcer/api/paths/executable-path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { mergeTraits, type ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
+import { toShellStarts } from '@runtime-enforcer/api/learning/observed-shell-starts';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
@@ -119,8 +120,9 @@ export function createLearnerWithOutput(
     ).map((each) =>
       call?.script !== undefined && isProgram(each.caller) ? { ...each, scripts: [call.script] } : each,
     );
+    const shellStarts = callers.flatMap((each) => toShellStarts(path.value, each, toTime(timeMs)));
     const first = {
-      ...mergeTraits(exec, { images: [container.image], callers }),
+      ...mergeTraits(exec, { images: [container.image], callers, shellStarts }),
       origin,
       count: 1,
       firstMs: timeMs,
@@ -224,7 +226,12 @@ export function createLearnerWithOutput(
         if (known === undefined || count === known.count) continue;
         const added = Number(count > known.count ? count - known.count : count);
         known.count = count;
-        const execs = { ...known.first, count: added, firstMs, lastMs };
+        const shellStarts = (known.first.shellStarts ?? []).map((start) => ({
+          ...start,
+          count: Math.max(start.count, Number(count)),
+          lastSeen: toTime(lastMs),
+        }));
+        const execs = { ...known.first, ...mergeTraits({ shellStarts }), count: added, firstMs, lastMs };
         output.add(known.container, known.path, execs, 'repeat');
       }
     },
@@ -245,6 +252,10 @@ export function createLearnerWithOutput(
       await output.stop();
     },
   };
+}
+
+function toTime(timeMs: number): string {
+  return new Date(timeMs).toISOString();
 }
 
 function toCommand({ arguments: escaped, argumentsTruncated }: ExecEvent): ReportedCall['command'] {

@@ -96,7 +96,8 @@ export function createObservationRecorder(options: {
         const { callers } = before;
         known.value = { namespace, proposal: name, ...mergeObservation(before, fresh) };
         if (hasUnknownCaller(known.value.callers) && !hasUnknownCaller(callers)) onCallersLost?.();
-        if (URGENT.every((trait) => isDeepStrictEqual(before[trait], known.value[trait]))) {
+        const hasNewText = before.shellStarts?.length !== known.value.shellStarts?.length;
+        if (!hasNewText && URGENT.every((trait) => isDeepStrictEqual(before[trait], known.value[trait]))) {
           changed.add(known);
         } else log.put(known.key, known.value);
         return true;

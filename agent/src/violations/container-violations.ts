@@ -1,8 +1,10 @@
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { fileUseOf, violationVariant, type ViolationAction } from '@runtime-enforcer/api/resources/violation';
+import { shellTextOf } from '@runtime-enforcer/api/shell/shell-entry';
+import { MAX_TEXTS_OF_SHAPE, shapeOf } from '@runtime-enforcer/api/policy/shell-texts';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent, RecordKey, SeenEntry } from '../kernel/enforcer.ts';
-import { execOfKey } from '../kernel/record-key.ts';
+import { execOfKey, rulesOfKey } from '../kernel/record-key.ts';
 import type { NodeViolation } from './node-violation.ts';
 import {
   latestOccurrence,
@@ -19,10 +21,25 @@ export const MAX_VIOLATIONS_PER_CONTAINER = 100;
  * Limits of the entries that differ from another one only in caller or arguments: of one executable, and of the container.
  * They have their own quota, so that changing arguments cannot displace other executables. Further occurrences are counted
  * without their arguments, and then without their caller.
+ *
+ * The texts that an application passes to a shell are the evidence for its exception, so they are counted apart. One
+ * varying text gets `ofOneShape` entries for each version of the rules, and so leaves room for the other texts.
  */
-export const MAX_VARIANTS = { withArguments: 8, withCaller: 16, perContainer: 100 } as const;
+export const MAX_VARIANTS = {
+  withArguments: 8,
+  withCaller: 16,
+  withShellText: 64,
+  ofOneShape: MAX_TEXTS_OF_SHAPE,
+  perContainer: 100,
+} as const;
 /** The previous agent has applied the limits to what it left. */
-const NO_LIMITS = { withArguments: Infinity, withCaller: Infinity, perContainer: Infinity };
+const NO_LIMITS = {
+  withArguments: Infinity,
+  withCaller: Infinity,
+  withShellText: Infinity,
+  ofOneShape: Infinity,
+  perContainer: Infinity,
+};
 /** Counters of the kernel that are tracked for one container: a violation has one for each allow-list, caller and command. */
 const MAX_KEYS_PER_CONTAINER = 4 * MAX_VIOLATIONS_PER_CONTAINER;
 /** Violations without a record are reported after this many readings, because their record may still arrive. */
@@ -40,6 +57,13 @@ interface Entry {
   /** Whether the kernel's total includes its occurrences. */
   inTotal: boolean;
   changed: boolean;
+}
+
+/** The number of entries of one executable. */
+interface Variants {
+  withShellText: number;
+  others: number;
+  readonly byShape: Map<string, number>;
 }
 
 interface Counted {
@@ -92,8 +116,7 @@ export function createContainerViolations(
   source?: ViolationSource,
 ): ContainerViolations {
   const entries = new Map<string, Entry>();
-  /** The number of entries of each executable. */
-  const variants = new Map<string, number>();
+  const variants = new Map<string, Variants>();
   const counted = new Map<RecordKey, Counted>();
   /** Counters whose record has not arrived, with the number of readings since they were found. */
   const orphans = new Map<RecordKey, { latest: SeenEntry; readings: number }>();
@@ -123,12 +146,18 @@ export function createContainerViolations(
     occurrence: Occurrence,
     inTotal: boolean,
     limits: typeof NO_LIMITS = MAX_VARIANTS,
+    rulesVersion = '',
   ): Entry | undefined => {
     const { action, executablePath } = occurrence;
     const executable = JSON.stringify([action, executablePath, fileUseOf(occurrence), inTotal]);
-    const siblings = variants.get(executable) ?? 0;
-    if (siblings === 0 && variants.size >= MAX_VIOLATIONS_PER_CONTAINER) return undefined;
-    const isFull = siblings > 0 && entries.size - variants.size >= limits.perContainer;
+    const isKnown = variants.has(executable);
+    if (!isKnown && variants.size >= MAX_VIOLATIONS_PER_CONTAINER) return undefined;
+    const siblings = variants.get(executable) ?? {
+      withShellText: 0,
+      others: 0,
+      byShape: new Map<string, number>(),
+    };
+    const isFull = isKnown && entries.size - variants.size >= limits.perContainer;
     for (const reduce of REDUCTIONS) {
       const latest = reduce(occurrence);
       const variant = violationVariant(latest);
@@ -137,7 +166,13 @@ export function createContainerViolations(
       if (known !== undefined) return known;
       const limit = latest.arguments === undefined ? limits.withCaller : limits.withArguments;
       const isLast = variant.length === 0 || reduce === withoutCaller;
-      if (!isLast && (isFull || siblings >= limit)) continue;
+      const shape = shapeOfShellText(latest, rulesVersion);
+      const similar = siblings.byShape.get(shape ?? '') ?? 0;
+      const hasRoom =
+        shape === undefined
+          ? siblings.others < limit
+          : siblings.withShellText < limits.withShellText && similar < limits.ofOneShape;
+      if (!isLast && (isFull || !hasRoom)) continue;
       const { timeMs } = occurrence;
       const entry = {
         count: 0n,
@@ -149,7 +184,12 @@ export function createContainerViolations(
         changed: false,
       };
       entries.set(id, entry);
-      variants.set(executable, siblings + 1);
+      variants.set(executable, siblings);
+      if (shape === undefined) siblings.others++;
+      else {
+        siblings.withShellText++;
+        siblings.byShape.set(shape, similar + 1);
+      }
       return entry;
     }
     return undefined;
@@ -228,7 +268,7 @@ export function createContainerViolations(
     event(event) {
       const occurrence = toOccurrence(event);
       const known = counted.get(event.key);
-      const entry = known?.entry ?? entryFor(occurrence, true);
+      const entry = known?.entry ?? entryFor(occurrence, true, MAX_VARIANTS, rulesOfKey(event.key));
       if (entry === undefined) {
         isOverQuota = true;
         overflowAction = occurrence.action;
@@ -324,6 +364,12 @@ export function createContainerViolations(
     },
   };
   return violations;
+}
+
+/** Undefined unless a program of the container has passed a text to a shell. */
+function shapeOfShellText({ reason, caller, arguments: given }: Occurrence, rulesVersion: string) {
+  const text = reason === 'Caller' && given !== undefined ? shellTextOf(given) : undefined;
+  return text === undefined ? undefined : JSON.stringify([rulesVersion, caller, shapeOf(text)]);
 }
 
 function useKey(entry: Entry, key: RecordKey): void {

@@ -368,6 +368,28 @@ describe('callers and arguments', () => {
     expect(all.reduce((sum, { occurrences }) => sum + occurrences, 0)).toBe(2_006);
   });
 
+  it('records every constant text of a shell beside one that varies, and that one again under new rules', () => {
+    const { tracker, written } = createTrackerWithLines();
+    const start = (list: number, text: string) =>
+      event(`0.0.${list}.0.${text.replaceAll(' ', '')}`, '/sh', {
+        reason: 'Caller',
+        caller: '/app',
+        arguments: ['sh', '-c', text],
+      });
+    const pings = Array.from({ length: 50 }, (_, index) => `ping host${index}`);
+    const constants = Array.from({ length: 20 }, (_, index) => `job${index} -V`);
+    tracker.events([...pings, ...constants].map((text) => start(1, text)));
+    tracker.events([start(2, 'ping other')]);
+    expect(written.flatMap((each) => each.arguments?.[2] ?? [])).toEqual([
+      ...pings.slice(0, MAX_VARIANTS.ofOneShape),
+      ...constants,
+      'ping other',
+    ]);
+    expect(latestOf(written).filter((each) => each.arguments === undefined)).toMatchObject([
+      { caller: '/app', occurrences: 44 },
+    ]);
+  });
+
   it('keeps the caller when one executable has too many commands', () => {
     const { tracker, written } = createTrackerWithLines();
     for (let index = 0; index < 20; index++)

@@ -76,6 +76,14 @@ export async function findExemptNamespaces(client: ApiClient): Promise<readonly 
   return args.flatMap((arg) => /^--exempt-namespaces=(.+)/.exec(arg)?.[1]?.split(',') ?? []);
 }
 
+/** Whether the agents run with this argument. False if the user may not see them. */
+export async function hasAgentArgument(client: ApiClient, argument: string): Promise<boolean> {
+  const pods = (await findComponents(client).catch(ignoreForbidden))?.agent ?? [];
+  const hasArgument = ({ spec }: Pod) =>
+    spec?.containers.some(({ args }) => args?.includes(argument)) === true;
+  return pods.length > 0 && pods.every(hasArgument);
+}
+
 export async function fetchServerVersion(client: ApiClient): Promise<string> {
   return textOf(unchecked<VersionInfo>(await client.request({ path: '/version' })).gitVersion);
 }

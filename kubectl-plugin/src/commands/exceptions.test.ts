@@ -45,7 +45,7 @@ it('tries --restrict beside the enforced rules, with the exception that the prev
   expect(preview).toContain('container app of Deployment web in namespace shop: /bin/node starts /bin/dash');
   expect(spec()).toEqual({ ...before, trial: { executables: { shells: 'Deny' } } });
 
-  await run(`${/these exceptions: kubectl runtime-enforcer (.*)/.exec(preview)?.[1] ?? ''} --no-wait`);
+  await run('protect cluster --restrict --allow-learned --no-wait');
   await run('policy allow cluster-policy-trial app /data/tool');
   const exceptions = [
     { ...WEB, executables: { allowedCommands: [{ command: ['sh', '-c', 'node server.js'] }] } },

@@ -199,7 +199,9 @@ it("judges an image by its name in the pod's spec, and names that image in the r
   const { stdout, stderr } = await cluster.run('explain vault /usr/bin/dash');
   expect(stdout).toMatch(/^Denied: /);
   expect(stdout).toContain(`the name in its status, ${original}:1, differs`);
-  expect((await cluster.run(commandsIn(stderr).join())).code).toBe(0);
+  const [recording, lastResort = ''] = commandsIn(stderr);
+  expect(recording).toContain(`violationArguments=Record --image ${mirror} `);
+  expect((await cluster.run(lastResort)).code).toBe(0);
   expect(cluster.get(POLICIES, 'web')?.['spec']).toMatchObject({ exceptions: [{}, { image: mirror }] });
   expect((await cluster.run('explain vault /usr/bin/dash --caller /bin/vault')).stdout).toMatch(/^Runs: /);
 });

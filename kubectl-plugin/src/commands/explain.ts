@@ -30,7 +30,12 @@ import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
 import { mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
-import { allowCommand, describeDebugAccess, rulesFor } from '../views/violation-remedies.ts';
+import {
+  allowCommand,
+  describeDebugAccess,
+  describeRecording,
+  rulesFor,
+} from '../views/violation-remedies.ts';
 import { findWorkloadPod } from '../views/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
 import { withImageReasons } from '../views/lasting-scope.ts';
@@ -110,6 +115,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
     .map((policy) => ({
       name: policy.metadata.name,
       cause: describeRemedy(file, rulesFor(policy, placed)),
+      recording: describeRecording(policy, [placed]),
       line: isTargetUnknown ? undefined : allowCommand(policy, placed, twin),
     }));
   const lines = remedies.flatMap(({ line }) => line ?? []);
@@ -146,6 +152,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
     }))
       note(line);
   for (const { name, cause } of remedies) if (cause !== undefined) note(`Cause in policy ${name}: ${cause}.`);
+  for (const line of remedies.flatMap(({ recording }) => recording)) note(line);
   for (const line of commands) note(`To allow it: ${line}`);
   if (shown.length < verdict.steps.length) note(`To see all ${verdict.steps.length} steps, add -o wide.`);
   if (basis.doubt?.kind.startsWith('override') === true)

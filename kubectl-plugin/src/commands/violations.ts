@@ -21,7 +21,9 @@ import { formatTable } from '../output/table.ts';
 import { ACTION_NAMES } from '../output/words.ts';
 import { findAgents, parsePolicies } from '../views/protection-facts.ts';
 import { readViolationFilter, type ViolationFilter } from '../views/violation-filter.ts';
-import { isIntendedDenial, remedyNotes } from '../views/violation-remedies.ts';
+import { withImageReasons } from '../views/lasting-scope.ts';
+import { describeAcceptance, describeShellOffer, readShellOffers } from '../views/shell-offer.ts';
+import { isIntendedDenial, remedyNotes, withoutBlocked } from '../views/violation-remedies.ts';
 import { violationColumns, type ViolationRow } from '../views/violation-table.ts';
 import { findPolicies, listManagedPolicies } from '../cluster/policy-lookup.ts';
 
@@ -91,8 +93,10 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
         ? `No violations found${where}. ${latest} can take some seconds to appear.`
         : `Not all violations${where} could be read.`,
   });
-  const hints = wanted.acknowledged ? [] : nextSteps(objects, rows, others, options.text('workload'));
-  for (const line of hints) terminal.note(escapeUnprintable(line));
+  const hints = wanted.acknowledged
+    ? []
+    : nextSteps(connection, objects, rows, others, options.text('workload'));
+  for await (const line of hints) terminal.note(escapeUnprintable(line));
   if (watching) await watchViolations(context, connection, { ...wanted, printed: rows }, options);
   return exitCode;
 };
@@ -133,12 +137,13 @@ function withDenials(
   });
 }
 
-function* nextSteps(
+async function* nextSteps(
+  { client }: Connection,
   objects: readonly KubeObject[],
   rows: readonly ViolationRow[],
   others: readonly ViolationRow[],
   workload: string | undefined,
-): Generator<string> {
+): AsyncGenerator<string> {
   if (rows.some(({ record }) => record.executablePath === '' && record.reason === undefined))
     yield 'A row without an executable only counts: its container had too many different violations, or the agent could not identify the one that was repeated.';
   const deniers = new Set(rows.flatMap(({ deniedBy }) => deniedBy ?? []));
@@ -156,9 +161,14 @@ function* nextSteps(
     const policy = policies.get(key);
     if (policy === undefined) continue;
     const { name, namespace } = policy.metadata;
-    const records = shown.map(({ record }) => record);
+    const listed = shown.map(({ record }) => record);
+    // The commands for a shell name their scope themselves.
+    const hasShells = listed.some(({ reason }) => reason === 'Caller');
+    const records = hasShells ? await withImageReasons(client, namespace, listed) : listed;
     const blockers = recordsIn.get(namespace)?.map(({ record }) => record);
     yield* remedyNotes(policy, records, blockers);
+    for (const offer of await readShellOffers(client, policy, withoutBlocked(records, blockers ?? [])))
+      yield* [...describeShellOffer(offer), ...describeAcceptance(offer)];
     // `workloads` names this command as a next step, so it must name the one after it.
     if (workload !== undefined)
       yield `To acknowledge them without allowing them: kubectl runtime-enforcer policy ack ${name} ${records.map(({ id }) => id).join(' ')} -n ${namespace}`;

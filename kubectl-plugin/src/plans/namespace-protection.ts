@@ -46,12 +46,7 @@ export async function planNamespaceProtection(
   const shellTargets =
     protection.additions?.shells &&
     toWrites({ converted: [], exceptions: [] }).flatMap(({ targets }) => targets);
-  const scope = `namespace ${names.join(' ')}`;
-  return await planDraft(
-    connection,
-    { scope, namespaces, shellTargets, toWrites, describeNextSteps },
-    protection,
-  );
+  return await planDraft(connection, { namespaces, shellTargets, toWrites, describeNextSteps }, protection);
 }
 
 /** Creates the policy for all pods of a namespace, converts its default, or changes the mode of the existing policy. */

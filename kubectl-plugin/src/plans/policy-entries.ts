@@ -1,3 +1,4 @@
+import { isShellStart, joinOffered } from '@runtime-enforcer/api/learning/shell-offer';
 import { generatedPattern } from '@runtime-enforcer/api/paths/generated-name';
 import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { followLink } from '@runtime-enforcer/api/policy/links';
@@ -21,6 +22,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../base/plugin-error.ts';
 import { policyOf, policyStatusOf } from '../cluster/objects.ts';
@@ -29,7 +31,13 @@ import { shellWord } from '../output/shell-word.ts';
 import { type PlacedContainer, workloadOperand } from '../rules/policy-exceptions.ts';
 import { IMAGE_REASONS, withImageReasons } from '../views/lasting-scope.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
-import { planRemedies, remedyCommand, rulesFor } from '../views/violation-remedies.ts';
+import {
+  describeAcceptance,
+  describeShellOffer,
+  readShellOffers,
+  type ShellOffer,
+} from '../views/shell-offer.ts';
+import { describeRecording, planRemedies, remedyCommand, rulesFor } from '../views/violation-remedies.ts';
 import { PLUGIN, toWarnings } from './plan.ts';
 import type { RequestContext, RuleUpdate } from './rule-update.ts';
 
@@ -83,25 +91,90 @@ export function requestRemedies({
       );
 
     const changes: RuleChange[] = [];
+    const advice = new Set<string>();
     const notes: string[] = [];
     const unresolved: string[] = [];
+    const suspicious: string[] = [];
     for (const { object, records } of active) {
       const chosen = records.filter((each) => image === undefined || isOfImage(image, each.image ?? ''));
       const isScopeGiven = (scope ?? workload) !== undefined;
       const { namespace = '' } = object.metadata;
       const execs = isScopeGiven ? chosen : await withImageReasons(connection.client, namespace, chosen);
-      const plan = planRemedies(policyOf(object), execs, container, consents);
-      changes.push(...plan.changes.map((each) => (scope === undefined ? each : { ...each, scope })));
-      notes.push(...plan.advice, ...describeImageScopes(execs, plan.changes));
-      unresolved.push(...plan.unresolved);
+      const own = policyOf(object);
+      // A violation that the user has named is allowed as it is, and never becomes evidence for a hole.
+      const isOffered = (each: ViolationRecord) =>
+        ids.length === 0 && isShellStart(rulesFor(own, each), each);
+      const plan = planRemedies(
+        own,
+        execs.filter((each) => !isOffered(each)),
+        container,
+        consents,
+      );
+      const offers = await readShellOffers(connection.client, own, execs.filter(isOffered));
+      const all = [...plan.changes, ...offers.flatMap((offer) => toTextChanges(offer, container))];
+      changes.push(...all.map((each) => (scope === undefined ? each : { ...each, scope })));
+      for (const line of [...plan.advice, ...describeImageScopes(execs, all)]) advice.add(line);
+      notes.push(
+        ...offers.flatMap(describeShellOffer),
+        ...describeRecording(own, execs),
+        ...offers.flatMap(describeLastResort),
+      );
+      unresolved.push(...plan.unresolved, ...offers.flatMap(describeUnresolved));
+      if (ids.length > 0) suspicious.push(...(await findSuspicious(connection.client, own, chosen)));
     }
     return {
       changes,
       listsEntries: true,
-      notes: [...new Set(notes), ...toWarnings(unresolved)],
+      notes: [...advice, ...notes, ...toWarnings([...unresolved, ...suspicious])],
       ...(unresolved.length > 0 && { unchanged: 'no violation was resolved' }),
     };
   };
+}
+
+/** @param target the container that the user has named */
+function toTextChanges({ container, scope, entries }: ShellOffer, target: string | undefined): RuleChange[] {
+  const settings = joinOffered(entries, 'text');
+  if (settings === undefined) return [];
+  return [
+    {
+      verb: 'allow',
+      container: target ?? container,
+      settings,
+      scope: target === OTHER_CONTAINERS ? undefined : scope,
+    },
+  ];
+}
+
+function describeLastResort(offer: ShellOffer): string[] {
+  return describeAcceptance({ ...offer, entries: offer.entries.filter(({ kind }) => kind === 'anyText') });
+}
+
+function describeUnresolved({ container, entries }: ShellOffer): string[] {
+  const staying = entries.filter(({ kind, suspicion }) => kind !== 'text' || suspicion !== undefined);
+  return staying.map(({ starts: [start], suspicion }) => {
+    const why =
+      suspicion === undefined
+        ? 'only a recorded text can be listed'
+        : 'to allow what was left out, name it with --id';
+    return `${container}: ${start?.executablePath ?? ''} stays a violation for ${start?.caller ?? 'its caller'}; ${why}`;
+  });
+}
+
+/** Which of the named violations an offer would leave out, and why. */
+async function findSuspicious(
+  client: ApiClient,
+  policy: WorkloadPolicy,
+  named: readonly ViolationRecord[],
+): Promise<string[]> {
+  const commands = new Set(named.flatMap((each) => each.arguments?.join('\0') ?? []));
+  if (commands.size === 0) return [];
+  const offers = await readShellOffers(client, policy, policy.status?.violations ?? []);
+  const warnings: string[] = [];
+  for (const { text, starts, suspicion } of offers.flatMap(({ entries }) => entries)) {
+    const isNamed = starts.some((each) => commands.has(each.arguments?.join('\0') ?? ''));
+    if (isNamed && suspicion !== undefined) warnings.push(`\`${text ?? ''}\` may be an attack: ${suspicion}`);
+  }
+  return warnings;
 }
 
 function isOfWorkload(

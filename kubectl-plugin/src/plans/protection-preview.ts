@@ -3,6 +3,7 @@ import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isProductPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
 import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
@@ -12,6 +13,8 @@ import {
   rulesForRecord,
   type EffectiveRules,
 } from '@runtime-enforcer/api/policy/effective-rules';
+import { listedTexts } from '@runtime-enforcer/api/learning/shell-offer';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { counted, shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
@@ -20,11 +23,14 @@ import { kernelPaths, mountsFilledByInit, type VolumeMount, volumeMounts } from 
 import { findSpecStarts, type VolumeStart } from '../views/spec-starts.ts';
 import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../views/workload-pods.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
-import { workloadOfViolation } from '../views/workload-rows.ts';
+import { workloadKeyOf, workloadOfViolation } from '../views/workload-rows.ts';
 import type { CheckedWorkload } from './unseen-starts.ts';
 import type { Note, Warning } from '../base/terminal.ts';
 
 const SHOWN_EXECS = 20;
+/** The last part of a path or an image that is Node.js, or one of its launchers. */
+const NODE_NAME =
+  /(?:^|\/)(?:node(?:js)?\d*(?:-debian\d+)?|npm|npx|yarn|pnpm|pm2(?:-runtime)?)(?:[:@][^/]*)?$/;
 
 /** A policy as it will be after a change, with the workloads of its namespace. */
 export interface PreviewTarget extends NamespaceWorkloads {
@@ -135,6 +141,40 @@ export function* previewSpecs(
     };
 }
 
+/** The workloads that run Node.js, as far as learning, their commands or the names of their images show it. */
+export function findNodeWorkloads(
+  target: PreviewTarget,
+  proposals: readonly WorkloadPolicyProposal[],
+  productNamespaces: ReadonlySet<string> | undefined,
+): string[] {
+  const { namespace } = target.policy.metadata;
+  const learned = new Map(proposals.map((each) => [workloadKeyOf(each), each.status?.observations ?? []]));
+  const titles: string[] = [];
+  for (const [key, { template, pods }] of groupByWorkload(target)) {
+    const pod = template ?? pods[0] ?? {};
+    if (isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces)) continue;
+    const containers = (template ?? pods[0])?.spec?.containers ?? [];
+    const names = containers.flatMap(({ image = '', command = [] }) => [image, ...command.slice(0, 1)]);
+    for (const { executablePath, callers = [] } of learned.get(key) ?? [])
+      names.push(executablePath, ...callers.map(({ caller }) => caller));
+    if (names.some((name) => NODE_NAME.test(name))) titles.push(key.replace('/', ` ${namespace}/`));
+  }
+  return titles;
+}
+
+/** Node.js passes `EACCES` to the callback of `exec()`, and throws `EPERM`. */
+export function previewNodeErrors(titles: readonly string[]): Warning[] {
+  if (titles.length === 0) return [];
+  return [
+    {
+      warning:
+        'Node.js throws the EPERM of a denied shell, so one denied injection can end a server. To deny with EACCES, ' +
+        'set the chart value agent.denialError=EACCES. These workloads run Node.js:',
+      details: titles.map((title) => `  ${title}`),
+    },
+  ];
+}
+
 interface SpecViolation {
   readonly container: string;
   readonly what: string;
@@ -199,6 +239,11 @@ export function previewDenials(
   return [...warnings, { warning, details }];
 }
 
+function lacksText(spec: WorkloadPolicySpec, record: ViolationRecord): boolean {
+  if (record.reason !== 'Caller' || record.arguments !== undefined) return false;
+  return listedTexts(rulesForRecord(spec, record, AFTER_ALL_ENDS)).length > 0;
+}
+
 /** One line for each workload, container and executable. */
 function* describeDenials(policy: WorkloadPolicy, next: WorkloadPolicySpec): Generator<string> {
   const { status } = policy;
@@ -216,7 +261,12 @@ function* describeDenials(policy: WorkloadPolicy, next: WorkloadPolicySpec): Gen
     for (const { container, executable, occurrences, wasRunning } of deniedExecs(ofWorkload)) {
       const where = `container ${container}, namespace ${policy.metadata.namespace}`;
       const evidence = wasRunning ? 'found running' : `seen ${counted(occurrences, 'time')}`;
-      yield `  ${key.replace('/', ' ')}: ${executable} (${where}, ${evidence})`;
+      const own = violations.filter(
+        (each) => each.containerName === container && each.executablePath === executable,
+      );
+      const mayBeListed = own.some((each) => lacksText(next, each));
+      const doubt = mayBeListed ? '; a start whose text was not recorded may fit the listed texts' : '';
+      yield `  ${key.replace('/', ' ')}: ${executable} (${where}, ${evidence})${doubt}`;
     }
   }
 }

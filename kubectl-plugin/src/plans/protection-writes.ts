@@ -84,8 +84,6 @@ export interface Answers {
 
 /** A change whose writes depend on the answers. */
 export interface ProtectionDraft {
-  /** The operands of `protect`, such as `cluster`. */
-  readonly scope: string;
   readonly namespaces: readonly NamespaceState[];
   /** The policies that will deny shells. Undefined if the change does not concern shells. */
   readonly shellTargets: readonly PreviewTarget[] | undefined;
@@ -99,16 +97,11 @@ export async function planDraft(
   draft: ProtectionDraft,
   protection: Protection,
 ): Promise<Plan> {
-  const { allowsLearned: isAccepted = false, mode } = protection;
+  const { allowsLearned: isAccepted = false } = protection;
   const continueWith = async (exceptions: readonly PolicyException[]) =>
     await offerConversion(connection.client, draft, protection, exceptions);
   if (draft.shellTargets === undefined) return await continueWith([]);
-  const command = `${PLUGIN} protect ${draft.scope} --restrict --allow-learned${mode ? ` --mode ${mode}` : ''}`;
-  return await offerShellExceptions(
-    connection,
-    { targets: draft.shellTargets, isAccepted, command },
-    continueWith,
-  );
+  return await offerShellExceptions(connection, { targets: draft.shellTargets, isAccepted }, continueWith);
 }
 
 async function offerConversion(

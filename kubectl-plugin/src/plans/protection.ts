@@ -21,7 +21,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { labelsOf } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { findExemptNamespaces } from '../cluster/components.ts';
+import { findExemptNamespaces, hasAgentArgument } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, objectAt, withSpec } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
@@ -36,6 +36,7 @@ import {
   withRulesOnTrial,
 } from '../rules/cluster-trial.ts';
 import { adding, editClusterExceptions } from '../rules/policy-exceptions.ts';
+import { RECORDING_COST } from '../views/violation-remedies.ts';
 import { IMAGE_POLICY, IMAGE_SETTINGS } from './namespace-policy.ts';
 import { toNamespaceWrite } from './namespace-protection.ts';
 import { type Plan, PLUGIN, toWarnings } from './plan.ts';
@@ -74,16 +75,17 @@ export async function planClusterProtection(
   protection: Protection,
 ): Promise<Plan> {
   const { client } = connection;
-  const [objects, namespaceObjects, exempt, stateOf] = await Promise.all([
+  const [objects, namespaceObjects, exempt, stateOf, learnsTexts] = await Promise.all([
     listObjects(client, CLUSTER_POLICIES, undefined),
     listObjects(client, NAMESPACES, undefined),
     findExemptNamespaces(client),
     readNamespaces(connection, undefined),
+    hasAgentArgument(client, '--learn-commands'),
   ]);
   const existing = objects.find(({ metadata }) => metadata.name === name);
   const previous = existing && clusterPolicyOf(existing);
   const current = existing ?? createClusterPolicy(name);
-  const edit = toRuleEdit(previous, protection);
+  const edit = toRuleEdit(previous, protection, { learnsTexts });
   function withRequest(object: KubeObject, exceptions: Answers['exceptions']): KubeObject {
     let edited = edit.apply(object);
     if (protection.mode !== undefined) edited = withSpec(edited, { mode: protection.mode });
@@ -125,19 +127,23 @@ export async function planClusterProtection(
     return [write, ...converted.map((each) => toNamespaceWrite(connection, each, conversion, []))];
   }
   const scope = clusterScope(name);
-  const shellTargets = edit.deniesShells ? toTargets(withTrialAdopted(policy), namespaces) : undefined;
+  const shellTargets = edit.deniesShells ? toShellTargets(policy, namespaces, edit.part) : undefined;
   const describeNextSteps = () =>
     edit.part === 'trial' ? describeTrialSteps(scope) : describeNext(policy.spec.mode, scope, '-A');
   const plan = await planDraft(
     connection,
-    { scope, namespaces, shellTargets, toWrites, describeNextSteps },
+    { namespaces, shellTargets, toWrites, describeNextSteps },
     protection,
   );
   const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, labelled));
   return { ...plan, notes: [describeReach(covered), ...mistakes, ...(plan.notes ?? [])] };
 }
 
-function toRuleEdit(previous: ClusterWorkloadPolicy | undefined, request: ClusterRequest): RuleEdit {
+function toRuleEdit(
+  previous: ClusterWorkloadPolicy | undefined,
+  request: ClusterRequest,
+  agents: { readonly learnsTexts: boolean },
+): RuleEdit {
   const change = classifyRequest(previous?.spec, request);
   switch (change.kind) {
     case 'create':
@@ -146,7 +152,9 @@ function toRuleEdit(previous: ClusterWorkloadPolicy | undefined, request: Cluste
     case 'add-rules':
       return addRules(change.additions);
     case 'start-trial':
-      return startTrial(change.additions, previous?.spec.trial);
+      return agents.learnsTexts && change.additions.shells === 'Deny'
+        ? startRecordingTrial(change.additions, previous?.spec.trial)
+        : startTrial(change.additions, previous?.spec.trial);
     case 'adopt-trial':
       refuseUntriedModes(previous?.metadata.name ?? '', change.trial);
       return adoptTrial(change.trial, change.untried, request);
@@ -177,6 +185,17 @@ function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
     restartsEvidence: running !== undefined && !hasSettings(running.executables, additions),
     deniesShells: additions.shells === 'Deny',
     effect: `On trial, and only reported, as violations of ${TRIAL_POLICY_NAME}: ${rules}. The other rules still deny.`,
+  };
+}
+
+/** With `learning.commands`, the administrator has consented to the recording of texts. */
+function startRecordingTrial(additions: Settings, running: Trial | undefined): RuleEdit {
+  const violationArguments = running?.executables.violationArguments ?? 'Record';
+  const edit = startTrial({ ...additions, violationArguments }, running);
+  if (violationArguments !== 'Record') return edit;
+  return {
+    ...edit,
+    notes: [`Because learning.commands is set, the trial records arguments: ${RECORDING_COST}.`],
   };
 }
 
@@ -234,6 +253,20 @@ function toTargets(
     const { clusterWide } = summarizePolicies(state.policies);
     const managed = toManagedPolicy(policy, state.name);
     return { ...state, policy: clusterWide ? { ...clusterWide, spec: managed.spec } : managed };
+  });
+}
+
+/** The exceptions of a trial are written through its own managed policy. */
+function toShellTargets(
+  policy: ClusterWorkloadPolicy,
+  namespaces: readonly NamespaceState[],
+  part: RuleEdit['part'],
+): PolicyWrite['targets'] {
+  const targets = toTargets(withTrialAdopted(policy), namespaces);
+  if (part === 'enforced') return targets;
+  return targets.map((target) => {
+    const name = summarizePolicies(target.policies).clusterTrial?.metadata.name ?? TRIAL_POLICY_NAME;
+    return { ...target, policy: { ...target.policy, metadata: { ...target.policy.metadata, name } } };
   });
 }
 

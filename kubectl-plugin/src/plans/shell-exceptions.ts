@@ -1,116 +1,243 @@
+// The part of `protect --restrict` that offers an exception to each application that starts shells itself.
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
-import { findShellStarts, type ShellStart } from '@runtime-enforcer/api/learning/shell-starts';
-import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
-import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
-import { formatSettings } from '@runtime-enforcer/api/policy/remedy';
+import {
+  findShellOffer,
+  isShellStart,
+  joinOffered,
+  type ShellStart,
+} from '@runtime-enforcer/api/learning/shell-offer';
+import { findLearnedStarts } from '@runtime-enforcer/api/learning/shell-starts';
+import { isProductPod, isTrial } from '@runtime-enforcer/api/policy/applied-policies';
+import {
+  AFTER_ALL_ENDS,
+  type EffectiveRules,
+  resolveRules,
+  rulesForRecord,
+} from '@runtime-enforcer/api/policy/effective-rules';
+import { isMultiCall } from '@runtime-enforcer/api/policy/known-programs';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { labelsOf } from '../base/kube-types.ts';
-import { confirm } from '../base/terminal.ts';
+import { confirm, type Note } from '../base/terminal.ts';
+import { hasAgentArgument } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { ignoreForbidden, listObjects, proposalOf, PROPOSALS } from '../cluster/objects.ts';
+import { containerNames } from '../cluster/workloads.ts';
 import { counted, shortList } from '../output/named.ts';
 import { narrowestScope } from '../rules/policy-exceptions.ts';
-import { findAgents, isParsed, orError } from '../views/protection-facts.ts';
-import { parseWorkloadKey, groupByWorkload } from '../views/workload-pods.ts';
-import { workloadKeyOf } from '../views/workload-rows.ts';
-import type { Plan } from './plan.ts';
-import type { PreviewTarget } from './protection-preview.ts';
-import { containerNames } from '../cluster/workloads.ts';
+import type { NarrowScope } from '../rules/rule-edits.ts';
 import { findImageReason } from '../views/lasting-scope.ts';
+import { findAgents, isParsed, orError } from '../views/protection-facts.ts';
+import { describeAcceptance, describeShellOffer, type ShellOffer, toStart } from '../views/shell-offer.ts';
+import { RECORDING_COST, recordCommand } from '../views/violation-remedies.ts';
+import { groupByWorkload, parseWorkloadKey } from '../views/workload-pods.ts';
+import { workloadKeyOf, workloadOfViolation } from '../views/workload-rows.ts';
+import type { Plan } from './plan.ts';
+import { findNodeWorkloads, previewNodeErrors, type PreviewTarget } from './protection-preview.ts';
 
-export interface ShellOffer {
-  /** Each with the policy that will deny shells in its namespace. */
+export interface OfferRequest {
+  /** Each with the policy that will deny shells in its namespace, under the name by which commands reach it. */
   readonly targets: readonly PreviewTarget[];
   /** The user has accepted the exceptions in advance. */
   readonly isAccepted: boolean;
-  /** The command that accepts them. */
-  readonly command: string;
+}
+
+/** One shell start, with the containers that its exception would cover. */
+interface Evidence {
+  readonly start: ShellStart;
+  readonly scope: NarrowScope | undefined;
+  readonly rules: EffectiveRules;
+  readonly source: 'learning' | 'violation';
+}
+
+interface PlacedOffer extends ShellOffer {
+  readonly isRecording: boolean;
+  /** What a single yes writes. */
+  readonly exception: PolicyException | undefined;
 }
 
 /** Names the workloads that were seen to start a shell themselves, and continues with their exceptions or without. */
 export async function offerShellExceptions(
   { client }: Connection,
-  { targets, isAccepted, command }: ShellOffer,
+  { targets, isAccepted }: OfferRequest,
   makePlan: (exceptions: readonly PolicyException[]) => Promise<Plan>,
 ): Promise<Plan> {
   const only = targets.length === 1 ? targets[0]?.policy.metadata.namespace : undefined;
-  const objects = (await listObjects(client, PROPOSALS, only).catch(ignoreForbidden)) ?? [];
+  const [objects = [], { productNamespaces }, deniesWithEacces] = await Promise.all([
+    listObjects(client, PROPOSALS, only).catch(ignoreForbidden),
+    findAgents(client),
+    hasAgentArgument(client, '--denial-error=EACCES'),
+  ]);
   const proposals = Map.groupBy(
     objects.map(orError(proposalOf)).filter(isParsed),
     ({ metadata }) => metadata.namespace,
   );
-  const { productNamespaces } = await findAgents(client);
+  const offers: PlacedOffer[] = [];
   const unseen: string[] = [];
-  const all = targets.flatMap((target) => {
-    const { metadata, spec } = target.policy;
-    const { namespace } = metadata;
-    const groups = groupByWorkload(target);
-    const own = proposals.get(namespace) ?? [];
-    const seen = new Set(
-      own.filter(({ status }) => status?.observations.some(({ callers }) => callers)).map(workloadKeyOf),
-    );
-    for (const [key, { template, pods }] of groups) {
-      const isExempt = (template ? [template] : pods).every((pod) =>
-        isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces),
-      );
-      if (!seen.has(key) && !isExempt) unseen.push(key.replace('/', ` ${namespace}/`));
-    }
-    return own.flatMap((proposal) => {
-      const workload = proposalWorkload(proposal) && parseWorkloadKey(workloadKeyOf(proposal));
-      const { template, pods = [], object } = groups.get(workloadKeyOf(proposal)) ?? {};
-      const origin = workload &&
-        object && {
-          kind: workload.kind,
-          isControlled: object.owner !== undefined,
-          containers: containerNames(template),
-        };
-      const rulesOf = (container: string, image: string | undefined) =>
-        resolveRules(spec, { container, workload, image }, AFTER_ALL_ENDS);
-      // An exception that lists the texts of a shell is narrower than what learning can offer without texts.
-      const lacksException = ({ container, image, settings }: ShellStart): boolean =>
-        settings.allowedCommands !== undefined ||
-        !rulesOf(container, image).exceptions.some(({ executables }) => executables?.allowedCommands);
-      return findShellStarts(proposal, (template ?? pods[0])?.spec, rulesOf)
-        .filter(lacksException)
-        .map(({ container, image = '', settings, ...start }) => {
-          const scope = narrowestScope({
-            workloadKind: workload?.kind ?? '',
-            workloadName: workload?.name ?? '',
-            image,
-            imageReason: findImageReason(origin, container),
-          });
-          return { ...start, exception: { namespace, ...scope, container, executables: settings } };
-        });
-    });
-  });
-  // Workloads with the same sidecar need one exception.
-  const starts = [...new Map(all.map((each) => [JSON.stringify(each), each])).values()];
-  const notes = [
-    ...(starts.length > 0 ? ['Learning has seen these applications start a shell themselves:'] : []),
-    ...starts.flatMap(({ caller = 'an unknown program', paths, exception }) => [
-      `  ${describeScope(exception)}: ${caller} starts ${shortList(paths)}`,
-      `    its exception: ${formatSettings(exception.executables)}`,
-    ]),
-    ...(unseen.length > 0
-      ? [`Learning has no data on ${counted(unseen.length, 'workload')}: ${shortList(unseen)}`]
-      : []),
-  ];
-  const exceptions = starts.map(({ exception, caller = 'a program' }) => ({
-    ...exception,
-    reason: `learning saw ${caller} start a shell`,
-  }));
+  const ofNode: string[] = [];
+  for (const target of targets) {
+    const own = proposals.get(target.policy.metadata.namespace) ?? [];
+    offers.push(...toOffers(target, [...findLearned(target, own), ...findReported(target)]));
+    unseen.push(...findUnseen(target, own, productNamespaces));
+    ofNode.push(...findNodeWorkloads(target, own, productNamespaces));
+  }
+
+  const notes: Note[] = [];
+  if (offers.length > 0) notes.push('These applications were seen to start a shell themselves:');
+  notes.push(...offers.flatMap(describeOffer).map((line) => `  ${line}`));
+  if (unseen.length > 0)
+    notes.push(`Learning has no data on ${counted(unseen.length, 'workload')}: ${shortList(unseen)}`);
+  if (!deniesWithEacces) notes.push(...previewNodeErrors(ofNode));
+  const exceptions = offers.flatMap(({ exception }) => exception ?? []);
   return {
     notes,
     async decide(terminal, mayAsk) {
-      if (
-        exceptions.length === 0 ||
-        isAccepted ||
-        (mayAsk && (await confirm(terminal, 'Write these exceptions?')))
-      )
-        return await makePlan(exceptions);
+      if (exceptions.length === 0 || isAccepted) return await makePlan(exceptions);
+      if (mayAsk && (await confirm(terminal, 'Write these exceptions?'))) return await makePlan(exceptions);
       const plan = await makePlan([]);
-      return { ...plan, notes: [`To write these exceptions: ${command}`, ...(plan.notes ?? [])] };
+      const later = 'No exception is written. To accept one, run its command after this one has ended.';
+      return { ...plan, notes: [later, ...(plan.notes ?? [])] };
     },
   };
+}
+
+function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyProposal[]): Evidence[] {
+  const groups = groupByWorkload(target);
+  const evidence: Evidence[] = [];
+  for (const proposal of proposals) {
+    const key = workloadKeyOf(proposal);
+    const workload = proposalWorkload(proposal) && parseWorkloadKey(key);
+    const { template, pods = [] } = groups.get(key) ?? {};
+    for (const container of proposal.spec.rulesByContainer.keys()) {
+      const observations = proposal.status?.observations.filter((each) => each.containerName === container);
+      const image = observations?.flatMap(({ images = [] }) => images).at(-1);
+      const rules = resolveRules(target.policy.spec, { container, workload, image }, AFTER_ALL_ENDS);
+      const scope = narrowestScope({
+        workloadKind: workload?.kind ?? '',
+        workloadName: workload?.name ?? '',
+        image: image ?? '',
+        imageReason: imageReasonOf(groups, key, container),
+      });
+      for (const start of findLearnedStarts(proposal, container, (template ?? pods[0])?.spec))
+        evidence.push({ start, scope, rules, source: 'learning' });
+    }
+  }
+  return evidence;
+}
+
+/** The violations of a trial, or else of the policy itself. */
+function findReported(target: PreviewTarget): Evidence[] {
+  const { policy, policies, pods = [] } = target;
+  const witness =
+    policies.find(isTrial) ?? policies.find(({ metadata }) => metadata.name === policy.metadata.name);
+  if (witness === undefined) return [];
+  const groups = groupByWorkload(target);
+  const reported = (witness.status?.violations ?? []).filter(({ action }) => action === 'monitor');
+  return reported.map((record) => {
+    const imageReason = imageReasonOf(groups, workloadOfViolation(record), record.containerName);
+    return {
+      start: toStart(witness, record, pods),
+      scope: narrowestScope({ ...record, imageReason }),
+      rules: rulesForRecord(policy.spec, record, AFTER_ALL_ENDS),
+      source: 'violation',
+    };
+  });
+}
+
+function imageReasonOf(
+  groups: ReturnType<typeof groupByWorkload>,
+  key: ReturnType<typeof workloadKeyOf>,
+  container: string,
+) {
+  const { template, object } = groups.get(key) ?? {};
+  const kind = parseWorkloadKey(key).kind;
+  if (object === undefined) return undefined;
+  const origin = { kind, isControlled: object.owner !== undefined, containers: containerNames(template) };
+  return findImageReason(origin, container);
+}
+
+/** Workloads with the same sidecar need one exception. */
+function toOffers({ policy }: PreviewTarget, all: readonly Evidence[]): PlacedOffer[] {
+  const needed = all.filter(({ rules, start }) => isShellStart(rules, start));
+  const groups = Map.groupBy(needed, ({ start, scope }) => JSON.stringify([start.containerName, scope]));
+  const offers: PlacedOffer[] = [];
+  for (const group of groups.values()) {
+    const [first] = group;
+    if (first === undefined) continue;
+    const { scope, rules } = first;
+    const { container } = rules;
+    const entries = findShellOffer(rules, withoutDoubles(group));
+    if (entries.every(({ kind }) => kind === 'unrecorded')) continue;
+    // An attack on a trial must not earn its application the last resort.
+    const learned = new Set(group.filter(({ source }) => source === 'learning').map(({ start }) => start));
+    const ofLearning = entries.filter(({ starts }) => starts.some((start) => learned.has(start)));
+    const executables = joinSettings(
+      joinOffered(entries, 'text') ?? {},
+      joinOffered(ofLearning, 'anyText') ?? {},
+    );
+    const reason = reasonFor(entries);
+    const exception = { namespace: policy.metadata.namespace, ...scope, container, executables, reason };
+    offers.push({
+      policy,
+      container,
+      scope,
+      entries,
+      isRecording: isEnabled(rules.executables, 'violationArguments'),
+      exception: Object.keys(executables).length > 0 ? exception : undefined,
+    });
+  }
+  return offers;
+}
+
+/** Learning and a trial see the same execs. Of a text, the source with the higher count is used. */
+function withoutDoubles(group: readonly Evidence[]): ShellStart[] {
+  const keyOf = ({ start }: Evidence) =>
+    JSON.stringify([start.executablePath, start.caller, start.arguments]);
+  const countOf = (some: readonly Evidence[]) => some.reduce((sum, { start }) => sum + start.count, 0);
+  return [...Map.groupBy(group, keyOf).values()].flatMap((equal) => {
+    const { learning = [], violation = [] } = Object.groupBy(equal, ({ source }) => source);
+    const hasText = equal.some(({ start }) => start.arguments !== undefined);
+    const isReported = learning.length === 0 || (hasText && countOf(violation) > countOf(learning));
+    return (isReported ? violation : learning).map(({ start }) => start);
+  });
+}
+
+function reasonFor(entries: ShellOffer['entries']): string {
+  return `${entries[0]?.starts[0]?.caller ?? 'a program'} was seen to start a shell`;
+}
+
+function describeOffer(offer: PlacedOffer): string[] {
+  const { policy, container, scope, entries, isRecording } = offer;
+  const lines = describeShellOffer(offer);
+  const textless = entries.filter(({ text }) => text === undefined).flatMap(({ starts }) => starts);
+  if (textless.some(({ executablePath }) => isMultiCall(executablePath)))
+    lines.push(
+      '  That file may have run as an applet that is no shell. Only a violation shows that it needs an exception.',
+    );
+  if (textless.length > 0 && !isRecording)
+    lines.push(`  To record the texts (${RECORDING_COST}): ${recordCommand(policy, container, scope)}`);
+  else if (textless.length > 0)
+    lines.push('  Its texts are being recorded. "violations" shows those of the next starts.');
+  return [...lines, ...describeAcceptance(offer, reasonFor(entries))];
+}
+
+/** The workloads of which learning has seen no caller. */
+function findUnseen(
+  target: PreviewTarget,
+  proposals: readonly WorkloadPolicyProposal[],
+  productNamespaces: ReadonlySet<string> | undefined,
+): string[] {
+  const { namespace } = target.policy.metadata;
+  const seen = new Set(
+    proposals.filter(({ status }) => status?.observations.some(({ callers }) => callers)).map(workloadKeyOf),
+  );
+  const unseen: string[] = [];
+  for (const [key, { template, pods }] of groupByWorkload(target)) {
+    const isExempt = (template ? [template] : pods).every((pod) =>
+      isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces),
+    );
+    if (!seen.has(key) && !isExempt) unseen.push(key.replace('/', ` ${namespace}/`));
+  }
+  return unseen;
 }

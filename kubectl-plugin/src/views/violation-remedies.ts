@@ -1,7 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isImplicit, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { isShellStart } from '@runtime-enforcer/api/learning/shell-offer';
 import {
+  allowsAnyText,
   describeRemedy,
   describeWritable,
   findAdvice,
@@ -40,7 +42,14 @@ import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
 /** An entry that this many containers need goes into `defaultRules`. */
 const SHARED_BY = 3;
 /** In `defaultRules` these would change what other containers may do with their programs. */
-const UNSHARED = [...SWITCH_NAMES, 'allowedInScripts', 'allowedCommands', 'allowedDrift', 'shellCallers'];
+const UNSHARED = [
+  ...SWITCH_NAMES,
+  'allowedInScripts',
+  'allowedCommands',
+  'allowedShellCommands',
+  'allowedDrift',
+  'shellCallers',
+];
 /** The lists that `policy allow` writes, with the options that select them. */
 const LISTING_OPTIONS = new Map([
   ['allowed', []],
@@ -48,12 +57,15 @@ const LISTING_OPTIONS = new Map([
   ['allowedLibraries', ['--library']],
 ]);
 
+/** What the user consents to by recording arguments, as a clause. */
+export const RECORDING_COST = 'they can hold secrets, and everybody who can read violations sees them';
+
 /** The option of `policy allow --from-violations` that a change needs, because it gives up more than some files. */
 export function consentFor(settings: Settings): 'foreign-root' | 'allow-drift' | 'none' | 'unavailable' {
   if (
     settings.otherMountNamespaces !== undefined ||
     settings.libraries === 'Allow' ||
-    settings.shells !== undefined
+    allowsAnyText(settings)
   )
     return 'unavailable';
   if (settings.foreignRoot !== undefined) return 'foreign-root';
@@ -203,6 +215,28 @@ export function remedyCommand(
   return `kubectl runtime-enforcer ${words.map(shellWord).join(' ')}`;
 }
 
+/** The command that makes the violations of a container record their arguments from now on. */
+export function recordCommand(
+  policy: WorkloadPolicy,
+  container: string,
+  scope: NarrowScope | undefined,
+): string {
+  return remedyCommand(policy, container, { violationArguments: 'Record' }, scope);
+}
+
+/** For each workload whose violations lack their arguments for a narrow remedy, a line with its command. Not escaped. */
+export function describeRecording(policy: WorkloadPolicy, execs: readonly PlacedExec[]): string[] {
+  const unread = execs.filter((each) => needsArguments(rulesFor(policy, each), each));
+  const byCommand = Map.groupBy(unread, (each) =>
+    recordCommand(policy, each.containerName, scopeFor(policy, each)),
+  );
+  const lines = Array.from(byCommand, ([command, some]) => {
+    const paths = new Set(some.map(({ executablePath }) => executablePath));
+    return `To record the next command of ${shortList([...paths])}: ${command}`;
+  });
+  return lines.length === 0 ? [] : [...lines, `Arguments are recorded only on request: ${RECORDING_COST}.`];
+}
+
 /**
  * The command that lets an exec pass a policy, if there is one. It is `policy allow`, unless that needs a violation to
  * find the change and there is none.
@@ -265,7 +299,8 @@ export function isIntendedDenial({
 
 /**
  * Known causes, and the command that allows those of the violations that need only narrow rules. What gives up more, what
- * {@link mayBeDropped}, and what {@link isIntendedDenial}, is left to `explain`. Safe to print.
+ * {@link mayBeDropped}, and what {@link isIntendedDenial}, is left to `explain`. The shells of an
+ * application have an offer of their own. Safe to print.
  *
  * @param blocking violations, also of other policies, whose execs get no command
  */
@@ -274,26 +309,19 @@ export function remedyNotes(
   violations: readonly ViolationRecord[],
   blocking = violations.filter(isIntendedDenial),
 ): readonly string[] {
-  const keyOf = (each: ViolationRecord) =>
-    JSON.stringify([each.podName, each.containerName, each.executablePath]);
-  const intended = new Set(blocking.map(keyOf));
-  const resolvable = violations.filter((record) => {
-    const remedy = intended.has(keyOf(record)) ? undefined : findRemedy(rulesFor(policy, record), record);
+  const resolvable = withoutBlocked(violations, blocking).filter((record) => {
+    const rules = rulesFor(policy, record);
+    const remedy = isShellStart(rules, record) ? undefined : findRemedy(rules, record);
     return remedy?.kind === 'change' && consentFor(remedy.settings) === 'none';
   });
   const dropped = resolvable.filter(mayBeDropped);
   const narrow = resolvable.filter((record) => !mayBeDropped(record));
   const advice = Map.groupBy(violations, findAdvice);
-  const unread = violations.filter((each) => needsArguments(rulesFor(policy, each), each));
   const paths = (some: readonly ViolationRecord[]) =>
     shortList([...new Set(some.map(({ executablePath }) => executablePath))]);
   return [
     ...Array.from(advice).flatMap(([text, some]) => (text === undefined ? [] : [`${paths(some)}: ${text}`])),
-    ...Array.from(
-      Map.groupBy(unread, ({ containerName }) => containerName),
-      ([container, some]) =>
-        `To record the next command of ${paths(some)}: ${remedyCommand(policy, container, { violationArguments: 'Record' })}`,
-    ),
+    ...describeRecording(policy, violations),
     ...(dropped.length === 0
       ? []
       : [
@@ -303,6 +331,17 @@ export function remedyNotes(
       ? []
       : [`To allow ${paths(narrow)}, if intended: ${fromViolationsCommand(policy, narrow)}`]),
   ].map(escapeUnprintable);
+}
+
+/** The violations whose exec is none of the blocking ones. */
+export function withoutBlocked(
+  violations: readonly ViolationRecord[],
+  blocking: readonly ViolationRecord[],
+): readonly ViolationRecord[] {
+  const keyOf = (each: ViolationRecord) =>
+    JSON.stringify([each.podName, each.containerName, each.executablePath]);
+  const intended = new Set(blocking.map(keyOf));
+  return violations.filter((each) => !intended.has(keyOf(each)));
 }
 
 /** Names the violations by their IDs, unless they are all that the policy has. */

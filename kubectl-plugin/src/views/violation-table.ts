@@ -1,7 +1,7 @@
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { PolicyViolation } from '@runtime-enforcer/api/status/violation-rows';
+import { type PolicyViolation, withRecordedArguments } from '@runtime-enforcer/api/status/violation-rows';
 import { formatAge } from '../base/duration.ts';
 import { formatArguments } from '../output/shell-word.ts';
 import { type Column, formatTable } from '../output/table.ts';
@@ -57,7 +57,12 @@ export function violationColumns(
     ...only(hasUsers, { title: 'LIKELY USER', cell: ({ record }) => record.matchedUsers?.join() ?? '-' }),
     ...callerColumns(rows, ({ record }) => record),
     { title: 'EXECUTABLE', cell: ({ record }) => describeExecutable(record) },
-    ...argumentColumns(rows, ({ record }) => record),
+    ...argumentColumns(rows, ({ record, others = [] }) =>
+      withRecordedArguments(
+        record,
+        others.map((each) => each.record),
+      ),
+    ),
   ];
 }
 

@@ -197,6 +197,15 @@ describe('reportCodec', () => {
       pods: [],
       nodes: [],
       callers: [{ caller: '/app', commands: [['sh', '-c', 'echo "é"']] }],
+      shellStarts: [
+        {
+          caller: '/app',
+          command: ['sh', '-c', 'id'],
+          count: 2,
+          firstSeen: '2026-01-31T12:00:00Z',
+          lastSeen: '2026-01-31T13:00:00Z',
+        },
+      ],
       processes: [{ executablePath: '/app', time: seen }],
     };
     const entries = [value, { ...value, callers: [{ caller: 'x'.repeat(40_000) }] }].map((each, index) => ({

@@ -366,6 +366,7 @@ function observationToWire(observed: NodeObservation): WireObservation {
     scripts: observed.callers?.some(({ scripts }) => scripts)
       ? JSON.stringify(observed.callers.map(({ scripts }) => scripts))
       : '',
+    shellStarts: observed.shellStarts ? JSON.stringify(observed.shellStarts) : '',
     loads: observed.loads ? JSON.stringify(observed.loads) : '',
     fileState: observed.fileState ?? '',
     readOnlyVolume: observed.readOnlyVolume ?? false,
@@ -405,6 +406,7 @@ function observationFromWire(wire: WireObservation): Parsed<NodeObservation> {
       ...(images.length > 0 && { images }),
       ...(firstProcess && { firstProcess }),
       callers: withScripts(parseJsonField(wire.callers), parseJsonField(wire.scripts)),
+      shellStarts: parseJsonField(wire.shellStarts),
       loads: parseJsonField(wire.loads),
       ...toFileFacts({ fileState: wire.fileState, readOnlyVolume: wire.readOnlyVolume }),
       processes: parseJsonField(wire.processes),

@@ -88,7 +88,11 @@ it('tries --restrict, and writes the exception that its preview offers', async (
   );
   expect(preview).not.toContain('Deployment web in');
   expect(preview).toContain('Learning has no data on 1 workload: Pod shop/loop');
-  await type(`${/To write these exceptions: (.*)/.exec(preview)?.[1] ?? 'false'} --yes`);
+  expect(preview).toMatch(/run Node\.js:\n +Deployment shop\/npm\n/);
+  expect(preview).toMatch(/To record the texts.* violationArguments=Record --workload deployment\/npm /);
+  await type(
+    `${/As the last resort, .*: (kubectl runtime-enforcer .*)/.exec(preview)?.[1] ?? 'false'} --wait`,
+  );
   expect(await inject()).toBe('injected');
   await expect
     .poll(() => started().tenant.plugin('violations'), SEEN)
@@ -113,7 +117,7 @@ it('denies the injection without a restart, and the application serves', async (
     expect.stringContaining('Operation not permitted'),
     'web serves',
   ]);
-  await expect.poll(shells, SEEN).toMatch(/^(?=.*\bweb=denied)(?=.*\bnpm=limited)/);
+  await expect.poll(shells, SEEN).toMatch(/^(?=.*\bweb=denied)(?=.*\bnpm=allowed)/);
 });
 
 it('runs entrypoints, probes, hooks and kubectl exec, and npm by its exception', async () => {
@@ -131,7 +135,7 @@ it('runs entrypoints, probes, hooks and kubectl exec, and npm by its exception',
     .poll(async () => [await request('web'), await request('npm')], SEEN)
     .toEqual(['web serves', 'npm serves']);
   expect(await plugin('policy exceptions -A')).toMatch(
-    /Deployment npm in namespace shop +admin +never +learning saw/,
+    /Deployment npm in namespace shop +admin +never +\/usr\/bin\/node was seen/,
   );
 });
 

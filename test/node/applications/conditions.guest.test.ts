@@ -310,7 +310,10 @@ enforcedSuite(
           );
         const [ofCluster, ofOwn] = [await resolve(monitoring, seen), await resolve(monitored, seen)];
         console.log(`${name} needs: ${JSON.stringify([ofCluster.commands, ofOwn.commands])}`);
-        assert.equal(ofCluster.commands.length, needsNoException ? 0 : 1);
+        // The last resort is never part of the command for files.
+        const kinds = ofCluster.commands.map((line) => line.includes('shellCallers'));
+        assert.equal(kinds.length, new Set(kinds).size);
+        assert.equal(kinds.length === 0, needsNoException === true);
         assert.ok(ofOwn.commands.length <= 2);
 
         await load(suite, await callOperator('protect', name, '--mode protect'));

@@ -54,7 +54,7 @@ export function createOperator(
 
   /**
    * Only `explain` offers to allow a changed program, or a shell that was denied. For the libraries and the files on volumes
-   * that an operator recognises, the guide has one command.
+   * that an operator recognises, the guide has one command. The execs have ended, so recording their texts does not help.
    */
   async function findCommand({ metadata: { name, namespace }, status }: WorkloadPolicy): Promise<string> {
     const isRecognised = (each: ViolationRecord) =>
@@ -72,7 +72,9 @@ export function createOperator(
       const { stdout, stderr } = await runner.plugin([...words, '-n', namespace]);
       note(`${stdout}${stderr}`);
       const [line] =
-        new RegExp(`kubectl runtime-enforcer policy (allow|set) ${name} .*`).exec(stdout + stderr) ?? [];
+        new RegExp(`kubectl runtime-enforcer policy (allow|set) ${name} (?!.*violationArguments).*`).exec(
+          stdout + stderr,
+        ) ?? [];
       if (line !== undefined) return line;
     }
     throw new Error(`no command is printed for ${JSON.stringify(status?.violations)}`);

@@ -143,6 +143,44 @@ spec:
                               items:
                                 type: string
                                 maxLength: 240
+                      shellStarts:
+                        type: array
+                        description: How the application started this shell or wrapper. Of texts that differ only in values, the first 6 are kept.
+                        maxItems: 64
+                        x-kubernetes-list-type: atomic
+                        items:
+                          type: object
+                          required:
+                            - caller
+                            - count
+                            - firstSeen
+                            - lastSeen
+                          properties:
+                            caller:
+                              type: string
+                              description: The file that the calling process ran.
+                              maxLength: 240
+                            command:
+                              type: array
+                              description: The arguments, if the agents record commands and they are within the limits.
+                              maxItems: 4
+                              x-kubernetes-list-type: atomic
+                              items:
+                                type: string
+                                maxLength: 506
+                            count:
+                              type: integer
+                              description: It started at least this many times.
+                              format: int64
+                              minimum: 1
+                            firstSeen:
+                              type: string
+                              description: When it first started.
+                              format: date-time
+                            lastSeen:
+                              type: string
+                              description: When it last started.
+                              format: date-time
                       fileState: {{- include "runtime-enforcer.schema.fileState" . | nindent 24 }}
                       readOnlyVolume:
                         type: boolean

@@ -2,7 +2,12 @@ import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import { describeOpenings, describeRemedy, findRemedy } from '@runtime-enforcer/api/policy/remedy';
+import {
+  describeOpenings,
+  describeRemedy,
+  findRemedy,
+  needsArguments,
+} from '@runtime-enforcer/api/policy/remedy';
 import {
   mergeViolation,
   type ViolationRecord,
@@ -11,8 +16,15 @@ import {
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { rolloutOf } from '@runtime-enforcer/api/status/confirmation';
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violation-rank';
+import { withRecordedArguments } from '@runtime-enforcer/api/status/violation-rows';
 import { WORKLOADS } from '../../cluster/workloads.ts';
-import { consentFor, rulesFor, scopeFor } from '../../views/violation-remedies.ts';
+import {
+  consentFor,
+  RECORDING_COST,
+  recordCommand,
+  rulesFor,
+  scopeFor,
+} from '../../views/violation-remedies.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
 import { formatArguments, shellWord } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
@@ -45,6 +57,10 @@ function toGroup(key: string, rows: readonly Row[]) {
   const merged = sumOf(rows);
   const { containerName: container, executablePath: executable } = merged;
   const all = [...rows, ...rows.flatMap(({ others }) => others)];
+  const recorded = withRecordedArguments(
+    merged,
+    all.map(({ record }) => record),
+  );
   const objections = [...Map.groupBy(all, ({ source }) => source)].map(([policy, own]) => ({
     policy,
     ids: own.map(({ record }) => record.id),
@@ -80,7 +96,7 @@ function toGroup(key: string, rows: readonly Row[]) {
     size: rows.length,
     executable: executable || 'further executables',
     /** The arguments of the latest exec, quoted for a shell, if the policy records them. */
-    command: merged.arguments && formatArguments(merged),
+    command: recorded.arguments && formatArguments(recorded),
     signs: findAlarmSigns(merged),
     /** The causes and remedies, if listing the path is not enough. */
     advice: [
@@ -125,6 +141,8 @@ function describeReach(policy: WorkloadPolicy, record: ViolationRecord): string 
 function findObstacle(policy: WorkloadPolicy, record: ViolationRecord): string | undefined {
   const { metadata } = policy;
   const remedy = findRemedy(rulesFor(policy, record), record);
+  if (needsArguments(rulesFor(policy, record), record))
+    return `A narrow change needs the arguments. They are recorded only on request: ${RECORDING_COST}. To record them: ${recordCommand(policy, record.containerName, scopeFor(policy, record))}`;
   if (remedy.kind !== 'change') return 'No change of the policy allows it.';
   if (consentFor(remedy.settings) === 'none') return undefined;
   // The pod may have been deleted.

@@ -12,6 +12,7 @@ import type {
 import { runsText } from './callers.ts';
 import { readChosenCommands, withChosenCommands } from './chosen-commands.ts';
 import { containersOf, hookCommands, isProgramOf, programsOfCommand } from './hook-command.ts';
+import { withLearnedTexts } from './learned-texts.ts';
 
 /** A program with one of its callers. A caller is a file: for a script, its interpreter. */
 export interface Call extends ObservedCaller {
@@ -27,15 +28,14 @@ export interface Handlers {
   readonly started: readonly ExecutablePath[];
 }
 
-/** With the commands that a user has chosen in place of recorded texts. */
+/** With the commands that a user has chosen, or else the recorded texts that do not look like an attack. */
 export function observationsOf(
   { metadata, status }: WorkloadPolicyProposal,
   container: string,
 ): Observation[] {
   const chosen = readChosenCommands(metadata.annotations);
-  return (status?.observations ?? [])
-    .filter(({ containerName }) => containerName === container)
-    .map((each) => withChosenCommands(each, chosen));
+  const own = (status?.observations ?? []).filter(({ containerName }) => containerName === container);
+  return own.map((each) => withLearnedTexts(withChosenCommands(each, chosen), own));
 }
 
 export function calledBy(wanted: string, observations: readonly Observation[]): ExecutablePath[] {

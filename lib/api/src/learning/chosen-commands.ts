@@ -1,5 +1,5 @@
-// Learning also records an attack. One injected text is then listed, or makes the texts of a shell count as varying, which
-// leaves the shell open. So a user can state the commands of a program, and these replace the recorded texts.
+// Learning also records an attack, and does not recognize every one. It can also take a rare task for an attack.
+// So a user can state the commands of a program, and these replace the recorded texts.
 import { allowedCommand } from '../resources/allowed-command.ts';
 import { GROUP } from '../resources/api-names.ts';
 import type { Observation, ObservedCaller } from '../resources/workload-policy-proposal.ts';
@@ -62,5 +62,6 @@ export function withChosenCommands(observation: Observation, chosen: readonly Ch
     ...call,
     commands: [...own.commands],
   });
-  return { ...observation, callers: callers.map((call) => (isApplicationCall(call) ? replace(call) : call)) };
+  const { shellStarts: _recorded, ...others } = observation;
+  return { ...others, callers: callers.map((call) => (isApplicationCall(call) ? replace(call) : call)) };
 }

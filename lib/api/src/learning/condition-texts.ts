@@ -29,11 +29,15 @@ export function describeClosed({ containerName, executables }: ContainerConditio
 export function describeConditions(container: ContainerConditions): string[] {
   const closed = describeClosed(container);
   const commands = container.executables?.allowedCommands ?? [];
+  const entries = container.executables?.allowedShellCommands ?? [];
   return closed === undefined
     ? []
     : [
         `In protect mode, ${closed}.`,
         ...commands.map((each) => `  This command stays allowed: ${formatCommand(each)}`),
+        ...entries.map((each) =>
+          escapeUnprintable(`  This shell command stays allowed, with a value for each {}: ${each}`),
+        ),
         ...describeInterpreters(container),
         ...(container.executables?.violationArguments === 'Record' ? [`  ${RECORDED}`] : []),
       ];
@@ -96,6 +100,8 @@ export function describeFinding(finding: ConditionFinding): string {
       return `its ${finding.handler} is too long to compare, so kubectl exec may run every command that begins with ${formatCommand({ command: finding.command })}; to close that, move it into a script`;
     case 'writableScript':
       return `${formatCommand(finding)} reads a file that the container can write, so the application can run any script program through it`;
+    case 'suspiciousText':
+      return `the text \`${finding.text}\` may be an attack, because ${finding.why}; it is ${finding.isListed ? 'listed as the only one of its caller' : 'left out'}. To state the commands yourself, use proposal allow --command`;
     case 'undeclared':
       return `its pods ran probes or hooks with ${listSome(finding.programs)}, which the pod spec does not have; if admission changes their commands, those are denied`;
     case 'keepsRunning':

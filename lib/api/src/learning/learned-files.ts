@@ -131,7 +131,10 @@ export function findStrayFiles(observations: readonly Observation[]): readonly O
 }
 
 /** From the latest known start of the container, or from the beginning of learning, to the first exec of a program. */
-export function msAfterStart({ firstSeen }: Observation, observations: readonly Observation[]): number {
+export function msAfterStart(
+  { firstSeen }: Pick<Observation, 'firstSeen'>,
+  observations: readonly Observation[],
+): number {
   const seenMs = Date.parse(firstSeen);
   const starts = observations
     .filter(({ firstProcess }) => firstProcess === true)

@@ -24,6 +24,7 @@ import {
 } from '../resources/limits.ts';
 import { mergeLoads, mergeStates } from './learned-files.ts';
 import { mergeCallers, mergeProcesses } from './callers.ts';
+import { mergeShellStarts } from './observed-shell-starts.ts';
 import { isCovered } from '../policy/matcher.ts';
 import type { OwnerReference } from '../resources/object-meta.ts';
 import { earlier, later } from '../schema/timestamp.ts';
@@ -38,6 +39,7 @@ export type ExecTraits = Pick<
   | 'firstProcess'
   | 'foreignRoot'
   | 'callers'
+  | 'shellStarts'
   | 'processes'
   | 'fileState'
   | 'readOnlyVolume'
@@ -211,6 +213,8 @@ export function mergeTraits(...all: readonly ExecTraits[]): ExecTraits {
   if (all.some(({ foreignRoot }) => foreignRoot === true)) merged.foreignRoot = true;
   const callers = all.flatMap((traits) => traits.callers ?? []);
   if (callers.length > 0) merged.callers = mergeCallers(callers);
+  const shellStarts = all.flatMap((traits) => traits.shellStarts ?? []);
+  if (shellStarts.length > 0) merged.shellStarts = mergeShellStarts(shellStarts);
   const processes = all.flatMap((traits) => traits.processes ?? []);
   if (processes.length > 0) merged.processes = mergeProcesses(processes);
   const loads = all.flatMap((traits) => traits.loads ?? []);

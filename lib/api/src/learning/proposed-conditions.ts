@@ -1,9 +1,11 @@
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { findPattern } from '../paths/path-pattern.ts';
+import { toProtectingRules } from '../policy/effective-rules.ts';
+import { decidePath } from '../policy/matcher.ts';
 import { isLauncher, isShell } from '../policy/known-programs.ts';
 import { isOpenShell, simpleCommandsOf, withoutQuotes } from '../policy/shell-command.ts';
 import { allowedCommand, uniqueCommands, type AllowedCommand } from '../resources/allowed-command.ts';
-import type { ExecutableRules } from '../resources/container-rules.ts';
+import { type ExecutableRules, withExecutables } from '../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import { handlerCommandsOf } from '../resources/handler-commands.ts';
 import {
@@ -36,6 +38,7 @@ import { isRestrictable, mayBeApplication, mergeProcesses, runsText, UNKNOWN_CAL
 import { draftedCallsOf } from './drafted-calls.ts';
 import { containersOf } from './hook-command.ts';
 import { listedPaths } from './learned-paths.ts';
+import { learnedTextGroups } from './learned-texts.ts';
 import { loadsOf, withLearnedFiles } from './learned-files.ts';
 import { isChanged } from '../resources/file-state.ts';
 import { createProgramTree, type ProgramTree } from './program-tree.ts';
@@ -60,6 +63,12 @@ export type ConditionFinding =
     }
   | { readonly kind: 'inputShell' | 'writableScript'; readonly command: readonly string[] }
   | { readonly kind: 'longCommand'; readonly handler: string; readonly command: readonly string[] }
+  | {
+      readonly kind: 'suspiciousText';
+      readonly text: string;
+      readonly why: string;
+      readonly isListed: boolean;
+    }
   | { readonly kind: 'undeclared'; readonly programs: readonly string[] }
   | {
       readonly kind: 'leftOut' | 'unattributed' | 'unknownCaller' | 'keepsRunning' | 'writable';
@@ -194,7 +203,8 @@ function deriveConditions(facts: ContainerFacts) {
 
   const textsOf = ({ caller, path, commands = [] }: Call) =>
     open.has(caller) && restricted.has(path) ? commands : [];
-  const texts = uniqueCommands(calls.flatMap(textsOf).map((command) => ({ command, startedBy: 'Anyone' })));
+  const withTexts = calls.filter((call) => textsOf(call).length > 0);
+  const { texts, allowedShellCommands, suspicious } = listTexts(rules, withTexts, observations);
   const ofHandlers = handlers.commands.map(toHandlerEntry);
   const allowedCommands = uniqueCommands([...(rules.allowedCommands ?? []), ...ofHandlers, ...texts]);
   const allowed = listed.filter((path) => needed.has(path) && open.has(path));
@@ -210,6 +220,7 @@ function deriveConditions(facts: ContainerFacts) {
     allowed,
     ...(allowedInScripts.length > 0 && { allowedInScripts }),
     ...(allowedCommands.length > 0 && { allowedCommands }),
+    ...(allowedShellCommands.length > 0 && { allowedShellCommands }),
     unlistedCommands: 'Deny',
     // The agents record texts anyway. With the arguments of a violation, a text that learning missed can be listed.
     ...(hasTexts && { violationArguments: rules.violationArguments ?? 'Record' }),
@@ -224,6 +235,7 @@ function deriveConditions(facts: ContainerFacts) {
   const findings: ConditionFinding[] = [
     ...(isApplicationKnown ? [] : [{ kind: 'noApplication' } as const]),
     ...[...open.values()].flatMap((call) => (call && isShell(call.path) ? [toOpenShell(call)] : [])),
+    ...suspicious,
     ...texts
       .filter((entry) => isOpenShell(entry))
       .map(({ command }) => ({ kind: 'inputShell', command }) as const),
@@ -246,6 +258,33 @@ function deriveConditions(facts: ContainerFacts) {
     call.caller === RUNTIME ? commandsStarting(call.path, handlers, listed) : textsOf(call);
   const tree = createProgramTree({ calls, running, application, restricted, commandsOf });
   return { tree, executables, findings };
+}
+
+/** The entries with holes for the commands of these calls, and the commands that fit none. */
+function listTexts(rules: ExecutableRules, calls: readonly Call[], observations: readonly Observation[]) {
+  const entries = new Set(rules.allowedShellCommands);
+  const suspicious: ConditionFinding[] = [];
+  for (const { path, caller, commands = [] } of calls) {
+    const shell = observations.find(({ executablePath }) => executablePath === path);
+    const groups = shell && learnedTextGroups(shell, observations).get(caller);
+    for (const { entry, texts, suspicion: why } of groups ?? []) {
+      const [text = ''] = texts;
+      const isListed = commands.some((command) => command.at(-1) === text);
+      if (why !== undefined) suspicious.push({ kind: 'suspiciousText', text, why, isListed });
+      if (entry !== undefined && isListed) entries.add(entry);
+    }
+  }
+  const allowedShellCommands = [...entries];
+  const constants = calls.flatMap(({ path, caller, commands = [] }) => {
+    const onlyEntries = toProtectingRules(
+      withExecutables(undefined, { allowedInScripts: [path], allowedShellCommands }).executables,
+    );
+    const fits = (command: readonly string[]) =>
+      entries.size > 0 && decidePath(onlyEntries, path, { caller, command }).outcome === 'allowed';
+    return commands.filter((command) => !fits(command));
+  });
+  const texts = uniqueCommands(constants.map((command) => ({ command, startedBy: 'Anyone' })));
+  return { texts, allowedShellCommands, suspicious };
 }
 
 /** Agents are not trusted: a caller or text that no policy can hold counts as unknown. */

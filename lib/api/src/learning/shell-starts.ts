@@ -1,63 +1,113 @@
+// The evidence for an offer of shell exceptions: from a proposal, or from the violations of a policy.
 import { escapeArgument } from '../paths/executable-path.ts';
 import { hasShellName } from '../policy/known-programs.ts';
-import { findRemedy } from '../policy/remedy.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
-import { joinSettings, type Settings } from '../resources/rule-settings.ts';
-import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
-import { handlersOf, isProgram, observationsOf, withoutPersonalCalls } from './call-graph.ts';
-import type { EffectiveRules } from '../policy/effective-rules.ts';
+import { isChanged } from '../resources/file-state.ts';
+import type { ViolationRecord } from '../resources/violation.ts';
+import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
+import { type Call, handlersOf, isProgram, observationsOf, withoutPersonalCalls } from './call-graph.ts';
+import { msAfterStart } from './learned-files.ts';
+import type { ShellStart } from './shell-offer.ts';
 
-/** A program that was seen to start shells, which `shells: Deny` would deny. */
-export interface ShellStart {
-  readonly container: string;
-  readonly image: string | undefined;
-  /** Undefined if it is not known. */
-  readonly caller: string | undefined;
-  readonly paths: readonly string[];
-  /** The narrowest exception that works: its texts, or else the caller, or else every program. */
-  readonly settings: Settings;
+/** A program that starts within this time after a shell counts as started by it. */
+const CHILD_MS = 5_000;
+
+type Times = Pick<ShellStart, 'firstSeen' | 'lastSeen'>;
+
+/** The shells and wrappers that learning saw in a container. A person's `kubectl exec` does not count. */
+export function findLearnedStarts(
+  proposal: WorkloadPolicyProposal,
+  container: string,
+  podSpec: unknown,
+): ShellStart[] {
+  const observations = observationsOf(proposal, container);
+  const observed = observations.flatMap(({ executablePath: path, callers = [] }) =>
+    callers.map((each) => ({ ...each, path })),
+  );
+  const starts: ShellStart[] = [];
+  for (const call of withoutPersonalCalls(observed, handlersOf(proposal, container, podSpec))) {
+    const { path, caller, outside } = call;
+    const shell = observations.find(({ executablePath }) => executablePath === path);
+    if (!shell || !hasShellName(path, 'restricted') || caller === FIRST_PROGRAM || caller === RUNTIME)
+      continue;
+    const children = observations.filter(({ callers }) =>
+      callers?.some((each) => each.caller === path && each.outside === outside),
+    );
+    for (const { command, count, firstSeen, lastSeen } of samplesOf(call, shell)) {
+      // A text names its programs, except those that they drop.
+      const shown = children.filter(({ fileState }) => command === undefined || isChanged(fileState));
+      starts.push({
+        containerName: container,
+        executablePath: path,
+        fileState: 'Image',
+        ...(isProgram(caller) && { caller }),
+        ...(outside === true && { origin: 'exec' }),
+        ...(command && { arguments: command.map(escapeArgument) }),
+        count,
+        firstSeen,
+        lastSeen,
+        msAfterStart: msAfterStart({ firstSeen }, observations),
+        children: shown
+          .filter((child) => follows(child, { firstSeen, lastSeen }))
+          .map(({ executablePath }) => executablePath),
+      });
+    }
+  }
+  return starts;
+}
+
+interface Sample extends Times {
+  readonly command?: readonly string[] | undefined;
+  readonly count: number;
+}
+
+/** An earlier agent has counted only the shell, whatever its caller and text. */
+function samplesOf({ caller, outside, commands }: Call, shell: Observation): readonly Sample[] {
+  const { count, firstSeen, lastSeen, shellStarts = [] } = shell;
+  const own = outside === true ? [] : shellStarts.filter((each) => each.caller === caller);
+  if (commands === undefined && own.length > 0) return own;
+  const counted = new Set(own.map(({ command }) => command?.join('\0')));
+  const uncounted = (commands ?? [undefined]).filter((command) => !counted.has(command?.join('\0')));
+  return [...own, ...uncounted.map((command) => ({ command, count, firstSeen, lastSeen }))];
 }
 
 /**
- * What the applications of a proposal start that a policy keeps from them. A person's `kubectl exec` does not count.
- * @param rulesOf the rules of the policy for a container
+ * @param all the violations of the policy, among which are the programs that the shell started
+ * @param startsMs the known starts of its container, in milliseconds since 1970
  */
-export function findShellStarts(
-  proposal: WorkloadPolicyProposal,
-  podSpec: unknown,
-  rulesOf: (container: string, image: string | undefined) => EffectiveRules,
-): ShellStart[] {
-  return [...proposal.spec.rulesByContainer.keys()].flatMap((container) => {
-    const observations = observationsOf(proposal, container);
-    const image = observations.flatMap(({ images = [] }) => images).at(-1);
-    const rules = rulesOf(container, image);
-    const observed = observations.flatMap(({ executablePath: path, callers = [] }) =>
-      callers.map((each) => ({ ...each, path })),
-    );
-    const calls = withoutPersonalCalls(observed, handlersOf(proposal, container, podSpec)).filter(
-      ({ path, caller }) =>
-        hasShellName(path, 'restricted') && caller !== FIRST_PROGRAM && caller !== RUNTIME,
-    );
-    return Array.from(Map.groupBy(calls, ({ caller }) => (isProgram(caller) ? caller : undefined))).flatMap(
-      ([caller, own]) => {
-        const needs = own.flatMap(({ path, commands = [undefined] }) =>
-          commands.flatMap((command) => {
-            const remedy = findRemedy(rules, {
-              containerName: container,
-              executablePath: path,
-              fileState: 'Image',
-              ...(caller !== undefined && { caller }),
-              ...(command && { arguments: command.map(escapeArgument) }),
-            });
-            return remedy.kind === 'change' ? [{ path, settings: remedy.settings }] : [];
-          }),
-        );
-        const all = needs.map(({ settings }) => settings);
-        const widest = all.find(({ shells }) => shells) ?? all.find(({ shellCallers }) => shellCallers);
-        const settings = widest ?? all.reduce((joined, each) => joinSettings(joined, each), {});
-        const paths = [...new Set(needs.map(({ path }) => path))];
-        return needs.length === 0 ? [] : [{ container, image, caller, paths, settings }];
-      },
-    );
-  });
+export function toReportedStart(
+  record: ViolationRecord,
+  all: readonly ViolationRecord[],
+  startsMs: readonly number[],
+): ShellStart {
+  const times = timesOf(record);
+  const firstMs = Date.parse(times.firstSeen);
+  // The times of a pod have whole seconds, and are rounded down.
+  const earlier = startsMs.filter((startMs) => startMs <= firstMs);
+  const children = all.filter(
+    (each) =>
+      each.podName === record.podName &&
+      each.containerName === record.containerName &&
+      each.caller === record.executablePath &&
+      follows(timesOf(each), times),
+  );
+  return {
+    ...record,
+    ...times,
+    count: record.occurrences,
+    msAfterStart: earlier.length === 0 ? undefined : firstMs - Math.max(...earlier),
+    children: children.map(({ executablePath }) => executablePath),
+  };
+}
+
+function timesOf(record: ViolationRecord): Times {
+  return { firstSeen: record.firstObservedTimestamp, lastSeen: record.lastObservedTimestamp };
+}
+
+/** Only the first and the last time of each are known. */
+function follows(child: Times, shell: Times): boolean {
+  const childTimes = [child.firstSeen, child.lastSeen].map((time) => Date.parse(time));
+  return [shell.firstSeen, shell.lastSeen].some((time) =>
+    childTimes.some((childMs) => childMs >= Date.parse(time) && childMs <= Date.parse(time) + CHILD_MS),
+  );
 }

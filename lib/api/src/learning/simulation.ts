@@ -5,6 +5,7 @@ import { escapeArgument } from '../paths/executable-path.ts';
 import { RUNTIME } from '../resources/exec-origin.ts';
 import { commandsStarting, handlersOf, observationsOf } from './call-graph.ts';
 import { UNKNOWN_CALLER } from './callers.ts';
+import { withLearnedTexts } from './learned-texts.ts';
 import { listedPaths, observationsOfRules, observationKey } from './learned-paths.ts';
 import { type Decision, isCovered } from '../policy/matcher.ts';
 import { hasConditions } from '../resources/rule-settings.ts';
@@ -174,10 +175,14 @@ export function execsOfProposal(proposal: WorkloadPolicyProposal, podSpec?: unkn
 }
 
 function callsOf(
-  { containerName, executablePath: path, callers }: Observation,
+  observation: Observation,
   proposal: WorkloadPolicyProposal,
   podSpec: unknown,
 ): Pick<CountedExec, 'calls'> {
+  const { containerName, executablePath: path, shellStarts } = observation;
+  const { callers } = shellStarts
+    ? withLearnedTexts(observation, observationsOf(proposal, containerName))
+    : observation;
   const calls = callers?.flatMap(({ caller, commands = [] }): RecordedCall[] => {
     if (caller === UNKNOWN_CALLER) return [{}];
     const declared =

@@ -16,3 +16,9 @@ it('gives every directory of mktemp a pattern, also one that looks like a word',
   );
   expect(patternOf('d')).toBeUndefined();
 });
+
+it('takes a long hash for generated, also in the name of a file on a volume', () => {
+  const file = { isCreated: false, hasSiblings: true, isOnWritableVolume: true };
+  const path = `/var/lib/varnish/vmod_cache/_vmod_std.${'3fa9c01b'.repeat(8)}` as ExecutablePath;
+  expect(generatedPattern(path, file)).toBe('/var/lib/varnish/vmod_cache/_vmod_std.*');
+});

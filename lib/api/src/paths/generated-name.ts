@@ -5,8 +5,9 @@ import { isBroad } from './pattern-suggestion.ts';
 
 const TEMPORARY_DIRECTORY = /\/(?:\.?te?mp|\.?cache|shm)\//;
 
-/** Generated wherever it is: PyInstaller's directory, a UUID, a random or time-based number of Java or Go. */
-const RANDOM = /(?<=^_MEI)\w{6,}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{10,}/gi;
+/** Generated wherever it is: PyInstaller's directory, a UUID, a long hash, a random or time-based number. */
+const RANDOM =
+  /(?<=^_MEI)\w{6,}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<![a-z0-9])[0-9a-f]{24,}(?![a-z0-9])|\d{10,}/gi;
 /** Generated among temporary files: also a hash, a shorter number, and the names of Python's `tempfile` and of libffi. */
 const TEMPORARY = new RegExp(
   `${RANDOM.source}|(?<![a-z0-9])(?=[a-f]*\\d)[0-9a-f]{8,}(?![a-z0-9])|\\d{5,}|(?<=^tmp)[a-z0-9_]{8}(?=\\.|$)|(?<=^ffi)[a-z0-9]{6}$`,
@@ -71,6 +72,17 @@ export function siblingPattern(path: ExecutablePath, listed: readonly string[]):
     if (pattern.ok && !isBroad(pattern.value)) return pattern.value;
   }
   return undefined;
+}
+
+/** Replaces each generated part of a name or a path that has no star. Nothing else is known of the file. */
+export function withoutGeneratedNames(path: string, replacement: string): string {
+  let directory = '';
+  const names = path.split('/').map((name) => {
+    const isTemporary = TEMPORARY_DIRECTORY.test(directory);
+    directory += `${name}/`;
+    return withWildcard(name, isTemporary).replace('*', replacement);
+  });
+  return names.join('/');
 }
 
 /** Replaces everything from the first generated part to the last. */

@@ -7,6 +7,8 @@ import { isCovered, isDeniedShell, isRestrictedPath } from './matcher.ts';
 import { listablePath, toCallFacts, UNKNOWN_ARGUMENT, type RecordedExec } from './recorded-exec.ts';
 import { hasShellName, isLauncher, isShell } from './known-programs.ts';
 import { kindOfCommand } from './shell-command.ts';
+import { shellTextOf } from '../shell/shell-entry.ts';
+import { toGeneratedEntry } from './shell-texts.ts';
 
 /**
  * The changes that may let an exec pass under rules with conditions, from narrow to wide. None of them opens a shell
@@ -21,7 +23,7 @@ export function conditionalCandidates(
   const path = listablePath(exec);
   if (path === undefined || exec.loadedAs === 'Library') return [...listings];
   const entry = toCommand(exec);
-  const commands = typeof entry === 'string' ? [] : [{ allowedCommands: [entry] }];
+  const commands = typeof entry === 'string' ? [] : toCommandSettings(entry);
   const { caller = '' } = exec;
   if (isDeniedShell(rules, path) && !isRestrictedPath(rules, path) && !isEnabled(rules, 'unlistedCommands')) {
     const callers = caller.includes('*') ? [] : toMarked(caller).map((each) => ({ shellCallers: [each] }));
@@ -42,6 +44,14 @@ export function conditionalCandidates(
     ...(isShell(path) ? [] : [...listings, ...withCommand(listings)]),
     ...callers,
   ];
+}
+
+/** A text with a generated name is another one the next time, so its entry with a hole comes first. */
+function toCommandSettings(entry: AllowedCommand): Settings[] {
+  const text = entry.startedBy === 'Anyone' ? shellTextOf(entry.command) : undefined;
+  const withHoles = text === undefined ? undefined : toGeneratedEntry(text);
+  const exact = { allowedCommands: [entry] };
+  return withHoles === undefined ? [exact] : [{ allowedShellCommands: [withHoles] }, exact];
 }
 
 /** The application must not be restricted, because it could then start every restricted program. */
@@ -78,7 +88,9 @@ function toCommand(exec: RecordedExec): AllowedCommand | string {
 }
 
 /** Why no candidate helps against a condition, as a clause. */
-export function describeMissingCommand(exec: RecordedExec): string | undefined {
+export function describeMissingCommand(exec: RecordedExec, rules: Settings | undefined): string | undefined {
+  if (exec.arguments === undefined && isEnabled(rules, 'violationArguments'))
+    return 'this violation has no arguments, because it is older than the recording or beyond its limit; give its command to explain after "--"';
   const entry = toCommand(exec);
   return typeof entry === 'string' ? entry : undefined;
 }

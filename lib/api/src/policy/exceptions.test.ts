@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { findShellStarts } from '../learning/shell-starts.ts';
+import { findShellOffer } from '../learning/shell-offer.ts';
+import { findLearnedStarts } from '../learning/shell-starts.ts';
 import { GRANTED_BY_ANNOTATION } from '../resources/api-names.ts';
 import { MAX_EXCEPTIONS, policyExceptions } from '../resources/policy-exception.ts';
 import { parseWith } from '../schema/validators.ts';
@@ -107,7 +108,16 @@ it('an exception keeps the user who granted it until it is changed', () => {
 describe('whether an application can start a shell', () => {
   it.each([
     ['denied', {}],
-    ['limited', { executables: { shellCallers: ['/bin/node'] } }],
+    ['allowed', { executables: { shellCallers: ['/bin/node'] } }],
+    [
+      'allowed',
+      {
+        executables: {
+          allowedCommands: [{ command: ['sh', '-c'], moreArguments: true, startedBy: 'Anyone' }],
+        },
+      },
+    ],
+    ['limited', { executables: { allowedShellCommands: ['ping {}'] } }],
     ['limited', { executables: { allowedCommands: [{ command: ['sh', '-c', 'a'], startedBy: 'Anyone' }] } }],
     ['denied', { executables: { allowedCommands: [{ command: ['sh', '-c', 'a'] }] } }],
     ['allowed', { executables: { shells: 'Allow' } }],
@@ -121,8 +131,9 @@ describe('whether an application can start a shell', () => {
 
 describe('the shells that learning has seen', () => {
   const startsOf = (chain: Chain, ...exceptions: object[]) =>
-    findShellStarts(learnChain(chain), podSpecOf(chain), (container) =>
-      rulesIn(specWith(...exceptions), container),
+    findShellOffer(
+      rulesIn(specWith(...exceptions)),
+      findLearnedStarts(learnChain(chain), 'app', podSpecOf(chain)),
     );
   const withoutTexts = (chain: Chain) => ({
     ...chain,
@@ -138,7 +149,9 @@ describe('the shells that learning has seen', () => {
 
   it('need the text if it is known, or else the caller', () => {
     const allowedCommands = [{ command: ['sh', '-c', 'node server.js'], startedBy: 'Anyone' }];
-    expect(startsOf(CHAINS.npm)).toMatchObject([{ caller: '/bin/node', settings: { allowedCommands } }]);
+    expect(startsOf(CHAINS.npm)).toMatchObject([
+      { starts: [{ caller: '/bin/node' }], settings: { allowedCommands } },
+    ]);
     expect(startsOf(withoutTexts(CHAINS.npm))).toMatchObject([{ settings: { shellCallers: ['/bin/node'] } }]);
   });
 

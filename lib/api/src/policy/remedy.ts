@@ -97,7 +97,7 @@ export function findRemedy(rules: EffectiveRules, violation: RecordedExec): Reme
     : reason === 'Unlisted' &&
       isShell(exec.executablePath) &&
       'a shell belongs in allowedInScripts, with a command for this caller';
-  const missing = describeMissingCommand(exec);
+  const missing = describeMissingCommand(exec, executables);
   return none(condition && missing ? `${condition}; ${missing}` : `no rule can allow it (${reason})`);
 }
 
@@ -208,7 +208,9 @@ export function describeOpenings(settings: Settings): string[] {
       (entry) => `${entry} may start every program of allowedInScripts`,
     ),
     ...(settings.allowedDrift ?? []).map((entry) => `${entry} may run after the container has written it`),
-    ...(settings.shellCallers ?? []).map((entry) => `${entry} may start every shell, with any command`),
+    ...(settings.shellCallers ?? []).map(
+      (entry) => `${entry} may start every shell, with any command, also an injected one`,
+    ),
     ...weakened.map((name) => SWITCHES[name].opens),
   ];
 }
@@ -224,15 +226,17 @@ export function describeWritable(exec: RecordedExec, settings: Settings): string
     : undefined;
 }
 
-/** Whether a violation of a condition lacks only its arguments for a remedy. */
+/** Whether a violation of a condition lacks its arguments for a remedy, or for a narrower one than its caller. */
 export function needsArguments(rules: EffectiveRules, exec: RecordedExec): boolean {
   const isRecording = isEnabled(rules.executables, 'violationArguments');
-  return (
-    isConditionReason(exec.reason) &&
-    exec.arguments === undefined &&
-    !isRecording &&
-    findRemedy(rules, exec).kind === 'none'
-  );
+  if (!isConditionReason(exec.reason) || exec.arguments !== undefined || isRecording) return false;
+  const remedy = findRemedy(rules, exec);
+  return remedy.kind === 'none' || (remedy.kind === 'change' && allowsAnyText(remedy.settings));
+}
+
+/** Whether a change lets a program start a shell with any text. That is the last resort. */
+export function allowsAnyText(settings: Settings): boolean {
+  return settings.shellCallers !== undefined || settings.shells === 'Allow';
 }
 
 /** How to change the application instead of the policy, if the cause is a known one. */
@@ -262,6 +266,8 @@ export function describeRemedy(exec: RecordedExec, known?: EffectiveRules): stri
     describeWritable(exec, remedy.settings) ?? [],
   ].flat();
   const change = `${formatSettings(remedy.settings)}${openings.length > 0 ? `, at the cost that ${openings.join(' and ')}` : ''}`;
+  if (allowsAnyText(remedy.settings))
+    return `${cause}; ${describeMissingCommand(exec, rules.executables) ?? 'no command fits'}; as the last resort, add ${change}`;
   return `${cause}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
 }
 

@@ -3,11 +3,13 @@ import type { ExecutableRules } from '../resources/container-rules.ts';
 import { isEnabled } from '../resources/rule-settings.ts';
 import { isShell, KNOWN_PROGRAMS } from './known-programs.ts';
 import { decidePath, isRestrictedPath } from './matcher.ts';
+import { isOpenShell } from './shell-command.ts';
 import { toProtectingRules, type EffectiveRules } from './effective-rules.ts';
 
 /**
  * Whether the application of a container can start a shell, from the most open to the most closed. `reported`: it can,
- * and that is a violation. `limited`: only with a listed text, or from a listed program.
+ * and that is a violation. `limited`: only with a listed text. A program of `shellCallers` may pass any text, and the
+ * application may be that program or start it, so that is `allowed`.
  */
 export const SHELL_ACCESS = ['allowed', 'reported', 'limited', 'denied'] as const;
 export type ShellAccess = (typeof SHELL_ACCESS)[number];
@@ -33,13 +35,17 @@ function findAccess(executables: ExecutableRules): ShellAccess {
   const rules = toProtectingRules(executables);
   const listed = [...executables.allowed, ...(executables.allowedInScripts ?? [])].filter(isShell);
   const shells = [...listed.slice(0, USUAL_SHELLS.length), ...USUAL_SHELLS] as ExecutablePath[];
-  const hasTexts = executables.allowedCommands?.some(({ startedBy }) => startedBy === 'Anyone') === true;
+  const commands = (executables.allowedCommands ?? []).filter(({ startedBy }) => startedBy === 'Anyone');
+  const hasTexts = commands.length > 0 || isEnabled(executables, 'allowedShellCommands');
+  const hasOpenCommand = commands.some(isOpenShell);
   let access: ShellAccess = 'denied';
   for (const path of shells) {
     const decision = decidePath(rules, path);
     if (decision.outcome !== 'violation') return 'allowed';
     const hasCallers = isEnabled(executables, 'shellCallers') && !isRestrictedPath(executables, path);
-    if (decision.reason === 'Caller' && (hasTexts || hasCallers)) access = 'limited';
+    if (decision.reason !== 'Caller') continue;
+    if (hasCallers || hasOpenCommand) return 'allowed';
+    if (hasTexts) access = 'limited';
   }
   return access;
 }

@@ -39,6 +39,8 @@ export const MAX_IMAGE_CHARACTERS = 512;
 export const MAX_OBSERVED_CALLERS = 16;
 export const MAX_OBSERVED_TEXTS = 8;
 export const MAX_OBSERVED_PROCESSES = 16;
+/** Texts and callers of one shell that are kept with their counts. */
+export const MAX_OBSERVED_SHELL_STARTS = 64;
 /** Scripts from which one interpreter has started a program. */
 export const MAX_OBSERVED_SCRIPTS = 4;
 /** Libraries and interpreters of one container that are not from its image. Generated names count once. */

@@ -11,6 +11,7 @@ import {
   MAX_OBSERVED_LOADS,
   MAX_OBSERVED_NAMES,
   MAX_OBSERVED_SCRIPTS,
+  MAX_OBSERVED_SHELL_STARTS,
   MAX_CONTAINERS,
   MAX_HOOK_COMMAND_CHARACTERS,
   MAX_HOOK_COMMANDS,
@@ -90,6 +91,20 @@ const observedCaller = object(
   },
 );
 
+/** The starts of a shell by one program of the application, with one text or without a recorded one. */
+export type ObservedShellStart = ValueOf<typeof observedShellStart>;
+
+const observedShellStart = object(
+  {
+    caller: programText,
+    /** A lower bound: the highest count of one container. */
+    count: wholeNumber({ min: 1 }),
+    firstSeen: timestamp,
+    lastSeen: timestamp,
+  },
+  { command: mapped(textCommand, (command): readonly string[] => command) },
+);
+
 /** A file that processes kept running, and when that was found to begin or, with `exited`, to end. */
 export type ObservedProcess = ValueOf<typeof observedProcess>;
 
@@ -140,6 +155,8 @@ export const observation = withDefaults(
       foreignRoot: flag,
       /** Absent if it was only found running, or if an earlier agent reported it. */
       callers: list(observedCaller, { max: MAX_OBSERVED_CALLERS }),
+      /** Only of a shell or a wrapper. Absent if an earlier agent reported it. */
+      shellStarts: list(observedShellStart, { max: MAX_OBSERVED_SHELL_STARTS }),
       /** What kept running in the containers of which it was the first program. */
       processes: list(observedProcess, { max: MAX_OBSERVED_PROCESSES }),
       /** Of several states, the farthest from the image. Absent if an earlier agent reported it. */

@@ -6,6 +6,7 @@ import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { EnforcementFacts } from './confirmation.ts';
 import { recordsOf } from '../policy/links.ts';
 import { listablePath, toRecordedCall, type RecordedExec } from '../policy/recorded-exec.ts';
+import { withRecordedArguments } from './violation-rows.ts';
 import type { PodWorkload } from '../resources/workload.ts';
 
 /**
@@ -70,6 +71,11 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
   // These two reasons describe the call, which may be another one.
   const recordedReason = isCallGiven && isConditionReason(record?.reason) ? undefined : record?.reason;
   const reason = path.startsWith('/memfd:') ? 'Memfd' : recordedReason;
+  const source = exec.policies.find((policy) => recordsOf(policy).some((each) => each === callRecord));
+  const isOfSamePolicy = (each: ViolationRecord) => source !== undefined && recordsOf(source).includes(each);
+  const ofOtherPolicies = records.filter(
+    (each) => each.caller === callRecord?.caller && !isOfSamePolicy(each),
+  );
   const file: RecordedExec = {
     containerName,
     executablePath: (record ?? stateRecord)?.executablePath ?? path,
@@ -77,7 +83,7 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
     ...(loadedAs && { loadedAs }),
     ...(reason && { reason }),
     ...(record?.foreignRoot === true && { foreignRoot: true }),
-    ...(callRecord && toRecordedCall(callRecord)),
+    ...(callRecord && toRecordedCall(withRecordedArguments(callRecord, ofOtherPolicies))),
     ...(caller !== undefined && { caller }),
     ...(command !== undefined && { arguments: command.map(escapeArgument) }),
   };

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { ViolationRecord } from '../resources/violation.ts';
 
 /** A violation in the status of one policy. */
@@ -30,7 +31,7 @@ export function mergeAcrossPolicies<T extends PolicyViolation>(
   for (const group of groups.values()) {
     for (const row of group.toSorted((one, other) => isDenied(other) - isDenied(one))) {
       const others = group
-        .filter((first) => first.policy !== row.policy && isSameTime(first.record, row.record))
+        .filter((first) => first.policy !== row.policy && mayBeSameExec(first.record, row.record))
         .map((first) => othersOf.get(first))
         .find((known) => known?.every(({ policy }) => policy !== row.policy));
       if (others === undefined) othersOf.set(row, []);
@@ -47,8 +48,23 @@ function isDenied({ record }: PolicyViolation): number {
   return Number(record.action === 'protect');
 }
 
+/** The record with the arguments that any of the policies has recorded for its latest exec. */
+export function withRecordedArguments(
+  record: ViolationRecord,
+  others: readonly ViolationRecord[],
+): ViolationRecord {
+  if (record.arguments !== undefined) return record;
+  const source = others.find(
+    (each) => each.arguments !== undefined && each.podName === record.podName && mayBeSameExec(record, each),
+  );
+  if (source?.arguments === undefined) return record;
+  return { ...record, arguments: source.arguments, argumentsTruncated: source.argumentsTruncated === true };
+}
+
 /** Records whose latest occurrences differ describe different execs, one of which the other policy let pass. */
-function isSameTime(one: ViolationRecord, other: ViolationRecord): boolean {
+function mayBeSameExec(one: ViolationRecord, other: ViolationRecord): boolean {
+  const areBothRecorded = one.arguments !== undefined && other.arguments !== undefined;
+  if (areBothRecorded && !isDeepStrictEqual(one.arguments, other.arguments)) return false;
   return (
     Math.abs(Date.parse(one.lastObservedTimestamp) - Date.parse(other.lastObservedTimestamp)) <= TOLERANCE_MS
   );

@@ -1,5 +1,6 @@
 import { toObservedCaller } from '../learning/callers.ts';
 import { createEmptyProposal, learn, type LearnedExec } from '../learning/learned-paths.ts';
+import { toShellStarts } from '../learning/observed-shell-starts.ts';
 import type { FileState } from '../resources/file-state.ts';
 import type { LoadedFile, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 
@@ -10,6 +11,8 @@ export interface ChainExec {
   readonly command?: readonly string[] | undefined;
   /** The script that the caller ran. */
   readonly script?: string;
+  /** RFC 3339. The default is the start of the container. */
+  readonly time?: string;
 }
 
 /** What one container ran while it was learned. */
@@ -19,6 +22,8 @@ export interface Chain {
   /** The commands of its readiness probe and its `preStop` hook. */
   readonly probe?: readonly string[];
   readonly hook?: readonly string[];
+  /** The agent counts the shells of the application, which earlier versions do not. */
+  readonly countsShells?: boolean;
   /** With it, the agent has seen the state of each program, by default the image's, and what the container loaded. */
   readonly files?: {
     readonly states?: Readonly<Record<string, FileState>>;
@@ -42,21 +47,23 @@ export function parseExecs(lines: string): ChainExec[] {
 }
 
 /** The proposal of a chain, with one container named `app`. */
-export function learnChain({ execs, running, files }: Chain): WorkloadPolicyProposal {
+export function learnChain({ execs, running, files, countsShells }: Chain): WorkloadPolicyProposal {
   const processes = running.map((executablePath) => ({ executablePath, time: TIME }));
-  const learned = execs.map(({ outside = false, script, ...call }): LearnedExec => {
+  const learned = execs.map(({ outside = false, script, time = TIME, ...call }): LearnedExec => {
     const origin = outside ? 'exec' : 'entrypoint';
+    const observed = toObservedCaller({ ...call, origin });
     return {
       containerName: 'app',
       path: new TextEncoder().encode(call.path),
       kind: 'file',
       origin,
       count: 1,
-      firstSeen: TIME,
-      lastSeen: TIME,
+      firstSeen: time,
+      lastSeen: time,
       podName: 'web-0',
       nodeName: 'node-1',
-      callers: [{ ...toObservedCaller({ ...call, origin }), ...(script && { scripts: [script] }) }],
+      callers: [{ ...observed, ...(script && { scripts: [script] }) }],
+      shellStarts: countsShells === true ? toShellStarts(call.path, observed, time) : [],
       ...(files && { fileState: files.states?.[call.path] ?? 'Image' }),
       ...(files &&
         call.caller === 'FirstProgram' && { loads: { fromStart: true, files: [...(files.loads ?? [])] } }),

@@ -652,6 +652,11 @@ export const descriptor = {
                     "scripts": {
                       "type": "string",
                       "id": 21
+                    },
+                    "shellStarts": {
+                      "type": "string",
+                      "id": 22,
+                      "protoName": "shell_starts"
                     }
                   }
                 },

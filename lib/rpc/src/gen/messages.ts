@@ -143,6 +143,7 @@ export interface WireObservation {
   readonly fileState: string;
   readonly readOnlyVolume: boolean;
   readonly scripts: string;
+  readonly shellStarts: string;
 }
 
 export interface WireAcknowledgeRequest {
