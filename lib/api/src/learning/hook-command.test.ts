@@ -68,6 +68,7 @@ it.each([
   ['sleep 5; nginx -s quit', ['sleep', 'nginx']],
   ['exec pg_isready -U "a; b" >/dev/null 2>&1 || exit 1', ['pg_isready']],
   ['if [ -f /ready ]; then A=1 "/app/check" \\\n now | grep -q ok; fi # not this', ['/app/check', 'grep']],
+  ['case $1 in a) test "$(hostname)" = b;; *) /app/check;; esac', ['hostname', '/app/check']],
   ['answer=$(redis-cli ping) && $HOME/check', ['redis-cli', '$HOME/check']],
 ])('finds the programs in the script %j', (script, programs) => {
   const containers = [{ name: 'app', lifecycle: { preStop: { exec: { command: ['sh', '-ec', script] } } } }];

@@ -1,20 +1,22 @@
 import type { ExecOrigin } from '../resources/exec-origin.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { isMultiCall, namesPosixShell, namesShell } from '../policy/known-programs.ts';
-import { simpleCommandsOf, withoutQuotes } from '../policy/shell-command.ts';
+import { simpleCommandsOf } from '../policy/shell-command.ts';
 import { HOOKS, PROBES } from '../resources/handler-commands.ts';
 import { MAX_HOOK_COMMAND_CHARACTERS, MAX_HOOK_COMMANDS } from '../resources/limits.ts';
 import { isObject } from '../schema/validators.ts';
 
 /** Limit on the containers read from one list; far above any real pod. */
 const MAX_PARTS = 1_000;
+/** Beyond so much text in the probes and hooks of a pod, inline scripts are not parsed. */
+const MAX_READ_CHARACTERS = 32 * 1024;
 const CONTAINER_LISTS = ['containers', 'initContainers'] as const;
 
 /** `python3` is a link to `python3.12`. */
 const VERSION = /^[-.0-9]+$/;
 
 const BUILTINS = new Set(
-  '. : [ [[ } $ break case cd command continue done echo esac eval exit export false fi for kill local printf pwd read return set shift source test trap true type ulimit umask unset wait'.split(
+  '. : [ $ break cd command continue echo eval exit export false kill local printf pwd read return set shift source test trap true type ulimit umask unset wait'.split(
     ' ',
   ),
 );
@@ -35,12 +37,18 @@ export function containersOf(spec: unknown): ReadonlyMap<string, Readonly<Record
 
 /** The programs that exec probes and lifecycle hooks name, for each of the {@link containersOf} a pod spec. */
 export function hookCommands(spec: unknown): ReadonlyMap<string, readonly string[]> {
-  return new Map(
-    Array.from(containersOf(spec), ([name, container]) => {
-      const words = wordsOf(container).map((word) => word.slice(0, MAX_HOOK_COMMAND_CHARACTERS));
-      return [name, [...new Set(words)].slice(0, MAX_HOOK_COMMANDS)];
-    }),
-  );
+  const byContainer = new Map<string, readonly string[]>();
+  let characters = 0;
+  for (const [name, container] of containersOf(spec)) {
+    const words = new Set<string>();
+    for (const command of handlerCommandsOf(container)) {
+      for (const word of command) characters += typeof word === 'string' ? word.length : 0;
+      const read = characters > MAX_READ_CHARACTERS ? command.slice(0, 1) : command;
+      for (const word of programsOfCommand(read)) words.add(word.slice(0, MAX_HOOK_COMMAND_CHARACTERS));
+    }
+    byContainer.set(name, [...words].slice(0, MAX_HOOK_COMMANDS));
+  }
+  return byContainer;
 }
 
 /**
@@ -55,7 +63,7 @@ export function learnedOrigin(
   return origin === 'exec' && commands.some((command) => isProgramOf(command, path)) ? 'probe' : origin;
 }
 
-function wordsOf(container: Readonly<Record<string, unknown>>): string[] {
+function handlerCommandsOf(container: Readonly<Record<string, unknown>>): (readonly unknown[])[] {
   const { lifecycle } = container;
   const handlers = [
     ...PROBES.map((probe) => container[probe]),
@@ -64,7 +72,7 @@ function wordsOf(container: Readonly<Record<string, unknown>>): string[] {
   return handlers.flatMap((handler) => {
     const exec = isObject(handler) ? handler['exec'] : undefined;
     const command: unknown = isObject(exec) ? exec['command'] : undefined;
-    return Array.isArray(command) ? programsOfCommand(command) : [];
+    return Array.isArray(command) ? [command as readonly unknown[]] : [];
   });
 }
 
@@ -80,11 +88,11 @@ export function programsOfCommand([program, ...rest]: readonly unknown[]): strin
   return typeof script === 'string' ? [program, ...programsOfScript(script)] : [program];
 }
 
-/** The first word of each simple command. Misses commands within quotations and those that other programs start. */
+/** The first word of each simple command. Misses the commands that other programs start. */
 function* programsOfScript(script: string): Generator<string> {
-  for (const { words, isAfterParenthesis } of simpleCommandsOf(script)) {
-    const word = withoutQuotes(words[0] ?? '');
-    if (!isAfterParenthesis && word !== '' && !BUILTINS.has(word)) yield word;
+  for (const { words } of simpleCommandsOf(script)) {
+    const [word = ''] = words;
+    if (word !== '' && !BUILTINS.has(word)) yield word;
   }
 }
 

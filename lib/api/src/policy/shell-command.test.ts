@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type CommandKind, kindOfCommand } from './shell-command.ts';
+import { type CommandKind, kindOfCommand, simpleCommandsOf } from './shell-command.ts';
 
 const TERMINALS = [
   ['bash'],
@@ -18,6 +18,7 @@ const TERMINALS = [
   ['sh', '-c', 'case $TERM in xterm) "zsh";; esac'],
   ['sh', '-c', 'echo "$(bash)"'],
   ['busybox', 'sh'],
+  ['sh', '-c', "f() { 2>/dev/null 'ba'sh; }; f"],
   ['sudo', '-i'],
   ['chroot', '/'],
   ['python3'],
@@ -28,6 +29,12 @@ it.each<[readonly string[], CommandKind]>([
   [['sh', '-c', 'exec $SHELL'], 'unknown'],
   [['sh', '-c', 'read line; eval "$line"'], 'unknown'],
   [['sh', '-c', '$(cat)'], 'unknown'],
+  [['sh', '-c', '`cat /tmp/a`/b'], 'unknown'],
+  [['sh', '-c', 'sh <(cat)'], 'unknown'],
+  [['sh', '-c', 'echo "unclosed'], 'unknown'],
+  [['sh', '-c', `${'echo $('.repeat(20)}id${')'.repeat(20)}`], 'unknown'],
+  [['sh', '-c', "echo '$(bash)'; for sh in a b; do id; done"], 'fixed'],
+  [['sh', '-c', 'cat <<END\nbash\nEND'], 'fixed'],
   [['sh', '-c', 'id; '.repeat(100)], 'unknown'],
   [['script', '-qc', 'bash -l', '/dev/null'], 'unknown'],
   [['/secrets/loader', 'sh'], 'unknown'],
@@ -40,6 +47,11 @@ it.each<[readonly string[], CommandKind]>([
   [['python3', '/app/ping.py'], 'fixed'],
 ])('%j: %s', (command, kind) => {
   expect(kindOfCommand({ command })).toBe(kind);
+});
+
+it.each(['f() ', 'coproc ', '"$(', 'if ', '$((1+', '1+'])('reads a script of nothing but %j', (unit) => {
+  expect(simpleCommandsOf(`echo $((1${unit.repeat(5000)}`)).toContainEqual({ words: ['$'] });
+  expect(simpleCommandsOf(unit.repeat(5000))).toContainEqual({ words: ['$'] });
 });
 
 it('goes by the file, whatever name the first argument gives it', () => {

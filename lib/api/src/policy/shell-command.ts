@@ -1,3 +1,5 @@
+// Which programs a command or an inline shell script starts, as far as its text shows.
+import { forEachChild, parse, type Command, type CommandArgument, type SyntaxNode } from 'unbash';
 import { dangerOf } from './dangerous-executables.ts';
 import type { AllowedCommand } from '../resources/allowed-command.ts';
 import { isLauncher, isMultiCall, namesShell, parseWrapperCall } from './known-programs.ts';
@@ -8,31 +10,70 @@ const MAX_SCRIPT_CHARACTERS = 4_096;
 const MAX_DEPTH = 8;
 /** Operators and substitutions of a script. Bounds the work that the commands of one policy cause at admission. */
 const MAX_OPERATORS = 64;
-/** A comment, a redirection with its target, an operator, or a word with its quotations. */
-const SHELL_TOKEN = /#.*|[\d&]?[<>]+&? *[^\s;&|()]*|[;&|()\n`]|(?:"[^"]*"|'[^']*'|\\.|[^\s;&|()<>`"'\\])+/g;
-/** Words that are followed by a command. */
-const BEFORE_COMMAND = /^(?:if|then|elif|else|while|until|do|exec|time|[!{]|\w+=.*)$/s;
+/** The parser takes time and stack for each level of nesting, and each level needs one of these. */
+const NESTING = /[({[`<]|\b(?:case|coproc|for|function|if|select|until|while)\b/g;
+const MAX_NESTING = 64;
+/** Stands for a word or a command that only the running shell knows. */
+const COMPUTED = '$';
 const OWN_INPUT = /^(?:-|\/dev\/(?:stdin|tty|fd\/.*)|\/proc\/[^/]+\/fd\/.*)$/;
 
-/** A command of a shell script, without redirections, assignments and the words that only precede it. */
+/** A command of a shell script, without redirections, assignments and a leading `exec`. */
 export interface SimpleCommand {
-  /** With their quotation marks. */
+  /** Without their quotation marks. A variable stays as it is written, and a substitution is `$`. */
   readonly words: readonly string[];
-  /** It follows `)`, so it is either a branch of `case`, or the rest of a command with a substitution. */
-  readonly isAfterParenthesis: boolean;
 }
 
-export function* simpleCommandsOf(script: string): Generator<SimpleCommand> {
-  const text = `${script.slice(0, MAX_SCRIPT_CHARACTERS).replaceAll('\\\n', ' ')}\n`;
-  let words: string[] = [];
-  let isAfterParenthesis = false;
-  for (const [token] of text.matchAll(SHELL_TOKEN)) {
-    if (/^(?:#|[\d&]?[<>])/.test(token)) continue;
-    if (/^[;&|()\n`]$/.test(token)) {
-      if (words.length > 0) yield { words, isAfterParenthesis };
-      [words, isAfterParenthesis] = [[], token === ')'];
-    } else if (words.length > 0 || !BEFORE_COMMAND.test(token)) words.push(token);
+/** The commands of a script, also those in substitutions. A part that cannot be read is the command `$`. */
+export function simpleCommandsOf(script: string): SimpleCommand[] {
+  const commands: SimpleCommand[] = [];
+  const visit = (node: SyntaxNode, depth: number): void => {
+    if (node.type === 'Script' && (depth === MAX_DEPTH || node.errors?.length)) {
+      commands.push({ words: [COMPUTED] });
+      if (depth === MAX_DEPTH) return;
+    }
+    // An arithmetic expression is as deep as it is long, so its commands are not searched.
+    if (
+      node.type === 'ArithmeticExpansion' ||
+      node.type === 'ArithmeticCommand' ||
+      node.type === 'ArithmeticFor'
+    ) {
+      if (node.type !== 'ArithmeticExpansion' || /.\$[({]|`/s.test(node.text))
+        commands.push({ words: [COMPUTED] });
+      if (node.type === 'ArithmeticFor') visit(node.body, depth);
+      return;
+    }
+    const words = node.type === 'Command' ? wordsOf(node) : [];
+    if (words.length > 0) commands.push({ words });
+    forEachChild(node, (child) => visit(child, node.type === 'Script' ? depth + 1 : depth));
+  };
+  const start = script.slice(0, MAX_SCRIPT_CHARACTERS);
+  const [excess] = start.matchAll(NESTING).drop(MAX_NESTING);
+  const read = start.slice(0, excess?.index);
+  visit(parse(read), 0);
+  if (read !== script) commands.push({ words: [COMPUTED] });
+  return commands;
+}
+
+function wordsOf({ name, args }: Command): string[] {
+  if (name === undefined) return [];
+  const words = name.value === 'exec' ? args : [name, ...args];
+  return words.map((word, index) => {
+    const text = textOf(word);
+    // A substitution can be several words, of which the first is the program.
+    return index === 0 && word.type === 'Word' && text !== word.value ? COMPUTED : text;
+  });
+}
+
+function textOf(word: CommandArgument): string {
+  if (word.type !== 'Word') return word.text;
+  let text = word.value;
+  for (const part of word.parts ?? []) {
+    for (const inner of part.type === 'DoubleQuoted' ? part.parts : [part]) {
+      if (inner.type === 'CommandExpansion' || inner.type === 'ProcessSubstitution')
+        text = text.replace(inner.text, () => COMPUTED);
+    }
   }
+  return text;
 }
 
 export function withoutQuotes(word: string): string {
@@ -108,18 +149,7 @@ function kindOfShell(args: readonly string[], depth: number): CommandKind {
 function kindOfScript(script: string, depth: number): CommandKind {
   const isComplex = script.split(/[;&|(\n`]+/, MAX_OPERATORS + 1).length > MAX_OPERATORS;
   if (depth <= 0 || isComplex || script.length > MAX_SCRIPT_CHARACTERS) return 'unknown';
-  const commands = Array.from(simpleCommandsOf(script), ({ words }) =>
-    kindOf(
-      words.map((word) => withoutQuotes(word).replaceAll('\\', '')),
-      depth,
-    ),
-  );
-  // The tokens hide a substitution that stands within quotation marks.
-  const quoted = Array.from(script.matchAll(SHELL_TOKEN), ([token]) => {
-    const start = token.startsWith('#') ? -1 : token.search(/\$\(|`./s);
-    return start < 0 ? 'fixed' : kindOfScript(token.slice(start + 1), depth - 1);
-  });
-  return widest([...commands, ...quoted]);
+  return widest(simpleCommandsOf(script).map(({ words }) => kindOf(words, depth)));
 }
 
 function widest(kinds: readonly CommandKind[]): CommandKind {
