@@ -181,6 +181,45 @@ it('policy set adds and removes commands, and says what that opens', async () =>
   );
 });
 
+describe('allowedShellCommands', () => {
+  const PING = 'ping -c1 {}';
+  const DENIED = { reason: 'Caller', caller: SERVER, arguments: ['sh', '-c', 'ping -c1 a; id'] };
+  const set = async (cluster: FakeCluster, setting: string) =>
+    await cluster.run(['policy', 'set', 'db', 'app', setting]);
+
+  it('is edited with policy set, which refuses a hole with its reason', async () => {
+    const cluster = clusterWith();
+    expect((await set(cluster, `allowedShellCommands+=${PING}`)).stdout).toContain('Successfully updated');
+    for (const line of ['policy show db', 'export db'])
+      expect((await cluster.run(line)).stdout, line).toContain(PING);
+    expect((await set(cluster, 'allowedShellCommands+=ssh host {}')).stderr).toContain(
+      '"ssh" can take a value for code or for a command',
+    );
+    await set(cluster, `allowedShellCommands-=${PING}`);
+    expect(JSON.stringify(cluster.get(POLICIES, 'db')?.['spec'])).not.toContain('allowedShellCommands');
+  });
+
+  it('has a step in explain that shows where the text of a violation leaves its entry', async () => {
+    const cluster = clusterWith([DENIED]);
+    await set(cluster, `allowedShellCommands+=${PING}`);
+    expect((await cluster.run(`explain db-0 ${SHELL}`)).stdout).toContain(
+      `allowedShellCommands? no: the text leaves the entry "${PING}" at "; id", after "ping -c1 a"\n`,
+    );
+    const fitting = await cluster.run([
+      'explain',
+      'db-0',
+      SHELL,
+      '--caller',
+      SERVER,
+      '--',
+      'sh',
+      '-c',
+      'ping -c1 b',
+    ]);
+    expect(fitting.stdout).toContain('allowedShellCommands? yes');
+  });
+});
+
 it('a PolicyTest takes callers and commands', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'conditions-'));
   onTestFinished(async () => await rm(directory, { recursive: true }));

@@ -30,6 +30,11 @@ it.each([
   expect(findNewFields(policy(spec), fields)?.message).toBe(`needs 0.3.0 for ${path}`);
 });
 
+it('finds allowedShellCommands, which 0.3.0 lacks', () => {
+  const spec = { exceptions: [{ executables: { allowedShellCommands: ['ping -c1 {}'] } }] };
+  expect(messageOf('0.3.0', spec)).toBe('needs 0.4.0 for spec.exceptions.0.executables.allowedShellCommands');
+});
+
 it('rejects an unknown version', () => {
   expect(() => fieldsAfter('0.1')).toThrow('unknown version "0.1", expected one of 0.1.0, 0.1.0+2, ');
 });

@@ -48,7 +48,7 @@ it('keeps rarely used modules in files that load on their own', async () => {
   const required = new Set(source.match(/(?<=require\("\.\/)[\w-]+\.cjs/g));
   const written = (await readdir(file(''))).filter((name) => name.endsWith('.cjs') && name !== 'agent.cjs');
   expect(written).toEqual(expect.arrayContaining([...required]));
-  expect([...required]).toEqual(expect.arrayContaining(['yaml.cjs', 'placeholder-pair.cjs']));
+  expect([...required]).toEqual(expect.arrayContaining(['yaml.cjs', 'unbash.cjs', 'placeholder-pair.cjs']));
   const script = `
     for (const path of process.argv.slice(1)) require(path);
     require(${JSON.stringify(file('placeholder-pair.cjs'))}).createPlaceholderPair(new Date()).then(() => console.log('created'));

@@ -107,6 +107,8 @@ describe('allowedShellCommands', () => {
     );
     const large = 'abcdefgh'.split('').map((name) => [name, listing(numbered(name.repeat(999), 8))] as const);
     expect(errorsOf({ rulesByContainer: Object.fromEntries(large) })).toContain('all containers together');
+    const exceptions = numbered('a'.repeat(995), 140).map((entry) => listing([entry]));
+    expect(errorsOf({ exceptions })).toContain('the shell commands of the policy are too long together');
   });
 
   it('is edited and compared entry by entry', () => {

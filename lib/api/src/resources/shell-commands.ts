@@ -2,7 +2,7 @@
 import type { PathSegment } from '../schema/field-error.ts';
 import { escapeInQuotes } from '../schema/printable-text.ts';
 import { list, report, type Check, type Findings } from '../schema/validators.ts';
-import { findEntryProblem } from '../shell/shell-entry.ts';
+import { findEntryProblem, MAX_SHELL_ENTRY_BYTES } from '../shell/shell-entry.ts';
 import {
   compileShellCommands,
   MAX_SHELL_EDGES,
@@ -14,6 +14,20 @@ import { MAX_COMMANDS_PER_CONTAINER } from './limits.ts';
 /** All different tables of a policy together, so that one policy cannot keep an agent or the webhook busy. */
 const MAX_POLICY_COST = 3 * MAX_SHELL_TABLE_COST;
 
+/** The different entries of one object, which are counted before the parser reads them. */
+const MAX_OBJECT_CHARACTERS = 128 * 1024;
+
+const entriesSeen = new WeakMap<Findings, { readonly texts: Set<string>; characters: number }>();
+
+/** Counts an entry for the object whose findings these are. */
+function isWithinObjectLimit(text: string, findings: Findings): boolean {
+  const seen = entriesSeen.get(findings) ?? { texts: new Set<string>(), characters: 0 };
+  entriesSeen.set(findings, seen);
+  if (!seen.texts.has(text)) seen.characters += Math.min(text.length, MAX_SHELL_ENTRY_BYTES);
+  seen.texts.add(text);
+  return seen.characters <= MAX_OBJECT_CHARACTERS;
+}
+
 const entry: Check<string> = (input, at, findings) => {
   if (typeof input !== 'string') {
     return report(findings, at, {
@@ -22,7 +36,14 @@ const entry: Check<string> = (input, at, findings) => {
     });
   }
   // A newer version may accept more. Such an entry fits no text here.
-  const problem = findings.isTolerant ? undefined : findEntryProblem(input);
+  if (findings.isTolerant) return input;
+  if (!isWithinObjectLimit(input, findings)) {
+    return report(findings, at, {
+      message: 'the shell commands of the policy are too long together',
+      expected: `at most ${MAX_OBJECT_CHARACTERS} characters`,
+    });
+  }
+  const problem = findEntryProblem(input);
   return problem === undefined ? input : report(findings, at, problem);
 };
 

@@ -24,6 +24,7 @@ export type HolePlaces =
 
 /** The parser sees this plain text in place of each hole. It has the same length, so positions stay valid. */
 const STAND_IN = 'xx';
+const MAX_HOLES = 16;
 /** Bounds the nesting that the parser has to follow. */
 const MAX_BRACKETS = 32;
 /** `$_` and some variables of bash and zsh hold parts of the text itself. */
@@ -72,6 +73,7 @@ class HoleFinder {
 
   find(): Hole[] {
     const { entry, source } = this;
+    if (this.positions.length > MAX_HOLES) throw new Refusal(`it has more than ${MAX_HOLES} holes`);
     if (entry.includes(HOLE + HOLE)) throw new Refusal('two holes are adjacent');
     if (/[^\P{Cc}\t\n]|\\\n/u.test(entry))
       throw new Refusal('it has a control character or a continued line');

@@ -75,6 +75,7 @@ describe('an entry', () => {
     ['(sh) < /in/{}', 'group of commands'],
     ['ping a # {}', 'neither in an argument'],
     ['ping {}{}', 'adjacent'],
+    [`ping${' {}'.repeat(17)}`, 'more than 16 holes'],
     ['echo $\\\n{}', 'continued line'],
     ['echo "{}', 'not valid shell syntax'],
     ['f() { "$1"; }; f {}', 'not a simple command'],
@@ -137,12 +138,17 @@ describe('a text', () => {
     ['cat "{}"', 'cat "$HOME"', false],
     // In GBK, the last byte of the value and the `|` would be one character.
     ['cat {}|wc', 'cat 一|wc', false],
-    // In GB18030, the closing quote would be the third byte of a character.
+    // In GB18030 or EUC-TW, the closing quote would be the third byte of a character.
     [`cat '{}' '{}'`, `cat '一1' 'a'`, false],
+    [`cat '{}' '{}'`, `cat '现' 'a'`, false],
     [`cat '{}1'`, `cat '一1'`, false],
     [`cat '{}'`, `cat '一1.txt'`, true],
   ])('under %s, %j fits: %s', (entry, text, fits) => {
     expect(fitsShellEntry(entry, text)).toBe(fits);
+  });
+
+  it('known gap: a value in a hole can name any file', () => {
+    expect(fitsShellEntry('cat /reports/{}', 'cat /reports/../etc/passwd')).toBe(true);
   });
 
   it('leaves the entry that it follows furthest', () => {

@@ -33,11 +33,13 @@ const DIGITS = [...encoder.encode('0123456789')];
 const SINGLE_QUOTE = 0x27;
 
 /**
- * How a value ends so far. In GB18030, a byte above 127 and a digit begin a character of four bytes, and a shell can take
- * a closing quote for the third.
+ * How a value ends so far. Characters of four bytes begin in GB18030 with a byte above 127 and a digit, and in EUC-TW with
+ * 0x8e and a plane. bash takes whatever follows for the third byte, even a closing quote.
  */
-const TAIL = { ascii: 0, nonAscii: 1, nonAsciiAndDigit: 2 } as const;
-const TAILS = 3;
+const TAIL = { ascii: 0, nonAscii: 1, beforePlane: 2, halfCharacter: 3 } as const;
+const TAILS = 4;
+const BEFORE_PLANE = 0x8e;
+const PLANES = Array.from({ length: 16 }, (_, index) => 0xa1 + index);
 
 const CACHED_ENTRIES = 1024;
 const placesByEntry = new Map<string, HolePlaces>();
@@ -98,7 +100,6 @@ export function positionBefore(stepIndex: number): number {
 /** The positions that a symbol leads to, in ascending order. */
 export function advance(steps: readonly Step[], positions: readonly number[], symbol: number): number[] {
   const byteClass = symbol > CLASS_SYMBOL_BASE ? symbol - CLASS_SYMBOL_BASE : shellByteClass(symbol);
-  const isDigit = DIGITS.includes(symbol);
   const takes = ({ quoting }: Hole): boolean =>
     CLASSES_OF[quoting].includes(byteClass) && !(quoting === 'single' && symbol === SINGLE_QUOTE);
   const next = new Set<number>();
@@ -107,20 +108,24 @@ export function advance(steps: readonly Step[], positions: readonly number[], sy
     const tail = position % TAILS;
     const previous = steps[index - 1];
     const step = steps[index];
-    let nextTail: number = TAIL.ascii;
-    if (byteClass === BYTE_CLASS.nonAscii) nextTail = TAIL.nonAscii;
-    else if (tail === TAIL.nonAscii && isDigit) nextTail = TAIL.nonAsciiAndDigit;
-
+    const nextTail = toNextTail(tail, symbol, byteClass);
     if (typeof previous === 'object' && takes(previous)) next.add(positionBefore(index) + nextTail);
     if (typeof step === 'object') {
       const isOption = step.startsWord && NOT_AT_WORD_START.includes(symbol);
       if (takes(step) && !isOption) next.add(positionBefore(index + 1) + nextTail);
     } else if (step === symbol) {
-      const isSwallowed = tail === TAIL.nonAsciiAndDigit && byteClass !== BYTE_CLASS.plain;
-      if (!isSwallowed && nextTail !== TAIL.nonAsciiAndDigit) next.add(positionBefore(index + 1));
+      const isSwallowed = tail === TAIL.halfCharacter && byteClass !== BYTE_CLASS.plain;
+      if (!isSwallowed && nextTail !== TAIL.halfCharacter) next.add(positionBefore(index + 1));
     }
   }
   return [...next].sort((one, other) => one - other);
+}
+
+function toNextTail(tail: number, symbol: number, byteClass: number): number {
+  if (tail !== TAIL.ascii && DIGITS.includes(symbol)) return TAIL.halfCharacter;
+  if (tail === TAIL.beforePlane && PLANES.includes(symbol)) return TAIL.halfCharacter;
+  if (symbol === BEFORE_PLANE) return TAIL.beforePlane;
+  return byteClass === BYTE_CLASS.nonAscii ? TAIL.nonAscii : TAIL.ascii;
 }
 
 /** The symbols that can lead somewhere: the classes if a hole is near, and the bytes that can differ from their class. */
@@ -131,10 +136,12 @@ export function symbolsAt(steps: readonly Step[], positions: readonly number[]):
     const step = steps[index];
     if (typeof step === 'number') symbols.add(step);
     else if (step?.startsWord) for (const byte of NOT_AT_WORD_START) symbols.add(byte);
-    if (position % TAILS === TAIL.nonAscii) for (const byte of DIGITS) symbols.add(byte);
+    if (position % TAILS !== TAIL.ascii) for (const byte of DIGITS) symbols.add(byte);
+    if (position % TAILS === TAIL.beforePlane) for (const byte of PLANES) symbols.add(byte);
     for (const hole of [steps[index - 1], step]) {
       if (typeof hole !== 'object') continue;
       for (const byteClass of CLASSES_OF[hole.quoting]) symbols.add(CLASS_SYMBOL_BASE + byteClass);
+      if (hole.quoting !== 'none') symbols.add(BEFORE_PLANE);
       if (hole.quoting === 'single') symbols.add(SINGLE_QUOTE);
     }
   }

@@ -17,7 +17,7 @@ const entries = fc.array(
   fc.array(word, { maxLength: 3 }).map((words) => ['tool', ...words].join(' ')),
   { minLength: 1, maxLength: 4 },
 );
-const value = fc.string({ unit: fc.constantFrom(...'aaa11.- \'"$;é\n'.split('')), maxLength: 3 });
+const value = fc.string({ unit: fc.constantFrom(...'aaa11.- \'"$;é现\n'.split('')), maxLength: 3 });
 
 it('accepts exactly the texts that fit one of its entries', () => {
   const answers = { fits: 0, denied: 0 };
@@ -51,10 +51,7 @@ it('does not depend on the order of the entries, or on one that is refused', () 
 });
 
 it('holds a hundred entries of a usual length', () => {
-  const list = Array.from(
-    { length: 100 },
-    (_, at) => `tool${at} --input /var/lib/data/{} --output '/out/{}'`,
-  );
+  const list = Array.from({ length: 100 }, (_, at) => `tool${at} --input /var/lib/data/{} --output /out/{}`);
   expect(listEdges(tableOf(list)).length).toBeLessThanOrEqual(MAX_SHELL_EDGES);
 });
 
