@@ -40,25 +40,14 @@ const WORDS =
   'a;b' "$DIR" \; >out-{} 2>&1 -{} \{} $DIR{} {}* {a,{}} ~{} "{}\"" $({}) $(({})) $_ #{} {}>out >&{} &>out`.split(
     /\s+/,
   );
-const STARTS = [
-  ...[
-    'alpha',
-    'alpha',
-    'beta',
-    'beta',
-    'A=b alpha',
-    'env A=b beta',
-    'nice -n 1 alpha',
-    '! beta',
-    'dash script',
-  ],
-  ...['echo', 'printf %s', 'test -n {} && alpha', '[ "{}" != z ] && beta'],
-  ...['{}', 'A={}', 'env', 'eval', 'dash -c', 'dash', 'test -v', 'printf -v', 'read', 'let', 'xargs', 'trap'],
-];
+const STARTS =
+  `alpha, alpha, beta, beta, A=b alpha, env A=b beta, nice -n 1 alpha, ! beta, dash script, echo, printf %s,
+  test -n {} && alpha, [ "{}" != z ] && beta, {}, A={}, env, eval, dash -c, dash, test -v, printf -v, read, let, xargs,
+  trap`.split(/,\s+/);
 const OPERATORS = ['; ', ' && ', ' | ', '|', '\n'];
 const SYNTAX = [
   ...String.raw`; && | & ' " $( ) ${'`'} ${'${'} } \ # * ? {a,b} $IFS ! ( $' ~ < > = - + @ % 2`.split(' '),
-  ...[' ', '\t', '\n', '\r', '\x01', '\x7f'],
+  ...' \t\n\r\x01\x7f'.split(''),
 ];
 const ATTACKS = [
   ';mark',
