@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { execFileSync } from 'node:child_process';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { PODS, POLICIES } from '../cluster/objects.ts';
+import { PODS, POLICIES, policyOf } from '../cluster/objects.ts';
 import { createFakeCluster, type FakeCluster } from '../testing/fake-cluster.ts';
+import { groupViolations } from '../ui/server/violation-groups.ts';
 
 const [SERVER, SHELL] = ['/usr/bin/postgres', '/usr/bin/dash'];
 const RULES = { allowed: [SERVER], allowedInScripts: [SHELL], unlistedCommands: 'Deny', drift: 'Deny' };
@@ -217,6 +218,15 @@ describe('allowedShellCommands', () => {
       'ping -c1 b',
     ]);
     expect(fitting.stdout).toContain('allowedShellCommands? yes');
+  });
+
+  it('shows the same in the details of a violation on the page', async () => {
+    const cluster = clusterWith([DENIED]);
+    await set(cluster, `allowedShellCommands+=${PING}`);
+    const policy = policyOf(cluster.get(POLICIES, 'db') ?? expect.fail('no policy'));
+    expect(groupViolations([policy])).toMatchObject([
+      { shellMismatch: `the text leaves the entry "${PING}" at "; id", after "ping -c1 a"` },
+    ]);
   });
 });
 

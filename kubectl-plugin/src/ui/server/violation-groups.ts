@@ -2,6 +2,8 @@ import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
+import { isShell } from '@runtime-enforcer/api/policy/known-programs';
+import { describeShellMismatch } from '@runtime-enforcer/api/policy/shell-mismatch';
 import {
   describeOpenings,
   describeRemedy,
@@ -111,6 +113,8 @@ function toGroup(key: string, rows: readonly Row[]) {
     parents: distinct('parentName'),
     pods: distinct('podName'),
     images: distinct('image'),
+    /** Where the text of a shell leaves its entry of `allowedShellCommands`. */
+    shellMismatch: open.map(({ policy, record }) => findShellMismatch(policy, record)).find(Boolean),
     allow: { kind: 'allow', namespace, container, executable, policies: allowing } satisfies Action,
     /** Whom `allow` reaches, as one sentence for each policy. */
     reach: open.map(({ policy, record }) => describeReach(policy, record)),
@@ -120,6 +124,11 @@ function toGroup(key: string, rows: readonly Row[]) {
         ? `${isConfirmed ? '' : 'Not confirmed by all nodes yet. '}The policy allows it now.`
         : open.map(({ policy, record }) => findObstacle(policy, record)).find(Boolean),
   };
+}
+
+function findShellMismatch(policy: WorkloadPolicy, record: ViolationRecord): string | undefined {
+  if (record.reason !== 'Caller' || !isShell(record.executablePath)) return undefined;
+  return describeShellMismatch(rulesFor(policy, record).executables, record);
 }
 
 /** The worst comes first. */

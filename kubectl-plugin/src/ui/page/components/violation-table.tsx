@@ -144,6 +144,7 @@ function Details({ group }: { group: ViolationGroup }) {
         <Facts
           facts={{
             Arguments: command && <code>{command}</code>,
+            'Shell commands': group.shellMismatch && capitalize(group.shellMismatch),
             Caller:
               caller &&
               `${describeCaller(caller)}${record.callerChanged === true ? ', changed in the container' : ''}`,
