@@ -3,7 +3,7 @@ import { findPattern } from '../paths/path-pattern.ts';
 import { toProtectingRules } from '../policy/effective-rules.ts';
 import { decidePath } from '../policy/matcher.ts';
 import { isLauncher, isShell } from '../policy/known-programs.ts';
-import { isOpenShell, simpleCommandsOf, withoutQuotes } from '../policy/shell-command.ts';
+import { isOpenShell, simpleCommandsOf } from '../policy/shell-command.ts';
 import { allowedCommand, uniqueCommands, type AllowedCommand } from '../resources/allowed-command.ts';
 import { type ExecutableRules, withExecutables } from '../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
@@ -327,7 +327,7 @@ export function findLongCommands(
 /** Whether an inline script reads further commands from a directory in which every user can write. */
 function readsWritableScript({ command }: AllowedCommand): boolean {
   return simpleCommandsOf(command.at(-1) ?? '').some(({ words }) => {
-    const [program = '', ...args] = words.map(withoutQuotes);
+    const [program = '', ...args] = words;
     return (program === '.' || program === 'source' || runsText(program)) && args.some(isWorldWritable);
   });
 }

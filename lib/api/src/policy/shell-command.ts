@@ -76,10 +76,6 @@ function textOf(word: CommandArgument): string {
   return text;
 }
 
-export function withoutQuotes(word: string): string {
-  return word.replaceAll(/["']/g, '');
-}
-
 /**
  * Who decides what a command runs.
  * - `fixed`: its arguments do, through every wrapper, shell and inline script among them.

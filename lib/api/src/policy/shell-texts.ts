@@ -1,7 +1,7 @@
 // From the texts that an application passed to a shell to the narrowest entries that cover them. This module only
 // proposes holes. Whether an entry is valid, and whether a text fits it, is decided in shell-entry.ts.
 import { withoutGeneratedNames } from '../paths/generated-name.ts';
-import { simpleCommandsOf, withoutQuotes } from './shell-command.ts';
+import { simpleCommandsOf } from './shell-command.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
 import { HOLE } from '../shell/hole-places.ts';
 import { findEntryProblem, fitsShellEntry } from '../shell/shell-entry.ts';
@@ -56,7 +56,7 @@ export function toGeneratedEntry(text: string): string | undefined {
 
 /** The first word of each command of a text, including builtins. */
 export function programsOfText(text: string): string[] {
-  return Array.from(simpleCommandsOf(text), ({ words }) => withoutQuotes(words[0] ?? ''));
+  return Array.from(simpleCommandsOf(text), ({ words }) => words[0] ?? '');
 }
 
 /**
