@@ -6,16 +6,19 @@
 #include "scratch.h"
 
 #define EPERM 1
+#define EACCES 13
 #define ALLOW 0
-#define DENY (-EPERM)
 
-/* The verifier wants to see the two constants; without the barrier clang computes them by arithmetic. */
+/* The verifier wants to see the constants; without the barriers clang computes them by arithmetic. */
 static __always_inline int answer(bool allowed)
 {
 	if (allowed)
 		return ALLOW;
 	barrier();
-	return DENY;
+	if (!denies_with_eacces)
+		return -EPERM;
+	barrier();
+	return -EACCES;
 }
 
 /* How a program is attached, known when it is compiled. */

@@ -238,7 +238,7 @@ static __always_inline int check_exec(struct linux_binprm *bprm, enum attachment
 			count(OUTCOME_UNTRACKED);
 		return ALLOW;
 	}
-	return found.container ? conclude(&exec, decide(&exec, &found, scratch_id)) : DENY;
+	return found.container ? conclude(&exec, decide(&exec, &found, scratch_id)) : answer(false);
 }
 
 #endif

@@ -73,6 +73,10 @@ describe('agent reports a usage error in one line with exit code 2', () => {
     [['--policy-dir', 'a', 'b'], 'unexpected argument "b"'],
     [['--policy-dir', 'a', '--on-exit', 'stop'], '--on-exit "stop": expected one of keep, release'],
     [
+      ['--policy-dir', 'a', '--denial-error', 'ENOENT'],
+      '--denial-error "ENOENT": expected one of EPERM, EACCES',
+    ],
+    [
       ['--policy-dir', 'a', '--log-level', 'loud'],
       '--log-level "loud": expected one of debug, info, warn, error',
     ],

@@ -54,6 +54,7 @@ agent:
   mountBpfFs: auto
   nriSocketPath: /var/run/nri/
   nriFailopen: false
+  denialError: EPERM
   stateDir: /var/lib/runtime-enforcer
   violationsFile:
     enabled: false

@@ -43,7 +43,7 @@ it('has the documented defaults', () => {
 
 it.each(['=', ' '])('reads flags with %j before the value', (separator) => {
   const standalone = `--learn-dir=l --violations-file=v --nri-socket-path=s --nri-plugin-index=42 --on-exit=release --capacity=1024
-    --attachment=lsm --metrics-bind-address=:1 --state-dir=d --node-name=n --log-level=warn`;
+    --denial-error=EACCES --attachment=lsm --metrics-bind-address=:1 --state-dir=d --node-name=n --log-level=warn`;
   expect(read(standalone.replaceAll('=', separator), { NRI_FAILOPEN: 'true' })).toEqual({
     name: 'run',
     options: {
@@ -53,6 +53,7 @@ it.each(['=', ' '])('reads flags with %j before the value', (separator) => {
       nriPluginIndex: '42',
       onExit: 'release',
       capacity: 1_024,
+      denialError: 'EACCES',
       attachment: 'lsm',
       metricsAddress: { host: '', port: 1 },
       stateDirectory: 'd',

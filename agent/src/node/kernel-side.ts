@@ -110,6 +110,7 @@ async function open(
     },
     attachment,
     kernelRelease: release(),
+    denialError: options.denialError,
     ...(options.capacity !== undefined && { capacity: options.capacity }),
   });
   try {

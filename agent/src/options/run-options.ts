@@ -12,6 +12,7 @@ import { LOG_LEVELS, type LogLevel } from '@runtime-enforcer/telemetry/logger';
 import { CLUSTER_FLAGS, readClusterOptions, type ClusterOptions } from './cluster-options.ts';
 
 const ATTACHMENTS = ['auto', 'lsm', 'fmod_ret'] as const;
+const DENIAL_ERRORS = ['EPERM', 'EACCES'] as const;
 const EXIT_ACTIONS = ['keep', 'release'] as const;
 
 /** Bounds of --capacity, in paths per table. */
@@ -35,6 +36,7 @@ export const NODE_FLAGS = {
   'nri-plugin-index': { value: 'NN', help: 'position in the order of NRI plugins', default: '00' },
   'learn-commands': { help: 'record the texts with which applications start a shell; they can hold secrets' },
   'on-exit': { value: EXIT_ACTIONS.join('|'), help: 'enforcement after a graceful stop', default: 'keep' },
+  'denial-error': { value: DENIAL_ERRORS.join('|'), help: 'error of a denied call', default: 'EPERM' },
   capacity: { value: 'PATHS', help: 'paths of common length that the BPF maps hold (default: 65536)' },
   attachment: { value: ATTACHMENTS.join('|'), help: 'BPF hook; auto selects the strongest', default: 'auto' },
   'metrics-bind-address': { value: 'HOST:PORT', help: 'enable Prometheus metrics at HOST:PORT/metrics' },
@@ -59,6 +61,8 @@ export interface RunOptions {
   readonly onExit: (typeof EXIT_ACTIONS)[number];
   /** Paths per common table; absent: the default of the kernel side. */
   readonly capacity?: number;
+  /** Absent: `EPERM`. */
+  readonly denialError?: (typeof DENIAL_ERRORS)[number];
   readonly attachment: (typeof ATTACHMENTS)[number];
   readonly metricsAddress?: Address;
   readonly stateDirectory: string;
@@ -93,6 +97,7 @@ export function readRunOptions(args: readonly string[], environment: NodeJS.Proc
     ...(flags.given('capacity') && {
       capacity: flags.parse('capacity', (text) => parseInteger(text, MIN_CAPACITY, MAX_CAPACITY)),
     }),
+    ...(flags.given('denial-error') && { denialError: flags.choice('denial-error', DENIAL_ERRORS) }),
     ...(flags.given('metrics-bind-address') && {
       metricsAddress: flags.parse('metrics-bind-address', parseAddress),
     }),

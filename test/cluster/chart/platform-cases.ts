@@ -94,6 +94,13 @@ export const PLATFORM_CASES: readonly ValueCase[] = [
     environmentOf('agent', 'POLICY_FAILOPEN'),
     'false',
   ],
+  ['agent.denialError, by default', {}, argsOf('agent', 'denial-error'), []],
+  [
+    'agent.denialError',
+    { agent: { denialError: 'EACCES' } },
+    argsOf('agent', 'denial-error'),
+    ['--denial-error=EACCES'],
+  ],
   [
     'agent.violationsFile',
     { agent: { violationsFile: { enabled: true, directory: '/logs' } } },

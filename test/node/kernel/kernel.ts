@@ -6,6 +6,7 @@ import {
 } from '@runtime-enforcer/agent/containers/container-slots';
 import type { Slot } from '@runtime-enforcer/agent/containers/slot-entry';
 import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
+import type { DenialError } from '@runtime-enforcer/agent/kernel/load/load-plan';
 import type { ExecEvent, KernelEnforcer } from '@runtime-enforcer/agent/kernel/enforcer';
 import { createGracePeriod } from '@runtime-enforcer/agent/kernel/grace-period';
 import type { Native, NativeProgram } from '@runtime-enforcer/agent/kernel/native';
@@ -117,6 +118,7 @@ export async function openKernel(
     pinRoot?: string;
     objectPath?: string;
     capacity?: number;
+    denialError?: DenialError;
     onAttach?: () => void;
     /** Inode number of the node's pid namespace, where that is not the guest's own. */
     pidNamespace?: number;
@@ -145,6 +147,7 @@ export async function openKernel(
     kernelRelease: release(),
     pinRoot,
     capacity,
+    denialError: options.denialError,
   });
   const table = await createPolicyTable({
     native,

@@ -21,6 +21,9 @@ const PATHS_PER_POLICY_ID = 4;
 /** Containers of one node, those that just ended included. A power of two, which the program relies on. */
 const CONTAINERS_MAX = 4_096;
 
+/** The errors with which the program can deny. */
+export type DenialError = 'EPERM' | 'EACCES';
+
 export interface LoadFacts {
   /** Inode number of the host's mount namespace. */
   readonly hostMountNamespace: number;
@@ -46,7 +49,12 @@ export interface LoadPlan {
 }
 
 /** Decides sizes and constants. `capacity`: paths of up to 28 bytes. */
-export function planLoad(facts: LoadFacts, programs: readonly string[], capacity: number): LoadPlan {
+export function planLoad(
+  facts: LoadFacts,
+  programs: readonly string[],
+  capacity: number,
+  denialError: DenialError = 'EPERM',
+): LoadPlan {
   if (!Number.isInteger(capacity) || capacity < TABLE_ENTRIES_MIN || capacity > MAX_CAPACITY) {
     throw new RangeError(
       `capacity ${capacity}: expected a whole number of paths from ${TABLE_ENTRIES_MIN} to ${MAX_CAPACITY}`,
@@ -85,6 +93,7 @@ export function planLoad(facts: LoadFacts, programs: readonly string[], capacity
       path_bytes_max: pathBytesMax,
       has_typed_cast: facts.typedCast,
       slot_mask: CONTAINERS_MAX - 1,
+      denies_with_eacces: denialError === 'EACCES',
     },
     maxEntries,
     keySizes,

@@ -7,7 +7,14 @@ import type { EnforcerAttachment, KernelEnforcer } from '../enforcer.ts';
 import type { CountFailure } from '../failures.ts';
 import { createFileChecks, isFileHook, type OwnedFileChecks } from '../file-checks.ts';
 import { ABI_VERSION } from '../gen/abi.ts';
-import { DEFAULT_CAPACITY, planLoad, randomHashSeed, type LoadFacts, type LoadPlan } from './load-plan.ts';
+import {
+  DEFAULT_CAPACITY,
+  planLoad,
+  randomHashSeed,
+  type DenialError,
+  type LoadFacts,
+  type LoadPlan,
+} from './load-plan.ts';
 import {
   isSameDefinition,
   createKernelMaps,
@@ -49,6 +56,8 @@ export interface OpenOptions {
   readonly kernelRelease: string;
   /** Paths of up to 28 bytes; longer ones have smaller tables. */
   readonly capacity?: number;
+  /** Absent: `EPERM`. After a change, the program is replaced like one of another build. */
+  readonly denialError?: DenialError | undefined;
   readonly pinRoot?: string;
 }
 
@@ -68,7 +77,12 @@ interface Opened {
  */
 export async function openEnforcer(options: OpenOptions): Promise<KernelEnforcer> {
   const { native, log, attachment, pinRoot = DEFAULT_PIN_ROOT } = options;
-  const plan = planLoad(options.facts, attachment.programs, options.capacity ?? DEFAULT_CAPACITY);
+  const plan = planLoad(
+    options.facts,
+    attachment.programs,
+    options.capacity ?? DEFAULT_CAPACITY,
+    options.denialError,
+  );
   const build = buildDigest(await readFile(options.objectPath), plan, options.kernelRelease);
   await mkdir(pinRoot, { recursive: true, mode: 0o700 });
   await finishInterrupted(pinRoot);

@@ -20,6 +20,9 @@
 {{- with .Values.workloadKinds }}
 {{- $args = append $args (printf "--workload-kinds=%s" (toJson .)) }}
 {{- end }}
+{{- if eq (toString $agent.denialError) "EACCES" }}
+{{- $args = append $args "--denial-error=EACCES" }}
+{{- end }}
 {{- if ($agent.violationsFile).enabled }}
 {{- $args = append $args "--violations-file=/var/log/runtime-enforcer/violations.jsonl" }}
 {{- end }}
