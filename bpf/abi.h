@@ -117,6 +117,17 @@ enum container_flag {
  */
 #define SHELL_NAME_MARK_BYTE 78
 #define LAUNCHER_NAME_MARK_BYTE 87
+/* 'X' marks a file that may run the texts of allowedShellCommands, and 'Y' its argv[0]. */
+#define POSIX_SHELL_FILE_MARK_BYTE 88
+#define POSIX_SHELL_NAME_MARK_BYTE 89
+/* 'M' marks a multi-call program with a shell, such as busybox, and 'O' one without, such as coreutils. */
+#define MULTI_CALL_SHELL_MARK_BYTE 77
+#define MULTI_CALL_TOOLS_MARK_BYTE 79
+/* 'A' marks an applet that starts no program in both kinds, and 'B' one that does so in the first kind. */
+#define APPLET_MARK_BYTE 65
+#define SHELL_APPLET_MARK_BYTE 66
+/* 'U' marks a tool of the second kind that can start programs, and is no wrapper. */
+#define STARTING_TOOL_MARK_BYTE 85
 #define NAME_BYTES_MAX 26
 
 /*
@@ -130,6 +141,27 @@ enum container_flag {
 #define COMMAND_ARGUMENTS_MAX 32
 #define COMMAND_PREFIX_ARGUMENTS_MAX 4
 #define ARGUMENTS_BYTES_MAX 1018
+
+/* 'T' marks the transitions of the table of allowedShellCommands, see shell_command.h. */
+#define TRANSITION_MARK_BYTE 84
+#define STATE_BITS 16
+enum text_state {
+	TEXT_REJECTED = 0,
+	TEXT_START = 1,
+	TEXT_ACCEPTED = 0xffff,
+};
+
+/*
+ * The key of two transitions in allowed_32. The value holds the next state for the even byte in its low half,
+ * and that for the odd byte in its high half. The zero byte ends a text.
+ */
+struct transition_key {
+	__u32 list;
+	__u8 mark;
+	__u8 pair; /* the byte, halved */
+	__u16 state;
+	__u64 padding[3];
+};
 
 /*
  * Value of an allow-list entry. Compare the whole value, not a bit: pinned tables of earlier agents hold

@@ -4,6 +4,8 @@
 #define RUNTIME_ENFORCER_FACTS_H
 
 #include "conditions.h"
+#include "entering.h"
+#include "shell_command.h"
 #include "volume.h"
 
 /* A buffer that holds the path and the facts of a file; NULL if none was free. */
@@ -109,6 +111,40 @@ static __always_inline bool is_shell(struct subject *file, __u64 policy)
 	return has_marked_name(file->scratch_id, list_of(policy), SHELL_NAME_MARK_BYTE);
 }
 
+/* An overlay gives each hard link of a lower file an inode of its own, with one link and in no hash table. */
+static __always_inline bool has_several_links(struct subject *file)
+{
+	struct path *path = facts_of(file)->path;
+	struct inode *inode;
+
+	if (has_typed_cast) {
+		path = bpf_rdonly_cast(path, bpf_core_type_id_kernel(struct path));
+		inode = path->dentry->d_inode;
+		return inode->i_nlink > 1 ||
+		       (!inode->i_hash.pprev && inode->i_sb->s_magic == OVERLAYFS_SUPER_MAGIC);
+	}
+	inode = BPF_CORE_READ(path, dentry, d_inode);
+	return BPF_CORE_READ(inode, i_nlink) > 1 ||
+	       (!BPF_CORE_READ(inode, i_hash.pprev) &&
+		BPF_CORE_READ(inode, i_sb, s_magic) == OVERLAYFS_SUPER_MAGIC);
+}
+
+/* Each applet of a hard-linked multi-call program has a file name of its own, and all are the same file. */
+static __always_inline bool is_started_as_shell(struct subject *file, __u64 policy)
+{
+	return has_several_links(file) && has_started_name_of_shell(file->scratch_id, list_of(policy));
+}
+
+static __always_inline bool is_harmless_applet(struct subject *file, __u64 policy)
+{
+	return is_started_as_applet(file->scratch_id, list_of(policy));
+}
+
+static __always_inline bool descends_from_runtime(struct subject *file)
+{
+	return has_entering_mark(facts_of(file)->first_slot);
+}
+
 /* Returns the second buffer with the caller's path, or NULL if that path does not name its file. */
 static __always_inline struct scratch *find_caller(__u32 id)
 {
@@ -123,13 +159,21 @@ static __always_inline bool is_caller_restricted(struct subject *file, __u64 pol
 	return caller && is_marked(caller, id, policy, RESTRICTED_MARK_BYTE);
 }
 
+/* All of coreutils can be one file. Then the name of the task shows a tool that is no wrapper. */
+static __always_inline bool is_launcher(__u32 caller_id, __u32 list)
+{
+	return has_marked_name(caller_id, list, LAUNCHER_NAME_MARK_BYTE) &&
+	       !(has_marked_name(caller_id, list, MULTI_CALL_TOOLS_MARK_BYTE) &&
+		 has_marked_task_name(list, STARTING_TOOL_MARK_BYTE));
+}
+
 static __always_inline bool is_shell_caller(struct subject *file, __u64 policy)
 {
 	__u32 id = second_id(file->scratch_id);
 	struct scratch *caller = find_caller(id);
 
-	return caller && (has_marked_name(id, list_of(policy), LAUNCHER_NAME_MARK_BYTE) ||
-			  is_marked(caller, id, policy, SHELL_CALLER_MARK_BYTE));
+	return caller &&
+	       (is_launcher(id, list_of(policy)) || is_marked(caller, id, policy, SHELL_CALLER_MARK_BYTE));
 }
 
 static __always_inline bool is_caller_changed(struct subject *file)
@@ -140,6 +184,16 @@ static __always_inline bool is_caller_changed(struct subject *file)
 static __always_inline bool lists_command(struct subject *file, __u64 policy, __u32 mark)
 {
 	return is_command_listed(file->scratch_id, list_of(policy), mark);
+}
+
+static __always_inline bool lists_shell_command(struct subject *file, __u64 policy)
+{
+	struct facts *facts = facts_of(file);
+
+	if (!facts->has_listed_text)
+		facts->has_listed_text = is_shell_command_listed(file->scratch_id, list_of(policy));
+	barrier();
+	return facts->has_listed_text;
 }
 
 static __always_inline enum verdict deny(struct subject *file, enum reason reason)

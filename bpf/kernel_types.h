@@ -31,9 +31,15 @@ struct super_block {
 	unsigned long s_magic;
 };
 
+struct hlist_node {
+	struct hlist_node **pprev;
+};
+
 struct inode {
 	unsigned short i_mode;
 	unsigned int i_flags;
+	unsigned int i_nlink;
+	struct hlist_node i_hash;
 	struct super_block *i_sb;
 	void *i_private;
 };
@@ -132,6 +138,9 @@ struct mount {
 #define MNT_READONLY 0x40
 
 struct nsproxy {
+	struct {
+		int counter;
+	} count; /* an atomic_t, later a refcount_t */
 	struct mnt_namespace *mnt_ns;
 };
 

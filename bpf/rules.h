@@ -32,11 +32,15 @@ static __always_inline bool has_exact_entry(struct subject *file, __u64 policy);
 static __always_inline bool has_pattern(struct subject *file, __u64 policy);
 static __always_inline bool has_marked_entry(struct subject *file, __u64 policy, __u32 mark);
 static __always_inline bool is_shell(struct subject *file, __u64 policy);
+static __always_inline bool is_started_as_shell(struct subject *file, __u64 policy);
+static __always_inline bool is_harmless_applet(struct subject *file, __u64 policy);
 static __always_inline enum caller kind_of_caller(struct subject *file);
+static __always_inline bool descends_from_runtime(struct subject *file);
 static __always_inline bool is_caller_restricted(struct subject *file, __u64 policy);
 static __always_inline bool is_shell_caller(struct subject *file, __u64 policy);
 static __always_inline bool is_caller_changed(struct subject *file);
 static __always_inline bool lists_command(struct subject *file, __u64 policy, __u32 mark);
+static __always_inline bool lists_shell_command(struct subject *file, __u64 policy);
 /* Keeps the reason for the record, and returns VERDICT_DENIED. */
 static __always_inline enum verdict deny(struct subject *file, enum reason reason);
 
@@ -146,13 +150,23 @@ static __always_inline bool is_caller_doubtful(struct subject *file, __u64 polic
 	return has_flag(policy, POLICY_DENIES_DRIFT) && is_caller_changed(file);
 }
 
+/* Whether every program of the container may make this call. A long text does not pay for both tests. */
+static __always_inline bool is_call_listed(struct subject *file, __u64 policy)
+{
+	return lists_shell_command(file, policy) || lists_command(file, policy, PROGRAM_COMMAND_MARK_BYTE);
+}
+
 static __always_inline bool is_shell_of_application(struct subject *file, __u64 policy)
 {
-	if (!is_shell(file, policy) || kind_of_caller(file) != CALLER_PROGRAM)
+	if (!is_shell(file, policy) && !is_started_as_shell(file, policy))
+		return false;
+	if (kind_of_caller(file) != CALLER_PROGRAM)
 		return false;
 	if (is_shell_caller(file, policy) && !is_caller_doubtful(file, policy))
 		return false;
-	return !lists_command(file, policy, PROGRAM_COMMAND_MARK_BYTE);
+	if (descends_from_runtime(file) || is_harmless_applet(file, policy))
+		return false;
+	return !is_call_listed(file, policy);
 }
 
 /* The condition that is against an exec, or REASON_NONE. */
@@ -169,7 +183,7 @@ static __always_inline enum reason find_objection(struct subject *file, __u64 po
 		return REASON_NONE;
 	if (is_caller_restricted(file, policy) && !is_caller_doubtful(file, policy))
 		return REASON_NONE;
-	return lists_command(file, policy, PROGRAM_COMMAND_MARK_BYTE) ? REASON_NONE : REASON_CALLER;
+	return is_call_listed(file, policy) ? REASON_NONE : REASON_CALLER;
 }
 
 static __always_inline enum verdict pass_exempt(struct subject *file)

@@ -54,9 +54,10 @@ struct facts {
 	__u8 other_namespace; /* the task is not in the container's mount namespace */
 	__u8 is_check_only;
 	__u8 is_copy;
-	__u8 state;	   /* enum file_state; state_of reads it while it is FILE_UNKNOWN */
-	__u8 path_problem; /* enum reason: why the path does not name the file */
-	__u8 reason;	   /* enum reason: why the rules have denied it */
+	__u8 state;	      /* enum file_state; state_of reads it while it is FILE_UNKNOWN */
+	__u8 path_problem;    /* enum reason: why the path does not name the file */
+	__u8 reason;	      /* enum reason: why the rules have denied it */
+	__u8 has_listed_text; /* under the policy that is being checked; saves a second walk */
 };
 
 struct scratch {

@@ -13,7 +13,12 @@ __attribute__((noinline)) int apply_rules_to_program(__u32 scratch_id, __u64 pol
 {
 	struct subject file = {scratch_by_id(scratch_id), scratch_id};
 
-	return file.scratch ? apply_rules(&file, USE_PROGRAM, policy) : VERDICT_DENIED;
+	if (!file.scratch)
+		return VERDICT_DENIED;
+	facts_of(&file)->has_listed_text = false;
+	if (checks_shells(USE_PROGRAM, policy) && has_parent_outside())
+		mark_if_entering(facts_of(&file)->first_slot);
+	return apply_rules(&file, USE_PROGRAM, policy);
 }
 
 /* The same rules once more, so that the programs of file_checks.h are loaded without the conditions. */
@@ -51,6 +56,24 @@ static __always_inline __u32 describe_file(struct subject *file, enum file_use u
 	return flags | describe_state(file, use);
 }
 
+/*
+ * The path does not show why a file that is started as a shell was denied. So its record has argv[0], which
+ * is the name of a shell and no secret. Leaves that argument in the buffer, and returns whether it did.
+ */
+__attribute__((noinline)) int keep_name_of_shell(__u32 scratch_id, __u64 policy)
+{
+	struct subject file = {scratch_by_id(scratch_id), scratch_id};
+
+	if (!file.scratch || is_shell(&file, policy) || !is_started_as_shell(&file, policy))
+		return false;
+
+	struct arguments *arguments = &file.scratch->arguments;
+
+	arguments->bytes = arguments->whole ? arguments->ends[0] : 0;
+	arguments->is_cut = true;
+	return true;
+}
+
 /* Without a buffer, every check is a violation that is counted and has no record. */
 __attribute__((noinline)) int report_violation(__u32 scratch_id, __u32 slot, __u64 policy, __u32 use)
 {
@@ -73,6 +96,8 @@ __attribute__((noinline)) int report_violation(__u32 scratch_id, __u32 slot, __u
 			count_reason(facts->reason);
 		if (with_arguments)
 			read_arguments(scratch_id);
+		else if (facts->reason == REASON_CALLER && checks_shells(use, policy))
+			with_arguments = keep_name_of_shell(scratch_id, policy);
 
 		__u32 flags = describe_file(&file, use, policy);
 

@@ -21,6 +21,8 @@ export const PATHS = {
   '8': '/opt/some/deeper/directory/for/a/program/x',
 } as const;
 export const UNLISTED = '/usr/local/unlisted';
+/** The same minimal program under the name of a shell. */
+export const SHELL = '/usr/local/sh';
 
 /** Patterns for both paths. Wildcards are placed late, where they take longest to find. */
 const ONE_WILDCARD = ['/usr/local/tiny*', '/opt/some/deeper/directory/for/a/pro*/x'];
@@ -100,7 +102,7 @@ export async function boundPlace(
   policy: string | undefined,
   expected: 'enforced' | 'learning',
 ): Promise<ContainerPlace> {
-  const place = await createPlace(name, policy, [...Object.values(PATHS), UNLISTED]);
+  const place = await createPlace(name, policy, [...Object.values(PATHS), UNLISTED, SHELL]);
   const { state } = await kernel.binder.bind(place.pod, place.container);
   if (state !== expected) throw new Error(`the container of ${name} is ${state} and not ${expected}`);
   return place;
@@ -125,10 +127,11 @@ export async function applyToAllPods(
   await binder.policyChanged(toPolicyKey(metadata));
 }
 
-/** Starts a program inside the container. */
-export function stormIn(place: ContainerPlace, path: string, storm = STORM): Storm {
+/** Starts a program inside the container. With a text, its arguments are `-c TEXT`. */
+export function stormIn(place: ContainerPlace, path: string, storm = STORM, text?: string): Storm {
+  const options = text === undefined ? [] : ['--text', text];
   return async (count) => {
-    const { answer, output } = await place.run([storm, '--count', String(count), path]);
+    const { answer, output } = await place.run([storm, '--count', String(count), ...options, path]);
     if (answer !== 'ran') throw new Error(`${storm} in the place: ${answer} ${output}`);
     return parseStorm(output);
   };

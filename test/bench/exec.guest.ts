@@ -21,6 +21,7 @@ import {
   applyToAllPods,
   costOfEmptyProgram,
   SERVICE,
+  SHELL,
 } from './checked-exec.ts';
 import { SCRIPT_STORM, STORM, type ContainerPlace } from '../harness/host-agent/container-place.ts';
 import { PATHS_PER_POLICY, workloadPaths } from '../harness/host-agent/workload.ts';
@@ -30,6 +31,7 @@ import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 
 /** As deep as a container's cgroup, so that its own and its ancestors' are looked up. */
 const SESSION_SERVICE = '/user.slice/user-0.slice/user@0.service/bench.service';
+const SHELL_TEXT_BYTES = 120;
 
 function report(figure: string, value: number): void {
   console.log(JSON.stringify({ figure, value, unit: 'instructions', kernel: release() }));
@@ -91,6 +93,7 @@ async function measureOthers(native: Native, kernel: OpenKernelHandles, denied: 
     report(`exec.${name}.3`, await costPerExec(programs, stormIn(matched, PATHS[3]), 'ran'));
   }
   await measureConditions(kernel, programs, matched);
+  await measureShellText(kernel, programs, matched);
   await matched.end();
   await measureFurtherPolicies(kernel, programs);
 }
@@ -127,6 +130,32 @@ async function measureConditions(
       await costPerExec(programs, stormIn(place, PATHS[3], SCRIPT_STORM), 'ran'),
     );
     report(`exec.conditions.probe${suffix}`, await costPerExec(programs, probesIn(place, probe), 'ran'));
+  }
+}
+
+/** PostgreSQL's usual `archive_command`. `.strict` adds a learned condition, which asks about the text too. */
+async function measureShellText(
+  kernel: OpenKernelHandles,
+  programs: readonly KernelProgram[],
+  place: ContainerPlace,
+): Promise<void> {
+  const entry = 'test ! -f /backup/pg/{} && cp pg_wal/{} /backup/pg/{}';
+  const text = entry.replaceAll('{}', '000000010000000000000001').padEnd(SHELL_TEXT_BYTES, '0');
+  const settings = {
+    drift: 'Deny',
+    imageFiles: 'All',
+    shells: 'Deny',
+    allowedShellCommands: [entry],
+  } as const;
+  for (const [suffix, allowedInScripts] of [
+    ['', []],
+    ['.strict', [SHELL as ExecutablePath]],
+  ] as const) {
+    await applyRules(kernel, 'patterns', [STORM], { ...settings, allowedInScripts });
+    report(
+      `exec.shell_text${suffix}`,
+      await costPerExec(programs, stormIn(place, SHELL, STORM, text), 'ran'),
+    );
   }
 }
 

@@ -104,6 +104,8 @@ const ON_STABLE_KERNEL: Readonly<Record<string, number>> = {
   'exec.conditions.allowed.strict': 1_259,
   'exec.conditions.script.strict': 2_172,
   'exec.conditions.probe.strict': 4_011,
+  'exec.shell_text': 40_000,
+  'exec.shell_text.strict': 40_000,
   'exec.policies_2.image_files': 427,
   'exec.policies_3.image_files': 519,
   'exec.policies_2.listed_and_image_files': 1_060,

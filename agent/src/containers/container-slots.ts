@@ -241,6 +241,9 @@ export function createContainerSlots(parts: {
       // A second buffer has the complement of the first one's id.
       for (const each of [id, ~id >>> 0]) maps.spareScratches.delete(u32(each));
     }
+    // A container that was bound again keeps its marks.
+    const namespace = u32(slot.mountNamespace);
+    if (maps.mountNamespaces.lookup(namespace) === undefined) maps.enteringMarks.delete(namespace);
     for (const each of slotsOf(slot)) taken.delete(each.slot);
   }
 

@@ -33,6 +33,7 @@ export interface KernelMaps {
   readonly markedSlots: NativeMap;
   readonly outcomes: NativeMap;
   readonly spareScratches: NativeMap;
+  readonly enteringMarks: NativeMap;
   /** By rising key size; only those that this kernel can use. */
   readonly allowed: readonly AllowedTable[];
 }
@@ -48,6 +49,7 @@ export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'container_extensions',
   'slot_marks',
   'marked_slots',
+  'entering_marks',
 ]);
 
 /** The maps of a loaded object that outlive the agent, by name. */
@@ -80,6 +82,7 @@ export function createKernelMaps(maps: ReadonlyMap<string, NativeMap>, plan: Loa
     markedSlots: map('marked_slots'),
     outcomes: map('outcomes'),
     spareScratches: map('spare_scratches'),
+    enteringMarks: map('entering_marks'),
     allowed: plan.usableKeyBytes.map((keyBytes) => ({ keyBytes, map: map(allowedTableName(keyBytes)) })),
   };
 }

@@ -1,3 +1,4 @@
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { KernelMaps } from '../kernel/maps.ts';
@@ -35,6 +36,14 @@ describe('allow-lists', () => {
     await lists.load(one);
     await Promise.all([lists.load(two), lists.load(one)]);
     expect(await entryCount(maps)).toBe(2);
+  });
+
+  it('are not shared with those of an agent that knows fewer shells, although their digests are equal', () => {
+    const inherited = lists.adopt(7, ['N/sh'] as ExecutablePath[]);
+    const current = ['N/sh', 'N/hush'] as ExecutablePath[];
+    const list = lists.take(current);
+    expect([list.digest, list.id]).toEqual([inherited.digest, 0]);
+    expect(lists.take(current)).toBe(list);
   });
 
   it('are unloaded and freed at their last release', async () => {

@@ -48,7 +48,7 @@ export function createAllowLists(
   grace: GracePeriod,
   hints: PatternHints,
 ): AllowLists {
-  const byDigest = new Map<string, MutableAllowList>();
+  const byContent = new Map<string, MutableAllowList>();
   const idsInUse = new Set<number>();
   let lastId = 0;
 
@@ -67,7 +67,7 @@ export function createAllowLists(
     const sorted = given.toSorted();
     const texts = sorted.filter((text, i) => text !== sorted[i - 1]);
     const digest = listDigest(texts, patterns);
-    const known = byDigest.get(digest);
+    const known = byContent.get(contentKey(digest, texts));
     if (known !== undefined && holds(known, texts)) {
       known.uses++;
       return known;
@@ -81,7 +81,7 @@ export function createAllowLists(
       paths: intern(texts),
       shortened: intern(shortenedPaths(texts)),
     };
-    if (known === undefined) byDigest.set(digest, list);
+    if (known === undefined) byContent.set(contentKey(digest, texts), list);
     return list;
   };
   const holds = (list: AllowList, texts: readonly ExecutablePath[]): boolean =>
@@ -135,7 +135,8 @@ export function createAllowLists(
       const list = mutable(given);
       list.uses--;
       if (list.uses > 0) return false;
-      if (byDigest.get(list.digest) === list) byDigest.delete(list.digest);
+      const key = contentKey(list.digest, list.paths);
+      if (byContent.get(key) === list) byContent.delete(key);
       await list.loading?.catch(() => undefined);
       const isLoaded = list.id !== 0;
       if (isLoaded) {
@@ -150,6 +151,11 @@ export function createAllowLists(
       lastId = Math.max(lastId, highest);
     },
   };
+}
+
+/** An allow-list of another version of the agent can have the same digest, and other names of shells. */
+function contentKey(digest: string, entries: ArrayLike<unknown>): string {
+  return `${digest} ${entries.length}`;
 }
 
 /** The short paths of listed files in volumes, without those that are listed themselves. */

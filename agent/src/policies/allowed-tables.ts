@@ -6,6 +6,7 @@ import type { AllowedTable } from '../kernel/maps.ts';
 import { isNativeError } from '../kernel/native.ts';
 import type { PathInterner } from './path-interner.ts';
 import { toPatternEntries } from './pattern-entries.ts';
+import { encodeTransition } from './transition-keys.ts';
 
 /** Trades the number of system calls against the latency of other writers. */
 const BATCH_ENTRIES_MAX = 8_192;
@@ -235,7 +236,11 @@ function keysByTable(
     throw new RangeError(`a path of ${text.length} bytes fits into no table`);
   };
   for (const { id, paths: ordinary, shortened, patterns } of lists) {
-    ordinary.forEach((path) => append(id, paths.latin1(path), ORDINARY));
+    for (const path of ordinary) {
+      const text = paths.latin1(path);
+      const transition = encodeTransition(text);
+      append(id, transition?.text ?? text, transition?.value ?? ORDINARY);
+    }
     shortened.forEach((path) => append(id, paths.latin1(path), AllowedFlag.ALLOWED_IF_SHORTENED));
     for (const { text, value } of toPatternEntries(patterns)) append(id, text, value);
   }

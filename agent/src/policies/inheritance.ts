@@ -4,11 +4,11 @@ import {
   type ExecutablePath,
 } from '@runtime-enforcer/api/paths/executable-path';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { SHELL_NAMES } from '@runtime-enforcer/api/policy/known-programs';
+import { POSIX_SHELL_NAMES, SHELL_NAMES } from '@runtime-enforcer/api/policy/known-programs';
 import { COMMAND_MARKS } from '@runtime-enforcer/api/resources/allowed-command';
 import { LISTS, withMark } from '@runtime-enforcer/api/resources/rule-settings';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { viewOf } from '../kernel/bytes.ts';
+import { readU32, viewOf } from '../kernel/bytes.ts';
 import type { CountFailure } from '../kernel/failures.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import { type AllowedTable, entryText } from '../kernel/maps.ts';
@@ -19,6 +19,7 @@ import { isShapeEntry, parsePatternEntry } from './pattern-entries.ts';
 import type { PatternHints } from './pattern-hints.ts';
 import type { PolicyRule } from './policy-rule.ts';
 import type { PolicyWord, PolicyWords } from './policy-words.ts';
+import { decodeTransition } from './transition-keys.ts';
 
 /**
  * The policy words and allow-lists of the previous agent. The maps store no names: the pod label of a container that
@@ -129,6 +130,8 @@ async function readLists(
       highestId = Math.max(highestId, id);
       const key = keys.subarray(i * keyBytes, (i + 1) * keyBytes);
       if (wanted.has(id)) {
+        if (append(paths, id, decodeTransition(key, readU32(values, i * Uint32Array.BYTES_PER_ELEMENT))))
+          continue;
         const text = entryText(key);
         // Derived from other entries of the allow-list.
         if (isShapeEntry(text) || isShortenedEntry({ keys, values, count }, i)) continue;
@@ -171,7 +174,9 @@ async function readLists(
 }
 
 const MARKS = new Set<string>(
-  [...Object.values(LISTS), ...Object.values(SHELL_NAMES)].map(({ mark }) => mark),
+  [...Object.values(LISTS), ...Object.values(SHELL_NAMES), ...Object.values(POSIX_SHELL_NAMES)].map(
+    ({ mark }) => mark,
+  ),
 );
 
 /** Parses an entry, and keeps the mark of its list. */

@@ -47,7 +47,7 @@ it('the digest matches again once no container uses a dropped rule', async () =>
 });
 
 it('the next agent reads conditions back from the maps', async () => {
-  const maps = createMemoryMaps();
+  const maps = createMemoryMaps({ capacity: 4_096 });
   const parts = {
     native: NO_READERS,
     maps,
@@ -62,7 +62,9 @@ it('the next agent reads conditions back from the maps', async () => {
         { command: ['sh', '-c', 'ls /a/* \\ ü\n', ''], startedBy: 'Anyone' },
         { command: ['/probe'], moreArguments: true },
       ],
+      allowedShellCommands: ['ping -c1 {}', `cat '/é/{}' ${'x'.repeat(300)}`],
       unlistedCommands: 'Deny',
+      shells: 'Deny',
     },
   });
   const key = toPolicyKey(policy.metadata);

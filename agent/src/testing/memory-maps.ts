@@ -25,6 +25,7 @@ const BPF_EXIST = 2;
 export const PROGRAM_MAPS = [
   'seen',
   'spare_scratches',
+  'entering_marks',
   'learning_events',
   'violation_events',
   'marked_slots',

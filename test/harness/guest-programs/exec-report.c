@@ -75,7 +75,7 @@ void enter_place(void)
 	unsetenv("ENTER_PID");
 }
 
-void exec_each(next_path *next, became *on_result, void *state)
+void exec_each(next_path *next, became *on_result, void *state, const char *text)
 {
 	char *environment[] = {NULL};
 	/* Written by the child, which shares our memory until it execs. */
@@ -92,7 +92,7 @@ void exec_each(next_path *next, became *on_result, void *state)
 		}
 		if (child == 0) {
 			while (path) {
-				char *arguments[] = {(char *)path, NULL};
+				char *arguments[] = {(char *)path, text ? "-c" : NULL, (char *)text, NULL};
 
 				execve(path, arguments, environment);
 				on_result(state, errno);

@@ -49,9 +49,9 @@ typedef void became(void *state, int outcome);
 
 /*
  * Executes the paths in order. A process whose exec fails continues with the next path, which saves a fork.
- * Both functions may be called in a vforked child.
+ * Both functions may be called in a vforked child. With a text, the arguments are -c and that text.
  */
-void exec_each(next_path *next, became *on_result, void *state);
+void exec_each(next_path *next, became *on_result, void *state, const char *text);
 
 /* A decimal argument within [low, high], or a message that names it and exit code REPORT_USAGE. */
 long number_argument(const char *name, const char *text, long low, long high);

@@ -7,7 +7,8 @@
  *
  * Options: --seconds N (default 10); --count N: end as soon as the first path of the first loop was tried so
  * often; --cpu N: all children on that CPU; --fifo N: the first loop with that real-time priority;
- * --cgroup DIRECTORY: join it first. SIGTERM ends it early. In the end it prints one line of JSON:
+ * --cgroup DIRECTORY: join it first; --text TEXT: pass -c TEXT to each program.
+ * SIGTERM ends it early. In the end it prints one line of JSON:
  * {"seconds":1.5,"paths":{"/bin/a":{"ran":10,"denied":0,"other":0}}}
  * and exits with 0 whatever was counted.
  */
@@ -58,7 +59,7 @@ struct options {
 	double seconds;
 	unsigned long count;
 	int cpu, fifo;
-	const char *cgroup;
+	const char *cgroup, *text;
 };
 
 static struct shared *shared;
@@ -178,7 +179,7 @@ static void start_loop(struct loop *loop, const struct options *options, int fir
 		if (sched_setscheduler(0, SCHED_FIFO, &priority))
 			cannot_attempt("--fifo");
 	}
-	exec_each(next_in_loop, count_in_loop, &run);
+	exec_each(next_in_loop, count_in_loop, &run, options->text);
 	_exit(0);
 }
 
@@ -199,6 +200,8 @@ static int parse_options(int count, char **arguments, struct options *options)
 			options->fifo = number_argument(name, value, 1, 99);
 		else if (!strcmp(name, "--cgroup") && value)
 			options->cgroup = value;
+		else if (!strcmp(name, "--text") && value)
+			options->text = value;
 		else
 			return count;
 	}
@@ -233,7 +236,7 @@ int main(int count, char **arguments)
 		fprintf(
 		    stderr,
 		    "usage: execstorm [--seconds N] [--count N] [--cpu N] [--fifo N] [--cgroup DIRECTORY] "
-		    "PATH[,PATH...][@MICROSECONDS]... (1 to %d loops)\n",
+		    "[--text TEXT] PATH[,PATH...][@MICROSECONDS]... (1 to %d loops)\n",
 		    MAX_LOOPS);
 		return REPORT_USAGE;
 	}

@@ -173,7 +173,7 @@ static void run_paths(shape *make, const long *measures, int count, const char *
 		printf("%s\"%s\":[", v ? "," : "{", variant_names[v]);
 		tries.tried = 0;
 		tries.variant = v;
-		exec_each(next_length, print_outcome, &tries);
+		exec_each(next_length, print_outcome, &tries, NULL);
 		print_verdict(-1, "");
 		putchar(']');
 	}

@@ -5,6 +5,12 @@
  *
  * --wait            prints "ready" inside the place, and waits for the end of its input
  * --fork            a child makes the exec
+ * --sibling         a child that has this process's parent makes the exec (CLONE_PARENT)
+ * --orphan          a child makes the exec after this process has ended
+ * --unshare         makes the exec in a new user namespace and a new UTS namespace
+ * --as NAME         passes NAME as argv[0]
+ * --coreutils-prog-shebang=TOOL SCRIPT
+ *                   as the interpreter of a tool of coreutils-single: skips the path of the script
  * --set NAME=VALUE  sets a variable
  * --32              makes the exec as a 32-bit program does, with the interrupt of x86
  * --race            a second thread keeps switching the first byte of the last argument to 7 and back
@@ -13,10 +19,13 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <sched.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -52,9 +61,31 @@ static void exec_as_32_bit(char **command)
 	cannot_attempt("32-bit exec");
 }
 
+/* Returns in the child, once it has been adopted. */
+static void become_orphan(void)
+{
+	pid_t parent = getpid();
+
+	if (fork())
+		exit(REPORT_RAN);
+	while (getppid() == parent)
+		usleep(1000);
+}
+
+/* Returns in the child. */
+static void become_sibling(void)
+{
+	long child = syscall(SYS_clone, CLONE_PARENT | SIGCHLD, NULL, NULL, NULL, NULL);
+
+	if (child < 0)
+		cannot_attempt("CLONE_PARENT");
+	if (child)
+		exit(REPORT_RAN);
+}
+
 int main(int count, char **arguments)
 {
-	char **next = arguments + 1;
+	char **next = arguments + 1, *name = NULL;
 	pthread_t thread;
 	int status = 0;
 
@@ -69,6 +100,17 @@ int main(int count, char **arguments)
 				continue;
 		} else if (!strcmp(*next, "--fork") && fork()) {
 			return wait(&status) < 0 ? REPORT_NOT_ATTEMPTED : WEXITSTATUS(status);
+		} else if (!strcmp(*next, "--sibling")) {
+			become_sibling();
+		} else if (!strcmp(*next, "--orphan")) {
+			become_orphan();
+		} else if (!strcmp(*next, "--unshare")) {
+			if (unshare(CLONE_NEWUSER | CLONE_NEWUTS))
+				cannot_attempt("unshare");
+		} else if (!strcmp(*next, "--as")) {
+			name = *++next;
+		} else if (strstr(*next, "--coreutils-prog-shebang=") == *next) {
+			next++;
 		} else if (!strcmp(*next, "--set")) {
 			putenv(*++next);
 		} else if (!strcmp(*next, "--32")) {
@@ -83,6 +125,11 @@ int main(int count, char **arguments)
 		return REPORT_RAN;
 	if (!strcmp(*next, "-c"))
 		return next[1] ? atoi(next[1]) : REPORT_RAN;
-	execv(*next, next);
+
+	char *path = *next;
+
+	if (name)
+		*next = name;
+	execv(path, next);
 	return report_exec_failure();
 }

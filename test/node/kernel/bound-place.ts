@@ -63,13 +63,18 @@ export interface Entered {
  * Makes a place with an overlay root, as containers have. Its path in the cgroup tree is `/k/pod/NAME`.
  *
  * @param within a command that executes the arguments behind it, in other namespaces
- * @param image more files of the lower layer, with their sources, and more mount options of the overlay
+ * @param image more files of the lower layer, with their sources; more mount options of the overlay; and a function that
+ *   adds links to the lower layer
  */
 export async function createPlace(
   kernel: Kernel,
   name: string,
   within: readonly string[] = [],
-  image: { readonly files?: Readonly<Record<string, string>>; readonly options?: string } = {},
+  image: {
+    readonly files?: Readonly<Record<string, string>>;
+    readonly options?: string;
+    readonly complete?: (lower: string) => void;
+  } = {},
 ): Promise<Place> {
   const cgroup = `${kernel.tree.root}/k/pod/${name}`;
   await mkdir(cgroup, { recursive: true });
@@ -85,6 +90,7 @@ export async function createPlace(
   }
   for (const [path, source] of Object.entries(image.files ?? {}))
     await cp(source, `${base}/lower${path}`, { dereference: true });
+  image.complete?.(`${base}/lower`);
   await run('mount', [
     '-t',
     'overlay',

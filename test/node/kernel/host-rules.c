@@ -22,11 +22,12 @@ struct policy {
 	__u32 flags, mode;
 	__u32 exact, exact_if_shortened, pattern, denied, restricted, library, drift, shell;
 	__u32 shell_restricted, server_restricted, launcher, shell_caller, runtime_command, program_command;
+	__u32 applet, shell_command;
 };
 
 struct subject {
 	__u32 use, problem, shortened, other_namespace, host_file, state, read_only_volume;
-	__u32 caller, caller_is_shell, caller_changed;
+	__u32 caller, caller_is_shell, caller_changed, descends_from_runtime, started_as_shell;
 	__u32 policy_count, policies[POLICIES_PER_CONTAINER];
 };
 
@@ -63,9 +64,13 @@ FACT(enum file_state, state_of, file->state)
 FACT(bool, is_on_read_only_volume, file->read_only_volume)
 FACT(enum caller, kind_of_caller, file->caller)
 FACT(bool, is_caller_changed, file->caller_changed)
+FACT(bool, descends_from_runtime, file->descends_from_runtime)
 LOOKUP(has_exact_entry, ENTRIES->exact || (ENTRIES->exact_if_shortened && file->shortened))
 LOOKUP(has_pattern, ENTRIES->pattern)
 LOOKUP(is_shell, ENTRIES->shell)
+LOOKUP(is_started_as_shell, file->started_as_shell)
+LOOKUP(is_harmless_applet, ENTRIES->applet)
+LOOKUP(lists_shell_command, ENTRIES->shell_command)
 LOOKUP(is_shell_caller, file->caller_is_shell ? ENTRIES->launcher : ENTRIES->shell_caller)
 LOOKUP(is_caller_restricted, file->caller_is_shell ? ENTRIES->shell_restricted : ENTRIES->server_restricted)
 

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import {
   Caller,
   FileState,
@@ -9,12 +9,14 @@ import {
   POLICIES_PER_CONTAINER,
   PolicyFlag,
   Reason,
+  STATE_BITS,
+  TextState,
 } from '@runtime-enforcer/agent/kernel/gen/abi';
 import { withoutDatedDirectory } from '@runtime-enforcer/api/paths/dated-directory';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { findPattern, type PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import type { ExecAttempt } from '@runtime-enforcer/api/policy/matcher';
-import { SHELL_NAMES } from '@runtime-enforcer/api/policy/known-programs';
+import { POSIX_SHELL_NAMES, SHELL_NAMES } from '@runtime-enforcer/api/policy/known-programs';
 import { toNodeEntries } from '@runtime-enforcer/api/policy/policy-digest';
 import { COMMAND_MARKS, toCommandEntries } from '@runtime-enforcer/api/resources/allowed-command';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
@@ -27,6 +29,7 @@ import {
   SETTINGS,
   type Settings,
 } from '@runtime-enforcer/api/resources/rule-settings';
+import { parseTransition } from '@runtime-enforcer/api/shell/transition-entries';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 
 /** Every subject is this wrapper, started with this command. Its caller is the shell or the server. */
@@ -35,11 +38,13 @@ export const COMMAND = ['tool', 'run'];
 export const SHELL = '/bin/sh';
 export const SERVER = '/app/server';
 
-/** The entries that fit the command: the whole one, and each of its beginnings. */
-const COMMAND_ENTRIES = [
-  { command: COMMAND },
-  ...COMMAND.map((_, last) => ({ command: COMMAND.slice(0, last + 1), moreArguments: true })),
-].flatMap((entry) => toCommandEntries({ ...entry, startedBy: 'Anyone' }));
+/** The entries that fit a command: the whole one, and each of its beginnings. */
+function listFittingEntries(command: readonly string[]): string[] {
+  return [
+    { command },
+    ...command.map((_, last) => ({ command: command.slice(0, last + 1), moreArguments: true })),
+  ].flatMap((entry) => toCommandEntries({ ...entry, startedBy: 'Anyone' }));
+}
 
 /** See host-rules.c. */
 export const BY_SHORTCUT = 16;
@@ -109,7 +114,7 @@ export function allSubjects(): Subject[] {
   );
 }
 
-function toSubject(problem: number, facts: Partial<ExecAttempt>): Subject {
+export function toSubject(problem: number, facts: Partial<ExecAttempt>): Subject {
   const { loadedAs = 'Program', fileState, caller } = facts;
   const base = { container: 'app', kind: 'file', mountNamespace: 'own', fileState: 'Image' } as const;
   const callers = { [RUNTIME]: Caller.CALLER_RUNTIME, [FIRST_PROGRAM]: Caller.CALLER_FIRST_PROGRAM };
@@ -130,12 +135,18 @@ function toSubject(problem: number, facts: Partial<ExecAttempt>): Subject {
       caller === RUNTIME || caller === FIRST_PROGRAM ? callers[caller] : Caller.CALLER_PROGRAM,
       caller === SHELL,
       facts.callerChanged === true,
+      facts.descendsFromRuntime === true,
+      facts.isStartedAsShell === true,
     ].map(Number),
   };
 }
 
 /** The lookups of a `struct policy`, in the entries that the agent writes for the lists. */
-export function toEntryWords(settings: Settings): { hasPatterns: boolean; words: number[] } {
+export function toEntryWords(
+  settings: Settings,
+  file = PATH,
+  command: readonly string[] = COMMAND,
+): { hasPatterns: boolean; words: number[] } {
   const { paths, patterns } = toNodeEntries(settings);
   const has = (text: string): boolean => paths.includes(text as ExecutablePath);
   const matches = (mark: string, path: string): boolean => {
@@ -143,26 +154,53 @@ export function toEntryWords(settings: Settings): { hasPatterns: boolean; words:
     const plain = marked.map((each) => each.slice(mark.length) as PathPattern);
     return findPattern(plain, path as ExecutablePath) !== undefined;
   };
-  const isMarked = ({ mark }: { mark: string }, path = PATH): boolean =>
+  const isMarked = ({ mark }: { mark: string }, path = file): boolean =>
     has(mark + path) || matches(mark, path);
+  const hasName = ({ mark }: { mark: string }, path: string): boolean => has(`${mark}/${basename(path)}`);
+  const [startedAs = ''] = command;
+  const applet = startedAs.replace(/^-/, '');
+  const isBusybox = hasName(SHELL_NAMES.busybox, file);
   const found = [
-    has(PATH),
-    paths.some((each) => withoutDatedDirectory(each) === PATH),
-    matches('', PATH),
+    has(file),
+    paths.some((each) => withoutDatedDirectory(each) === file),
+    matches('', file),
     isMarked(LISTS.denied),
     isMarked(LISTS.allowedInScripts),
     isMarked(LISTS.allowedLibraries),
     isMarked(LISTS.allowedDrift),
-    isMarked(SHELL_NAMES.restricted, '/env'),
+    hasName(SHELL_NAMES.restricted, file),
     isMarked(LISTS.allowedInScripts, SHELL),
     isMarked(LISTS.allowedInScripts, SERVER),
     isMarked(SHELL_NAMES.callers, '/sh'),
     isMarked(LISTS.shellCallers, SERVER),
     ...[COMMAND_MARKS.runtime, COMMAND_MARKS.program].map((mark) =>
-      COMMAND_ENTRIES.some((entry) => entry.startsWith(mark) && has(entry)),
+      listFittingEntries(command).some((entry) => entry.startsWith(mark) && has(entry)),
     ),
+    ((isBusybox || hasName(SHELL_NAMES.coreutils, file)) && hasName(SHELL_NAMES.applets, applet)) ||
+      (isBusybox && hasName(SHELL_NAMES.busyboxApplets, applet)),
+    hasName(POSIX_SHELL_NAMES.files, file) &&
+      hasName(POSIX_SHELL_NAMES.started, startedAs) &&
+      walksToEnd(paths, command),
   ];
   return { hasPatterns: patterns.length > 0, words: found.map(Number) };
+}
+
+/** As `find_text` and `walk_text` in bpf/shell_command.h. */
+function walksToEnd(
+  entries: readonly string[],
+  [startedAs = '', option, ...rest]: readonly string[],
+): boolean {
+  const hasText = option === '-c' && (rest.length === 1 || (rest.length === 2 && rest[0] === '--'));
+  if (!hasText || startedAs.startsWith('-')) return false;
+  const transitions = entries.flatMap((entry) => parseTransition(entry) ?? []);
+  let state: number = TextState.TEXT_START;
+  for (const byte of Buffer.from(`${rest.at(-1) ?? ''}\0`)) {
+    const from = state;
+    const { nextStates = 0 } =
+      transitions.find((each) => each.state === from && each.pair === byte >> 1) ?? {};
+    state = (nextStates >>> ((byte % 2) * STATE_BITS)) & TextState.TEXT_ACCEPTED;
+  }
+  return state === TextState.TEXT_ACCEPTED;
 }
 
 /** A `struct policy`. */

@@ -2,9 +2,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { POLICIES_PER_CONTAINER, PolicyFlag } from '@runtime-enforcer/agent/kernel/gen/abi';
+import { POLICIES_PER_CONTAINER, PolicyFlag, Reason } from '@runtime-enforcer/agent/kernel/gen/abi';
 import { decideUnderAll, type Decision } from '@runtime-enforcer/api/policy/matcher';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import {
   SWITCH_NAMES,
   SWITCHES,
@@ -26,6 +27,7 @@ import {
   SHELL,
   toEntryWords,
   toPolicyWords,
+  toSubject,
   type HostRules,
   type Subject,
 } from './host-rules.ts';
@@ -232,6 +234,53 @@ describe("the kernel's rules, compiled for the host", () => {
       seen.add(verdict >= BY_SHORTCUT ? 'shortcut' : actionOf(decision));
     }
     expect([...seen].sort()).toEqual(['monitor', 'passes', 'protect', 'shortcut']);
+  });
+
+  it('agree with the matcher about shell texts, applets and the descendants of probes', () => {
+    const files = ['/bin/dash', '/bin/fish', '/bin/busybox', '/bin/coreutils', '/bin/ls'];
+    const commands = [
+      ...['sh', '-sh', 'busybox', 'uname', 'ping'].map((name) => [name, '-c', 'ping -c1 a']),
+      ['/bin/sh', '-c', '--', 'ping -c1 a'],
+      ['sh', '-c', 'ping -c1 a;id'],
+      ['sh', '-c', 'ping -c1 a', 'more'],
+    ];
+    const calls = [SERVER, SHELL, RUNTIME, FIRST_PROGRAM].flatMap((caller) =>
+      [{}, { descendsFromRuntime: true }, { isStartedAsShell: true }].map((facts) => ({ caller, ...facts })),
+    );
+    const conditions = [
+      { shells: 'Deny' },
+      { allowedInScripts: files },
+      { shells: 'Deny', allowedInScripts: files },
+    ];
+    const policies = conditions
+      .flatMap((each) => [each, { ...each, allowedShellCommands: ['ping -c1 {}'] }])
+      .map((each) => rulesIn(policyWith({ executables: { imageFiles: 'All', ...each } }).spec));
+    const seen = new Set<string>();
+    for (const file of files) {
+      for (const command of commands) {
+        const subjects = calls.map((call) =>
+          toSubject(Reason.REASON_NONE, { ...call, path: Buffer.from(file), command, fileState: 'Image' }),
+        );
+        const words = policies.map(({ executables = {} }) =>
+          toPolicyWords(executables, 'protect', toEntryWords(executables, file, command)),
+        );
+        const results = subjects.flatMap(({ attempt }) =>
+          policies.map((policy) => {
+            const { decision } = decideUnderAll([policy], attempt);
+            return decision.outcome === 'violation' ? decision.reason : decision.outcome;
+          }),
+        );
+        const answers = rules(
+          encodePolicies(words),
+          subjects.map((subject) => [subject]),
+        );
+        expect([...answers], `${file} ${command.join(' ')}`).toEqual(
+          results.map((result) => RESULTS[result]),
+        );
+        for (const result of results) seen.add(result);
+      }
+    }
+    expect([...seen].sort()).toEqual(['Caller', 'Command', 'allowed']);
   });
 
   it('take no shortcut under a flag that they do not know', () => {

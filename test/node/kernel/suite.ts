@@ -39,9 +39,12 @@ const ON_EACH = ['decisions', 'containers'];
 const ON_OLDEST = ['drift'];
 /** The test on the host compares the rules for all combinations, so `npm test` runs these on one kernel. */
 const RULES = ['rules', ...ON_OLDEST, 'several-policies', 'conditions'];
+/** Also runs on the oldest kernel, which finds tasks and arguments by other code. */
+const SHELLS = 'shells';
 /** The suites that `npm test` adds on the kernel of Debian's stable release. */
 const ON_STABLE = [
   ...RULES,
+  SHELLS,
   'outcomes',
   'evasion',
   'disguises',
@@ -87,7 +90,7 @@ const BOOTS: readonly Boot[] = [
       ...LIFE,
       ...LONG.filter((suite) => kernel !== '7' || suite !== 'preemption'),
     ],
-    partly: kernel === '6.18' ? [] : [...ON_EACH, ...(kernel === '5.10' ? ON_OLDEST : [])],
+    partly: kernel === '6.18' ? [] : [...ON_EACH, ...(kernel === '5.10' ? [...ON_OLDEST, SHELLS] : [])],
   })),
   {
     title: `the program as clang 19 of Debian 13 builds it, on Linux ${STABLE}`,

@@ -17,6 +17,13 @@ export const DRIFT_MARK_BYTE = 67;
 export const SHELL_CALLER_MARK_BYTE = 75;
 export const SHELL_NAME_MARK_BYTE = 78;
 export const LAUNCHER_NAME_MARK_BYTE = 87;
+export const POSIX_SHELL_FILE_MARK_BYTE = 88;
+export const POSIX_SHELL_NAME_MARK_BYTE = 89;
+export const MULTI_CALL_SHELL_MARK_BYTE = 77;
+export const MULTI_CALL_TOOLS_MARK_BYTE = 79;
+export const APPLET_MARK_BYTE = 65;
+export const SHELL_APPLET_MARK_BYTE = 66;
+export const STARTING_TOOL_MARK_BYTE = 85;
 export const NAME_BYTES_MAX = 26;
 export const RUNTIME_COMMAND_MARK_BYTE = 82;
 export const PROGRAM_COMMAND_MARK_BYTE = 80;
@@ -25,6 +32,8 @@ export const COMMAND_PREFIX_END_BYTE = 43;
 export const COMMAND_ARGUMENTS_MAX = 32;
 export const COMMAND_PREFIX_ARGUMENTS_MAX = 4;
 export const ARGUMENTS_BYTES_MAX = 1018;
+export const TRANSITION_MARK_BYTE = 84;
+export const STATE_BITS = 16;
 export const SHAPE_AFFIX_BITS = 6;
 export const SHAPE_SECOND_SHIFT = 12;
 export const SHAPE_DISTANCE_SHIFT = 24;
@@ -89,6 +98,13 @@ export const ContainerFlag = Object.freeze({
   CONTAINER_BY_TRIAL: 1024,
 } as const);
 export type ContainerFlag = (typeof ContainerFlag)[keyof typeof ContainerFlag];
+
+export const TextState = Object.freeze({
+  TEXT_REJECTED: 0,
+  TEXT_START: 1,
+  TEXT_ACCEPTED: 65535,
+} as const);
+export type TextState = (typeof TextState)[keyof typeof TextState];
 
 export const AllowedFlag = Object.freeze({
   ALLOWED_IF_SHORTENED: 1,
@@ -196,6 +212,17 @@ export const EventFlag = Object.freeze({
   EVENT_HAS_CALL: 65536,
 } as const);
 export type EventFlag = (typeof EventFlag)[keyof typeof EventFlag];
+
+export const TRANSITION_KEY_LAYOUT = Object.freeze({
+  size: 32,
+  offsets: Object.freeze({
+    list: 0,
+    mark: 4,
+    pair: 5,
+    state: 6,
+    padding: 8,
+  } as const),
+} as const);
 
 export const SHAPE_KEY_LAYOUT = Object.freeze({
   size: 32,

@@ -23,72 +23,91 @@ const OTHER_SHELL: KnownProgram = { kind: 'shell', isPosix: false };
 const STARTER: KnownProgram = { kind: 'starter' };
 const wrapper = (syntax: WrapperSyntax = {}): KnownProgram => ({ kind: 'wrapper', ...syntax });
 const TINI = wrapper({ valued: '-p -e' });
+const BUSYBOX: KnownProgram = { kind: 'multiCall', hasShell: true };
+
+/** The names that are part of the digest of a policy with `shells: Deny`, as release 0.3.0 computes it. */
+const DIGESTED_PROGRAMS = {
+  ash: POSIX_SHELL,
+  bash: POSIX_SHELL,
+  dash: POSIX_SHELL,
+  ksh: POSIX_SHELL,
+  ksh93: POSIX_SHELL,
+  lksh: POSIX_SHELL,
+  mksh: POSIX_SHELL,
+  rbash: POSIX_SHELL,
+  sh: POSIX_SHELL,
+  yash: POSIX_SHELL,
+  zsh: POSIX_SHELL,
+  'bsd-csh': OTHER_SHELL,
+  csh: OTHER_SHELL,
+  fish: OTHER_SHELL,
+  tcsh: OTHER_SHELL,
+
+  busybox: BUSYBOX,
+  toybox: { kind: 'multiCall', hasShell: true },
+  coreutils: { kind: 'multiCall', hasShell: false },
+
+  catatonit: wrapper(),
+  chpst: wrapper({ valued: '-u -U -b -e -n -l -L -m -d -o -p -f -c' }),
+  chroot: wrapper({ valued: '--userspec --groups', operands: 1, changesRoot: true }),
+  'docker-init': TINI,
+  'dumb-init': wrapper({ valued: '-r --rewrite' }),
+  env: wrapper({ valued: '-u --unset -C --chdir' }),
+  flock: wrapper({ valued: '-w --timeout -E', operands: 1 }),
+  'go-runner': wrapper({ valued: '-log-file --log-file' }),
+  gosu: wrapper({ operands: 1 }),
+  ionice: wrapper({ valued: '-c --class -n --classdata' }),
+  nice: wrapper({ valued: '-n --adjustment' }),
+  nohup: wrapper(),
+  nsenter: wrapper({ valued: '-t --target -S --setuid -G --setgid', changesRoot: true }),
+  numactl: wrapper({ valued: '-i -m -N -C -p' }),
+  runuser: wrapper({ valued: '-u --user -g --group -G' }),
+  's6-setuidgid': wrapper({ operands: 1 }),
+  setpriv: wrapper({
+    valued:
+      '--reuid --regid --ruid --rgid --euid --egid --groups --inh-caps --ambient-caps --bounding-set --securebits --pdeathsig',
+  }),
+  setsid: wrapper(),
+  stdbuf: wrapper({ valued: '-i -o -e' }),
+  'su-exec': wrapper({ operands: 1 }),
+  sudo: wrapper({ valued: '-u --user -g --group' }),
+  taskset: wrapper({ operands: 1 }),
+  time: wrapper({ valued: '-f -o' }),
+  timeout: wrapper({ valued: '-s --signal -k --kill-after', operands: 1 }),
+  tini: TINI,
+  'tini-static': TINI,
+  unshare: wrapper({
+    valued: '-R --root -w --wd -S --setuid -G --setgid --propagation',
+    changesRoot: true,
+  }),
+  xargs: wrapper({ valued: '-a -d -E -I -L -n -P -s' }),
+
+  runit: STARTER,
+  runsv: STARTER,
+  runsvdir: STARTER,
+  su: STARTER,
+} satisfies Record<string, KnownProgram>;
 
 /**
- * The shells and wrappers that `shells: Deny`, learning, remedies, warnings and drafts know, by file name. The names are
- * part of the digest of such a policy, so after a change it is Transitioning until every agent is upgraded.
+ * The shells and wrappers that `shells: Deny`, learning, remedies, warnings and drafts know, by file name. A new name
+ * belongs here, where it changes no digest.
  */
 export const KNOWN_PROGRAMS: ReadonlyMap<string, KnownProgram> = new Map(
   Object.entries<KnownProgram>({
-    ash: POSIX_SHELL,
-    bash: POSIX_SHELL,
-    dash: POSIX_SHELL,
-    ksh: POSIX_SHELL,
-    ksh93: POSIX_SHELL,
-    lksh: POSIX_SHELL,
-    mksh: POSIX_SHELL,
-    rbash: POSIX_SHELL,
-    sh: POSIX_SHELL,
-    yash: POSIX_SHELL,
-    zsh: POSIX_SHELL,
-    'bsd-csh': OTHER_SHELL,
-    csh: OTHER_SHELL,
-    fish: OTHER_SHELL,
-    tcsh: OTHER_SHELL,
+    ...DIGESTED_PROGRAMS,
+    'bash-static': POSIX_SHELL,
+    'zsh-static': POSIX_SHELL,
+    hush: OTHER_SHELL,
+    pwsh: OTHER_SHELL,
+    'busybox.static': BUSYBOX,
 
-    busybox: { kind: 'multiCall', hasShell: true },
-    toybox: { kind: 'multiCall', hasShell: true },
-    coreutils: { kind: 'multiCall', hasShell: false },
-
-    catatonit: wrapper(),
-    chpst: wrapper({ valued: '-u -U -b -e -n -l -L -m -d -o -p -f -c' }),
-    chroot: wrapper({ valued: '--userspec --groups', operands: 1, changesRoot: true }),
-    'docker-init': TINI,
-    'dumb-init': wrapper({ valued: '-r --rewrite' }),
-    env: wrapper({ valued: '-u --unset -C --chdir' }),
-    flock: wrapper({ valued: '-w --timeout -E', operands: 1 }),
-    'go-runner': wrapper({ valued: '-log-file --log-file' }),
-    gosu: wrapper({ operands: 1 }),
-    ionice: wrapper({ valued: '-c --class -n --classdata' }),
-    nice: wrapper({ valued: '-n --adjustment' }),
-    nohup: wrapper(),
-    nsenter: wrapper({ valued: '-t --target -S --setuid -G --setgid', changesRoot: true }),
-    numactl: wrapper({ valued: '-i -m -N -C -p' }),
-    runuser: wrapper({ valued: '-u --user -g --group -G' }),
-    's6-setuidgid': wrapper({ operands: 1 }),
-    setpriv: wrapper({
-      valued:
-        '--reuid --regid --ruid --rgid --euid --egid --groups --inh-caps --ambient-caps --bounding-set --securebits --pdeathsig',
-    }),
-    setsid: wrapper(),
-    stdbuf: wrapper({ valued: '-i -o -e' }),
-    'su-exec': wrapper({ operands: 1 }),
-    sudo: wrapper({ valued: '-u --user -g --group' }),
-    taskset: wrapper({ operands: 1 }),
-    time: wrapper({ valued: '-f -o' }),
-    timeout: wrapper({ valued: '-s --signal -k --kill-after', operands: 1 }),
-    tini: TINI,
-    'tini-static': TINI,
-    unshare: wrapper({
-      valued: '-R --root -w --wd -S --setuid -G --setgid --propagation',
-      changesRoot: true,
-    }),
-    xargs: wrapper({ valued: '-a -d -E -I -L -n -P -s' }),
-
-    runit: STARTER,
-    runsv: STARTER,
-    runsvdir: STARTER,
-    su: STARTER,
+    // From 25.10 on, Ubuntu installs GNU coreutils under these names.
+    gnuchroot: DIGESTED_PROGRAMS.chroot,
+    gnuenv: DIGESTED_PROGRAMS.env,
+    gnunice: DIGESTED_PROGRAMS.nice,
+    gnunohup: DIGESTED_PROGRAMS.nohup,
+    gnustdbuf: DIGESTED_PROGRAMS.stdbuf,
+    gnutimeout: DIGESTED_PROGRAMS.timeout,
   }),
 );
 
@@ -103,16 +122,75 @@ const LOADERS = [
 ];
 
 /**
+ * Applets that start no program. Every build of coreutils has them, which matters: under a name that it lacks, coreutils
+ * takes the applet from its first argument.
+ */
+const APPLETS =
+  `base64 basename cat chgrp chmod chown cksum cp cut date dd df dirname du echo expr false head id ln ls
+  md5sum mkdir mkfifo mktemp mv nproc printenv printf pwd readlink realpath rm rmdir seq sha1sum sha256sum sha512sum
+  sleep stat stty sync tail tee test touch tr true tty uname uniq wc whoami`.split(/\s+/);
+/** The same for busybox alone. It refuses a name that it lacks, and its `sed` and `sort` start nothing. */
+const BUSYBOX_APPLETS =
+  `bunzip2 bzip2 clear cmp diff egrep fgrep free grep gunzip gzip hostname ifconfig kill netstat
+  nslookup pgrep pidof ping ping6 ps sed sort traceroute unzip uptime which zcat`.split(/\s+/);
+
+/**
  * The file names behind `shells: Deny`, with their marks in the allow-list of the kernel: what the application may not
  * start, and what may start those. A program that a loader has started still runs the loader's file, so that is no caller.
  */
 export const SHELL_NAMES = {
   restricted: { mark: 'N', names: new Set([...KNOWN_PROGRAMS.keys(), ...LOADERS]) },
   callers: { mark: 'W', names: new Set(KNOWN_PROGRAMS.keys()) },
+  // Not toybox, which follows a symbolic link for a name that it lacks.
+  busybox: { mark: 'M', names: new Set(['busybox', 'busybox.static']) },
+  coreutils: { mark: 'O', names: new Set(['coreutils']) },
+  applets: { mark: 'A', names: new Set(APPLETS) },
+  busyboxApplets: { mark: 'B', names: new Set(BUSYBOX_APPLETS) },
+  // They can start programs, and are no wrappers. UBI has a script for each, which the application may start.
+  startingTools: { mark: 'U', names: new Set(['install', 'runcon', 'sort', 'split']) },
 } as const;
 
+/** The names in {@link SHELL_NAMES} that a digest covers. */
+export const DIGESTED_SHELL_NAMES = [
+  { mark: SHELL_NAMES.restricted.mark, names: [...Object.keys(DIGESTED_PROGRAMS), ...LOADERS] },
+  { mark: SHELL_NAMES.callers.mark, names: Object.keys(DIGESTED_PROGRAMS) },
+] as const;
+
+/** The names of the files that may run a text of `allowedShellCommands`, and those that their `argv[0]` may have. */
+export const POSIX_SHELL_NAMES = {
+  files: { mark: 'X', names: [...KNOWN_PROGRAMS.keys()].filter(hasPosixShell) },
+  started: { mark: 'Y', names: [...KNOWN_PROGRAMS.keys()].filter(namesPosixShell) },
+} as const;
+
+/** The kernel looks no further for the last slash of `argv[0]`. */
+const MAX_STARTED_NAME_BYTES = 64;
+
 export function hasShellName(path: string, kind: keyof typeof SHELL_NAMES): boolean {
-  return SHELL_NAMES[kind].names.has(path.slice(path.lastIndexOf('/') + 1));
+  return SHELL_NAMES[kind].names.has(fileNameOf(path));
+}
+
+function fileNameOf(path: string): string {
+  return path.slice(path.lastIndexOf('/') + 1);
+}
+
+/** The applet that a multi-call binary runs for this `argv[0]`. That of a login shell starts with a dash. */
+function appletOf(startedAs: string): string {
+  return fileNameOf(startedAs.replace(/^-/, ''));
+}
+
+/** Whether the file is a multi-call binary that starts no program under this `argv[0]`. */
+export function isHarmlessApplet(path: string, startedAs: string): boolean {
+  const applet = appletOf(startedAs);
+  if (hasShellName(path, 'coreutils')) return hasShellName(applet, 'applets');
+  if (!hasShellName(path, 'busybox')) return false;
+  return hasShellName(applet, 'applets') || hasShellName(applet, 'busyboxApplets');
+}
+
+/** Whether a hard link of a multi-call binary may act as a shell or a wrapper under this `argv[0]`. */
+export function mayStartAsShell(startedAs: string): boolean {
+  const applet = appletOf(startedAs);
+  if (new TextEncoder().encode(applet).length > MAX_STARTED_NAME_BYTES) return true;
+  return hasShellName(applet, 'restricted') || applet.startsWith('busybox');
 }
 
 /** @param program a path, or the first word of a command. That of a login shell starts with a dash. */
@@ -140,6 +218,11 @@ export function isMultiCall(path: string): boolean {
 export function isShell(path: string): boolean {
   const known = lookUp(path);
   return known?.kind === 'shell' || (known?.kind === 'multiCall' && known.hasShell);
+}
+
+/** Whether the file is a POSIX shell, or contains one. */
+export function hasPosixShell(path: string): boolean {
+  return namesPosixShell(path) || (isMultiCall(path) && isShell(path));
 }
 
 export function isWrapper(program: string): boolean {

@@ -1,4 +1,4 @@
-import { hasShellName, isMultiCall, isShell, namesPosixShell } from './known-programs.ts';
+import { hasPosixShell, hasShellName, isHarmlessApplet, namesPosixShell } from './known-programs.ts';
 import { shellTextOf } from '../shell/shell-entry.ts';
 import { compileShellCommands, fitsShellTable } from '../shell/shell-table.ts';
 import { MAX_COMMAND_BYTES } from '../resources/limits.ts';
@@ -35,6 +35,12 @@ export interface CallFacts {
   readonly caller?: ExecCaller | undefined;
   /** The caller's file was changed or created in the container. */
   readonly callerChanged?: boolean | undefined;
+  /** The caller is the one file of all coreutils, and runs as a tool such as `split`, which is no wrapper. */
+  readonly isCallerTool?: boolean | undefined;
+  /** The calling process descends from a probe, a hook or `kubectl exec`. */
+  readonly descendsFromRuntime?: boolean | undefined;
+  /** The file has several hard links, and `argv[0]` may make it a shell or a wrapper. */
+  readonly isStartedAsShell?: boolean | undefined;
   /** The argument vector. Absent: one that fits no entry of `allowedCommands`. */
   readonly command?: readonly string[] | undefined;
 }
@@ -129,6 +135,9 @@ export function toAttempt(
     kind = 'file',
     caller,
     callerChanged,
+    isCallerTool,
+    descendsFromRuntime,
+    isStartedAsShell,
     command,
     ...facts
   }: AttemptFacts = {},
@@ -143,6 +152,9 @@ export function toAttempt(
     foreignRoot,
     caller,
     callerChanged,
+    isCallerTool,
+    descendsFromRuntime,
+    isStartedAsShell,
     command,
   };
 }
@@ -195,8 +207,7 @@ function createReader(
       const isMatch = entry !== undefined && setting !== 'allowed' && isPattern(entry);
       return take({ setting, holds: entry !== undefined, ...(isMatch && { pattern: entry }) });
     },
-    isShell: () =>
-      take({ setting: 'shells', holds: hasShellName(new TextDecoder().decode(attempt.path), 'restricted') }),
+    isShell: () => take({ setting: 'shells', holds: actsAsShell(attempt) }),
     trustsCaller: (setting) =>
       take({ setting, holds: isTrustedCaller(rules, setting, attempt), isOfCaller: true }),
     listsCommand: () =>
@@ -213,14 +224,22 @@ function createReader(
   };
 }
 
+/** Whether the exec starts a shell, a wrapper or a loader. A multi-call binary acts as its first argument says. */
+function actsAsShell({ path, command = [], isStartedAsShell = false }: ExecAttempt): boolean {
+  const file = new TextDecoder().decode(path);
+  const [startedAs = ''] = command;
+  if (!hasShellName(file, 'restricted')) return isStartedAsShell;
+  // The kernel does not read a first argument beyond the limit.
+  return commandBytes([startedAs]) > MAX_COMMAND_BYTES || !isHarmlessApplet(file, startedAs);
+}
+
 /** The text that an exec gives to a POSIX shell, if the exec has the form of `system()` and the kernel reads it whole. */
 export function findShellText(path: string, command: readonly string[] = []): string | undefined {
   const [name = ''] = command;
   // A multi-call binary chooses its applet by the first argument.
-  const isPosixShell = namesPosixShell(path) || (isShell(path) && isMultiCall(path));
   const isCalledAsShell = namesPosixShell(name) && !name.startsWith('-');
   const isWhole = commandBytes(command) <= MAX_COMMAND_BYTES;
-  return isPosixShell && isCalledAsShell && isWhole ? shellTextOf(command) : undefined;
+  return hasPosixShell(path) && isCalledAsShell && isWhole ? shellTextOf(command) : undefined;
 }
 
 function fitsShellCommands(rules: Settings | undefined, { path, command }: ExecAttempt): boolean {
@@ -245,11 +264,11 @@ type CallerList = 'allowedInScripts' | 'shellCallers';
 function isTrustedCaller(
   rules: Settings | undefined,
   list: CallerList,
-  { caller = '', callerChanged = false }: CallFacts,
+  { caller = '', callerChanged = false, isCallerTool = false }: CallFacts,
 ): boolean {
   const path = parseExecutablePath(caller);
   if (!path.ok || (callerChanged && isEnabled(rules, 'drift'))) return false;
-  if (list === 'shellCallers' && hasShellName(caller, 'callers')) return true;
+  if (list === 'shellCallers' && hasShellName(caller, 'callers') && !isCallerTool) return true;
   return findEntry(rules, list, toAttempt(path.value)) !== undefined;
 }
 
@@ -321,8 +340,8 @@ function match(
   return isChanged(fileState) && rules.isOn('imageFiles') ? 'Changed' : 'Unlisted';
 }
 
-function isShellOfApplication(rules: Reader, { caller }: CallFacts): boolean {
-  if (caller === FIRST_PROGRAM || caller === RUNTIME || !rules.isShell()) return false;
+function isShellOfApplication(rules: Reader, { caller, descendsFromRuntime = false }: CallFacts): boolean {
+  if (caller === FIRST_PROGRAM || caller === RUNTIME || descendsFromRuntime || !rules.isShell()) return false;
   return !rules.trustsCaller('shellCallers') && !rules.listsCommand() && !rules.listsShellCommand();
 }
 

@@ -12,7 +12,9 @@ import { toPolicyKey } from '../resources/policy-key.ts';
 import type { NamespacePolicies } from './applied-policies.ts';
 import { monitorWindowOf } from './binding.ts';
 import { AFTER_ALL_ENDS, resolveRules, type EffectiveRules, type WrittenRules } from './effective-rules.ts';
-import { SHELL_NAMES } from './known-programs.ts';
+import { DIGESTED_SHELL_NAMES, POSIX_SHELL_NAMES, SHELL_NAMES } from './known-programs.ts';
+import { compileShellCommands } from '../shell/shell-table.ts';
+import { toTransitionEntries } from '../shell/transition-entries.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
@@ -73,14 +75,31 @@ export function toNodeRule(rules: EffectiveRules, monitorUntil: string | undefin
   return { container, ...toNodeEntries(executables), settings };
 }
 
-const NAME_ENTRIES = Object.values(SHELL_NAMES).flatMap(({ mark, names }) =>
-  Array.from(names, (name) => `${mark}/${name}` as ExecutablePath),
+const NAME_ENTRIES = Object.values(SHELL_NAMES).flatMap(toNameEntries);
+const POSIX_SHELL_ENTRIES = Object.values(POSIX_SHELL_NAMES).flatMap(toNameEntries);
+/** Each version of the agent enforces the names that it knows. No digest has these, so that all versions agree. */
+const UNDIGESTED_ENTRIES: ReadonlySet<string> = new Set(NAME_ENTRIES).difference(
+  new Set(DIGESTED_SHELL_NAMES.flatMap(toNameEntries)),
 );
 
-/** The entries of the lists, and the file names that `shells: Deny` stands for. */
+function toNameEntries({
+  mark,
+  names,
+}: {
+  readonly mark: string;
+  readonly names: Iterable<string>;
+}): ExecutablePath[] {
+  return Array.from(names, (name) => `${mark}/${name}` as ExecutablePath);
+}
+
+/** The entries of the lists, the file names that `shells: Deny` stands for, and the table of `allowedShellCommands`. */
 export function toNodeEntries(settings: Settings): Pick<NodeRule, 'paths' | 'patterns'> {
-  const { paths, patterns } = toListEntries(settings);
-  return { paths: isEnabled(settings, 'shells') ? [...paths, ...NAME_ENTRIES] : paths, patterns };
+  const { paths: listed, patterns } = toListEntries(settings);
+  const paths = isEnabled(settings, 'shells') ? [...listed, ...NAME_ENTRIES] : listed;
+  const { allowedShellCommands = [] } = settings;
+  const table = allowedShellCommands.length > 0 ? compileShellCommands(allowedShellCommands) : undefined;
+  if (table === undefined) return { paths, patterns };
+  return { paths: [...paths, ...POSIX_SHELL_ENTRIES, ...toTransitionEntries(table)], patterns };
 }
 
 /** A container with its settings and the digest of its allow-list. */
@@ -158,5 +177,6 @@ export function toRevision({
 
 /** Hexadecimal SHA-256 of sorted, unique paths and patterns. Their text maps one-to-one to their bytes and has no NUL. */
 export function listDigest(paths: readonly string[], patterns: readonly string[] = []): string {
-  return hash('sha256', (patterns.length === 0 ? paths : [...paths, '', ...patterns]).join('\0'));
+  const digested = paths.filter((path) => !UNDIGESTED_ENTRIES.has(path));
+  return hash('sha256', (patterns.length === 0 ? digested : [...digested, '', ...patterns]).join('\0'));
 }

@@ -19,6 +19,7 @@ import {
   type JointDecision,
 } from './matcher.ts';
 import type { EffectiveRules } from './effective-rules.ts';
+import { hasShellName, mayStartAsShell } from './known-programs.ts';
 
 /** What a record says about who started an exec, and how. */
 export type RecordedCall = Pick<ExecFacts, (typeof CALL_FACTS)[number]>;
@@ -115,7 +116,24 @@ export function toCallFacts(exec: RecordedExec): CallFacts {
     caller: exec.caller ?? assumeCaller(exec),
     callerChanged: exec.callerChanged,
     command: exec.argumentsTruncated === true ? command?.toSpliced(-1, 1, UNKNOWN_ARGUMENT) : command,
+    ...inferShellFacts(exec),
   };
+}
+
+/** A record does not hold these facts of `shells: Deny`, but the reason of a violation shows them. */
+function inferShellFacts(exec: RecordedExec): CallFacts {
+  const { executablePath, reason, origin, caller = '' } = exec;
+  if (!hasShellName(executablePath, 'restricted')) {
+    // The kernel records the first argument of a file that it denies for that argument, if it can read it.
+    const [startedAs] = exec.arguments ?? [];
+    const mayBeShell =
+      startedAs === undefined ? exec.argumentsTruncated === true : mayStartAsShell(startedAs);
+    return reason === 'Caller' && mayBeShell ? { isStartedAsShell: true } : {};
+  }
+  if (reason === 'Caller') return hasShellName(caller, 'coreutils') ? { isCallerTool: true } : {};
+  // An observation has one origin for all of its callers.
+  const isFromOutside = reason !== undefined && (origin === 'exec' || origin === 'probe');
+  return isFromOutside && parseExecutablePath(caller).ok ? { descendsFromRuntime: true } : {};
 }
 
 function assumeCaller({ reason, origin, arguments: given }: RecordedExec): string | undefined {

@@ -9,10 +9,12 @@ import {
   MAX_SHELL_TABLE_COST,
   type ShellTable,
 } from '../shell/shell-table.ts';
+import { countTransitionEntries, MAX_TRANSITION_ENTRIES } from '../shell/transition-entries.ts';
 import { MAX_COMMANDS_PER_CONTAINER } from './limits.ts';
 
 /** All different tables of a policy together, so that one policy cannot keep an agent or the webhook busy. */
 const MAX_POLICY_COST = 3 * MAX_SHELL_TABLE_COST;
+const MAX_POLICY_TRANSITION_ENTRIES = 4 * MAX_TRANSITION_ENTRIES;
 
 /** The different entries of one object, which are counted before the parser reads them. */
 const MAX_OBJECT_CHARACTERS = 128 * 1024;
@@ -67,6 +69,7 @@ export interface JoinedShellCommands {
 export function checkShellTables(lists: Iterable<JoinedShellCommands>, findings: Findings): void {
   const tables = new Set<ShellTable>();
   let cost = 0;
+  let entriesOfPolicy = 0;
   for (const { entries, at } of lists) {
     const { size } = new Set(entries);
     if (size === 0) continue;
@@ -87,6 +90,15 @@ export function checkShellTables(lists: Iterable<JoinedShellCommands>, findings:
         message: `the allowedShellCommands of ${whose} are too large or overlap too much`,
         expected: `a table of at most ${MAX_SHELL_EDGES} transitions for a container, and about three such tables for a policy`,
         remedy: 'remove entries, or merge those that differ only between their holes',
+      });
+    }
+    const entriesOfContainer = countTransitionEntries(table);
+    entriesOfPolicy += entriesOfContainer;
+    if (entriesOfContainer > MAX_TRANSITION_ENTRIES || entriesOfPolicy > MAX_POLICY_TRANSITION_ENTRIES) {
+      return void report(findings, at, {
+        message: `allowedShellCommands needs ${entriesOfContainer} entries in the BPF maps for one container, and at least ${entriesOfPolicy} for the policy`,
+        expected: `at most ${MAX_TRANSITION_ENTRIES} and ${MAX_POLICY_TRANSITION_ENTRIES}`,
+        remedy: 'remove entries or holes; a hole in quotes needs several times as many as one without',
       });
     }
   }

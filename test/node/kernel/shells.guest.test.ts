@@ -1,0 +1,258 @@
+import { deepStrictEqual, ok, strictEqual } from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { text as readText } from 'node:stream/consumers';
+import { after, afterEach, before, describe, it } from 'node:test';
+import type { Slot } from '@runtime-enforcer/agent/containers/slot-entry';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { decidePath } from '@runtime-enforcer/api/policy/matcher';
+import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { policyWith, rulesIn } from '@runtime-enforcer/api/testing/rules-example';
+import { PROGRAMS } from '../../harness/kernel/guest-files.ts';
+import { createPlace, type Place } from './bound-place.ts';
+import { drawFrom, pick } from './draw.ts';
+import { logLines, openKernel, type Kernel } from './kernel.ts';
+import { ALPINE, HARD_LINKED, UBI, UBUNTU, WOLFI, writeLayouts } from './shell-layouts.ts';
+
+const RELAY = `${PROGRAMS}/relay`;
+/** All are copies of `relay`, which exits with the number at the start of a text. */
+const [SERVER, TOOL, DASH, FISH] = ['/app/server', '/app/tool', '/usr/bin/dash', '/usr/bin/fish'];
+/** A real shell. */
+const SHELL = `${ALPINE}/sh`;
+const SHELLS_DENIED = { imageFiles: 'All', shells: 'Deny' };
+const DENIED = 'exit 66';
+const PING = 'ping -c1 host.example';
+
+describe('shells', () => {
+  let kernel: Kernel;
+  let place: Place;
+  let slot: Slot | undefined;
+  let policyId = 0;
+
+  const unbind = async (): Promise<void> => {
+    if (slot !== undefined) await kernel.slots.release(slot);
+    slot = undefined;
+  };
+  /** Like the agent, it binds a container again before it releases the previous slot. */
+  const bind = async (initPid = place.pid): Promise<void> => {
+    const { cgroupId, mountNamespace, level } = place;
+    const next = kernel.bind({ cgroupId, mountNamespace, policyId, learn: false, initPid }, level);
+    await unbind();
+    slot = next;
+  };
+  const enforce = async (executables: object): Promise<WorkloadPolicy> => {
+    const policy = policyWith({ executables }, { mode: 'protect' });
+    const { message, digest } = await kernel.table.apply(policy);
+    deepStrictEqual([message, digest], [undefined, policyDigest(policy.spec)]);
+    const answer = await kernel.table.acquire(toPolicyKey(policy.metadata), 'app');
+    ok(answer.kind === 'enforced');
+    policyId = answer.use.policyId;
+    await bind();
+    return policy;
+  };
+  const expectOfServer = async (expected: string, calls: readonly (readonly string[])[]): Promise<void> => {
+    const answers = await place.askAll(calls.map((call) => [SERVER, ...call]));
+    deepStrictEqual(
+      answers.map((answer, at) => [answer, calls[at]]),
+      calls.map((call) => [expected, call]),
+    );
+  };
+  /** A process of the runtime that has joined the container. `finish` lets it execute, and returns all output. */
+  const enter = async (...argv: readonly string[]) => {
+    const env = { ENTER_CGROUP: place.cgroup, ENTER_PID: String(place.pid) };
+    const child = spawn(RELAY, ['--wait', ...argv], { env });
+    await once(child.stdout, 'data');
+    const output = readText(child.stdout);
+    return {
+      child,
+      async finish(): Promise<string> {
+        child.stdin.end();
+        return (await output).trim();
+      },
+    };
+  };
+
+  before(async () => {
+    try {
+      kernel = await openKernel();
+    } catch (cause) {
+      throw new Error(logLines.join('\n'), { cause });
+    }
+    const files = Object.fromEntries([SERVER, TOOL, DASH, FISH].map((path) => [path, RELAY]));
+    place = await createPlace(kernel, 'shells', [], { files, complete: writeLayouts });
+  });
+  afterEach(unbind);
+  after(async () => {
+    await place.close();
+    await kernel.stop();
+  });
+
+  it('runs a text that fits an entry in a real shell, and denies an injection into it', async () => {
+    await enforce({ ...SHELLS_DENIED, allowedShellCommands: ['echo to {} | wc -c'] });
+    await expectOfServer('ran', [
+      [SHELL, '-c', 'echo to host.example | wc -c'],
+      [`${HARD_LINKED}/sh`, '-c', '--', 'echo to x | wc -c'],
+    ]);
+    const values = ['x; id', '$(id)', 'a b', '-n', '', 'x\nid'];
+    await expectOfServer(
+      DENIED,
+      values.map((value) => [SHELL, '-c', `echo to ${value} | wc -c`]),
+    );
+    await kernel.event({ text: `${ALPINE}/busybox`, reason: 'Caller', caller: SERVER });
+  });
+
+  for (const [title, rules] of Object.entries({
+    'under shells: Deny': SHELLS_DENIED,
+    'under learned conditions': { allowed: [SERVER], allowedInScripts: [DASH, FISH] },
+    'under both': { ...SHELLS_DENIED, allowedInScripts: [DASH, FISH] },
+  }))
+    it(`takes a text only as system() passes it, ${title}`, async () => {
+      await enforce({ ...rules, allowedShellCommands: ['ping -c1 {}'] });
+      await expectOfServer('ran', [
+        [DASH, '-c', PING],
+        ['--as', 'sh', DASH, '-c', '--', PING],
+      ]);
+      await expectOfServer(DENIED, [
+        [DASH],
+        [DASH, '-c', `${PING};id`],
+        [DASH, '-c', PING, 'more'],
+        [DASH, '-c', '--', PING, 'more'],
+        [DASH, '-c', 'id', PING],
+        [DASH, '-lc', PING],
+        [DASH, '-s', PING],
+        ['--as', '-sh', DASH, '-c', PING],
+        ['--as', '-/bin/sh', DASH, '-c', PING],
+        ['--as', 'env', DASH, '-c', PING],
+        ['--as', 'sh', FISH, '-c', PING],
+      ]);
+    });
+
+  it('walks a text up to the limit of the arguments, and denies a longer one', async () => {
+    await enforce({ ...SHELLS_DENIED, allowedShellCommands: ['ping -c1 {}'] });
+    const longest = PING.padEnd(1_018 - 'sh -c '.length - 1, 'x');
+    const call = (text: string): string[] => ['--as', 'sh', DASH, '-c', text];
+    await expectOfServer(
+      'ran',
+      [31, 32, 33, longest.length].map((bytes) => call(longest.slice(0, bytes))),
+    );
+    await expectOfServer(DENIED, [
+      call(`${longest}x`),
+      call(`${longest.slice(0, -1)};`),
+      call(`${longest};id`),
+    ]);
+  });
+
+  it('agrees with the matcher for random texts', async () => {
+    const entries = ['ping -c1 {}', 'ping -c1 {}.gz > /tmp/{}', `cat '/data/{}' "/b/{}"`, 'locale -a'];
+    const rules = rulesIn((await enforce({ ...SHELLS_DENIED, allowedShellCommands: entries })).spec);
+    const draw = drawFrom('shell texts');
+    const parts = ['a', 'b7', '.gz', '/', 'z', 'ü', '-', ' ', ';', '$', "'", '"'];
+    const commands = Array.from({ length: 60 }, () => [
+      DASH,
+      '-c',
+      pick(draw, entries).replaceAll('{}', () => pick(draw, parts) + pick(draw, parts)),
+    ]);
+    const expected = commands.map((command) =>
+      decidePath(rules, DASH as ExecutablePath, { caller: SERVER, command }).outcome === 'allowed'
+        ? 'ran'
+        : DENIED,
+    );
+    strictEqual(new Set(expected).size, 2);
+    deepStrictEqual(await place.askAll(commands.map((command) => [SERVER, ...command])), expected);
+  });
+
+  // The place shares the PID namespace of the guest, so an orphan gets a parent outside the container.
+  const DESCENDANTS = [[], ['--fork'], ['--fork', TOOL, '--fork'], ['--orphan'], ['--sibling']];
+  const ECHO = [SHELL, '-c', 'echo ran'];
+
+  it('lets everything that descends from a probe start shells', async () => {
+    await enforce(SHELLS_DENIED);
+    for (const steps of DESCENDANTS)
+      strictEqual(await (await enter(TOOL, ...steps, ...ECHO)).finish(), 'ran', steps.join(' '));
+    const find = [`${HARD_LINKED}/find`, TOOL, '-exec', ...ECHO, ';'];
+    strictEqual(await (await enter(...find)).finish(), 'ran');
+  });
+
+  it('takes no process of the application for one of a probe', async () => {
+    await enforce(SHELLS_DENIED);
+    for (const steps of [...DESCENDANTS, ['--orphan', TOOL, '--sibling', TOOL], ['--fork', '--unshare']]) {
+      const first = await enter(SERVER, ...steps, ...ECHO);
+      await bind(first.child.pid);
+      // Its mark stays, and the kernel is likely to reuse the address for the next new namespaces.
+      strictEqual(await (await enter(TOOL, ...ECHO)).finish(), 'ran');
+      strictEqual(await first.finish(), 'exec: EPERM', steps.join(' '));
+    }
+  });
+
+  it('marks nothing where the first process is not known', async () => {
+    await enforce(SHELLS_DENIED);
+    await bind(0);
+    strictEqual(await (await enter(SERVER, ...ECHO)).finish(), 'exec: EPERM');
+  });
+
+  it('keeps a session through many probes and a new binding, and removes the marks with the container', async () => {
+    await enforce(SHELLS_DENIED);
+    const env = { ENTER_CGROUP: place.cgroup, ENTER_PID: String(place.pid) };
+    const session = spawn(RELAY, [TOOL, '--wait', DASH, '-c', '7'], { env });
+    await once(session.stdout, 'data');
+    for (let probe = 0; probe < 40; probe++) strictEqual((await place.enter('relay', TOOL, DASH)).code, 0);
+    await bind();
+    session.stdin.end();
+    strictEqual((await once(session, 'exit'))[0], 7);
+    await unbind();
+    strictEqual((await kernel.enforcer.maps.enteringMarks.entries()).count, 0);
+  });
+
+  it('lets the application start harmless applets in every layout', async () => {
+    await enforce(SHELLS_DENIED);
+    await expectOfServer('ran', [
+      ...[ALPINE, HARD_LINKED, UBUNTU, UBI, WOLFI].map((directory) => [`${directory}/uname`]),
+      ...[ALPINE, HARD_LINKED, WOLFI].map((directory) => [`${directory}/hostname`]),
+      ['--as', 'uname', `${ALPINE}/busybox`, '-p'],
+    ]);
+  });
+
+  it('denies a shell and a wrapper under every name', async () => {
+    await enforce(SHELLS_DENIED);
+    const names = ['sh', '-sh', '/x/ash', 'busybox2', `busybox${'x'.repeat(40)}`, `busybox${'x'.repeat(99)}`];
+    const shells = [ALPINE, HARD_LINKED].flatMap((directory) => [
+      ...['sh', 'hush', 'busybox'].map((name) => [`${directory}/${name}`]),
+      ...names.map((name) => ['--as', name, `${directory}/ls`]),
+    ]);
+    await expectOfServer(DENIED, [
+      // Without a text, a shell that starts by mistake would read the further requests.
+      ...shells.map((call) => [...call, '-c', ':']),
+      ...[ALPINE, HARD_LINKED, UBUNTU, UBI, WOLFI].map((directory) => [`${directory}/env`, ...ECHO]),
+      [`${ALPINE}/find`, TOOL, '-exec', ...ECHO, ';'],
+      ['--as', 'hostname', `${WOLFI}/coreutils`],
+      [`${UBI}/split`, ...ECHO],
+    ]);
+    const { arguments: command } = await kernel.event({ text: `${HARD_LINKED}/ls`, reason: 'Caller' });
+    deepStrictEqual(command, ['sh']);
+  });
+
+  it('runs an entrypoint that begins with env in every layout', async () => {
+    await enforce(SHELLS_DENIED);
+    deepStrictEqual(
+      await place.askAll([
+        ...[ALPINE, HARD_LINKED, UBUNTU, WOLFI].map((directory) => [`${directory}/entrypoint`]),
+        [`${UBI}/env`, SHELL, '-c', 'exit 7'],
+      ]),
+      Array.from({ length: 5 }, () => 'exit 7'),
+    );
+  });
+
+  it('keeps the table under the next agent, which denies with EACCES if it is asked to', async () => {
+    const policy = await enforce({ ...SHELLS_DENIED, denied: [FISH], allowedShellCommands: ['ping -c1 {}'] });
+    strictEqual(await place.exec(FISH), 'EPERM');
+    await kernel.stop({ release: false });
+    kernel = await openKernel(undefined, { denialError: 'EACCES' });
+    [slot] = await kernel.slots.adopt();
+    const key = toPolicyKey(policy.metadata);
+    kernel.table.inherit(key, 'app', policyId);
+    strictEqual(kernel.table.state(key)?.digest, policyDigest(policy.spec));
+    deepStrictEqual(await place.askAll([[FISH], [SERVER, DASH, '-c', PING]]), ['EACCES', 'ran']);
+  });
+});
