@@ -63,7 +63,7 @@ const commandsIn = (text: string) =>
 describe('what the node has confirmed', () => {
   it('comes first', async () => {
     const { stdout, code } = await createShop().run('explain web-0 /opt/tool');
-    expect(stdout).toMatch(/^Denied: \/opt\/tool fails with "operation not permitted"/);
+    expect(stdout).toMatch(/^Denied: \/opt\/tool does not start/);
     expect(code).toBe(3);
   });
 

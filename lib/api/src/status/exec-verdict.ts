@@ -124,7 +124,7 @@ const OUTCOME_WORDS = {
   allowed: 'is allowed',
   unrestricted: 'is not restricted',
   unbound: 'is not restricted, because the policy that the pod names does not exist',
-  denied: 'fails with "operation not permitted" and is reported as a violation',
+  denied: 'does not start, and is reported as a violation',
   reported: 'is only reported as a violation',
   unenforced: 'is not checked',
 } as const satisfies Record<ExecVerdict['outcome'], string>;
