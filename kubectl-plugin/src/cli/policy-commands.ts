@@ -188,7 +188,7 @@ export const POLICY_COMMANDS: CommandSpec = {
         ["policy set only-images '*' 'denied+=/usr/bin/apt*'", 'Forbid a package manager in all containers'],
         ['policy set db postgres "allowedCommands+=[sh, -c, pg_isready]"', 'Allow the command of a probe'],
         [
-          "policy set deploy-web app 'allowedShellCommands+=ping -c1 {}'",
+          'policy set deploy-web app "allowedShellCommands+=ping -c1 {}"',
           'Allow one shell call, with any host name',
         ],
       ],
