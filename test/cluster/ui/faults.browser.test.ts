@@ -87,7 +87,7 @@ describe('a lost connection', () => {
 describe('hostile names', () => {
   it('are shown as text, and are allowed as they are', async () => {
     const { shop } = example();
-    const path = `/tmp/<img src=x onerror=alert(1)>'"; $(echo x) --help`;
+    const path = `/opt/<img src=x onerror=alert(1)>'"; $(echo x) --help`;
     const names = {
       parentName: '<b>sh</b>\u202E\u001B',
       image: 'javascript:alert(1)',

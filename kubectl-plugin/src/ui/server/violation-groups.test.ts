@@ -25,8 +25,9 @@ describe('allowing a violation', () => {
   it.each([
     [{}, {}, 'offered'],
     [{}, { allowed: ['/x'] }, 'allows it now'],
-    [CHANGED, { imageFiles: 'All' }, 'offered'],
-    [{ ...CHANGED, loadedAs: 'Library' }, { drift: 'Deny' }, 'offered'],
+    [CHANGED, { imageFiles: 'All' }, 'may have written this file'],
+    [{ ...CHANGED, loadedAs: 'Library' }, { drift: 'Deny' }, 'may have written this file'],
+    [{ fileState: 'Volume' }, { imageFiles: 'All' }, 'may have written this file'],
     [CHANGED, { drift: 'Deny' }, 'because then /x may run after the container has written it'],
     [{ reason: 'Memfd', executablePath: '/memfd:x' }, {}, 'No change'],
     [{ executablePath: '' }, {}, 'No change'],

@@ -8,6 +8,7 @@ import {
   describeOpenings,
   describeRemedy,
   findRemedy,
+  mayBeDropped,
   needsArguments,
 } from '@runtime-enforcer/api/policy/remedy';
 import {
@@ -146,18 +147,22 @@ function describeReach(policy: WorkloadPolicy, record: ViolationRecord): string 
   return `${holder} gets an exception, and the preview names the containers that it covers.`;
 }
 
-/** The page offers no remedy that gives up more than some files. */
+/** The page offers no remedy that gives up more than some files, and none for a file that may be a payload. */
 function findObstacle(policy: WorkloadPolicy, record: ViolationRecord): string | undefined {
   const { metadata } = policy;
   const remedy = findRemedy(rulesFor(policy, record), record);
   if (needsArguments(rulesFor(policy, record), record))
     return `A narrow change needs the arguments. They are recorded only on request: ${RECORDING_COST}. To record them: ${recordCommand(policy, record.containerName, scopeFor(policy, record))}`;
   if (remedy.kind !== 'change') return 'No change of the policy allows it.';
-  if (consentFor(remedy.settings) === 'none') return undefined;
+  const isNarrow = consentFor(remedy.settings) === 'none';
+  if (isNarrow && !mayBeDropped(record)) return undefined;
+  const why = isNarrow
+    ? 'the container may have written this file'
+    : `then ${describeOpenings(remedy.settings).join(' and ')}`;
   // The pod may have been deleted.
   const type = WORKLOADS.find(({ kind }) => kind === record.workloadKind)?.singular;
   const subject = type && record.workloadName ? `${type}/${record.workloadName}` : record.podName;
   const library = record.loadedAs === 'Library' ? ['--library'] : [];
   const command = [subject, record.executablePath, ...library, '-c', record.containerName];
-  return `The page does not allow this, because then ${describeOpenings(remedy.settings).join(' and ')}. If you accept that, get the command from: kubectl runtime-enforcer explain ${command.map(shellWord).join(' ')} -n ${metadata.namespace}`;
+  return `The page does not allow this, because ${why}. If you accept that, get the command from: kubectl runtime-enforcer explain ${command.map(shellWord).join(' ')} -n ${metadata.namespace}`;
 }
