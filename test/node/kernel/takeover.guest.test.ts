@@ -55,7 +55,7 @@ const USAGES = {
   '0.3.0': {
     policies: [
       { ...conditions, allowedDrift: [CREATED] },
-      { ...onlyImage, allowedDrift: [CREATED] },
+      { ...onlyImage, allowed: [LONG_PATH, CREATED], allowedDrift: [CREATED] },
     ],
     forbidden: [UNLISTED, DENIED, SHELL, ONLY_OWN],
     allowed: [[LONG_PATH], [MATCHED], PROBE, [CREATED]],
