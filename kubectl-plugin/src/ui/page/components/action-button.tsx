@@ -20,7 +20,10 @@ interface ActionButtonProps extends Intent {
 export function ActionButton({ look, obstacle, ...intent }: ActionButtonProps) {
   const { open, isOffline } = useContext(Actions);
   const denial = useDenial(intent.action);
-  const reason = obstacle ?? denial ?? (isOffline ? 'Unavailable while offline.' : undefined);
+  // An obstacle can name a command, which needs the same permission.
+  const reasons = [denial, obstacle].filter((each) => each !== undefined);
+  if (reasons.length === 0 && isOffline) reasons.push('Unavailable while offline.');
+  const reason = reasons.length === 0 ? undefined : reasons.join(' ');
   const id = useId();
   return (
     <span class="action">
