@@ -25,6 +25,7 @@ jobs:
           - arm64
           - drafts applications
           - walk-through
+          - alerts
           - installation
           - faults
           - kind
