@@ -104,7 +104,8 @@ describe('the guide to learning', async () => {
 });
 
 it('protects the cluster again, and accepts the policy that its guide shows', async () => {
-  const [commands, policy] = await blocksOf('guides/protect-a-cluster.md');
+  const [commands, ...others] = await blocksOf('guides/protect-a-cluster.md');
+  const policy = others.find(({ language }) => language === 'yaml');
   await type(commands);
   await writeFile(join(node.shell.directory, 'cluster.yaml'), policy?.text ?? '');
   await run('kubectl apply --dry-run=server -f cluster.yaml');
