@@ -97,6 +97,7 @@ export function escapeArgument(argument: string): string {
 
 /** Reverses {@link escapeArgument}. Undefined if the bytes are not UTF-8, or the text is not escaped like a path. */
 export function unescapeArgument(text: string): string | undefined {
+  if (PLAIN_ASCII.test(text)) return text;
   const bytes = decode(text);
   const argument = bytes instanceof Uint8Array ? decoder.decode(bytes) : undefined;
   return argument !== undefined && escapeArgument(argument) === text ? argument : undefined;
