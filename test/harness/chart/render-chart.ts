@@ -12,6 +12,9 @@ import { helmBinary } from '../../../tools/host/helm-binary.ts';
 const RELEASE = 'runtime-enforcer';
 const MANIFEST_SEPARATOR = /^---\n# Source: runtime-enforcer\/(\S+)\n/m;
 
+/** Most templates give the same output for most values, and parsing it takes a third of a rendering. */
+const parsedOutputs = new Map<string, readonly KubeObject[]>();
+
 export interface RenderOptions {
   /** Overrides of the chart's defaults. */
   readonly values?: object;
@@ -65,14 +68,22 @@ function renderedObjects(text: string): RenderedObject[] {
   const objects: RenderedObject[] = [];
   for (let index = 0; index + 1 < parts.length; index += 2) {
     const template = parts[index] ?? '';
-    for (const document of parseAllDocuments(parts[index + 1] ?? '', { uniqueKeys: true })) {
-      const [error] = 'errors' in document ? document.errors : [];
-      if (error !== undefined) throw new Error(`${template}: ${error.message}`, { cause: error });
-      const object = document.toJS() as KubeObject | null;
-      if (object === null) continue;
-      const items = object.kind === 'List' ? (object['items'] as KubeObject[]) : [object];
-      for (const item of items) objects.push({ template, object: item });
-    }
+    const output = parts[index + 1] ?? '';
+    const parsed = parsedOutputs.get(output) ?? parseOutput(template, output);
+    parsedOutputs.set(output, parsed);
+    for (const object of structuredClone(parsed)) objects.push({ template, object });
+  }
+  return objects;
+}
+
+function parseOutput(template: string, output: string): KubeObject[] {
+  const objects: KubeObject[] = [];
+  for (const document of parseAllDocuments(output, { uniqueKeys: true })) {
+    const [error] = 'errors' in document ? document.errors : [];
+    if (error !== undefined) throw new Error(`${template}: ${error.message}`, { cause: error });
+    const object = document.toJS() as KubeObject | null;
+    if (object === null) continue;
+    objects.push(...(object.kind === 'List' ? (object['items'] as KubeObject[]) : [object]));
   }
   return objects;
 }
