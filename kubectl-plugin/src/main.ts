@@ -1,11 +1,10 @@
-import { type Line, toPlainText } from './base/line.ts';
 import type { Connection } from './cluster/connection.ts';
 import type { KubeFlags } from './cluster/kube-flags.ts';
 import type { CommandContext } from './cluster/command-context.ts';
 import { reportError } from './base/error-text.ts';
 import { EXIT_OK, type ExitCode } from './base/exit-code.ts';
 import { runProgram } from './cli/program.ts';
-import { createTerminal, repeatsWarning, type Terminal } from './base/terminal.ts';
+import { createTerminal, type Terminal, withoutRepeatedWarnings } from './base/terminal.ts';
 import { ROOT } from './cli/root-command.ts';
 import { clusterNow } from './base/cluster-clock.ts';
 
@@ -39,23 +38,16 @@ async function main(args: readonly string[]): Promise<ExitCode> {
   }
 }
 
-function createContext(terminal: Terminal, flags: KubeFlags, connections: Connection[]): CommandContext {
-  const shown: string[] = [];
-  const remember = (line: Line): void => {
-    shown.push(toPlainText(line));
-    terminal.note(line);
-  };
-  const note = (line: string): void => {
-    if (!repeatsWarning(line, shown)) terminal.note(line);
-  };
+function createContext(shared: Terminal, flags: KubeFlags, connections: Connection[]): CommandContext {
+  const { terminal, noteOfServer } = withoutRepeatedWarnings(shared);
   return {
-    terminal: { ...terminal, note: remember },
+    terminal,
     flags,
     interruption,
     now: clusterNow,
     async connect() {
       const { connect } = await import('./cluster/connection.ts');
-      const connection = connect({ flags, note, interactive: terminal.interactive });
+      const connection = connect({ flags, note: noteOfServer, interactive: terminal.interactive });
       connections.push(connection);
       return connection;
     },

@@ -135,4 +135,21 @@ it('calls a managed policy by the name of its cluster policy', async () => {
     expect(printed).toContain('ClusterWorkloadPolicy "only-images"');
     expect(printed).not.toContain('"cluster-policy"');
   }
+  for (const refused of ['policy monitor only-images', 'policy prune only-images']) {
+    const { stderr } = await cluster.tryRun(refused);
+    expect(stderr).toContain('ClusterWorkloadPolicy "only-images"');
+    expect(stderr).not.toContain('"cluster-policy"');
+  }
+});
+
+it.each([
+  'only-images app',
+  'only-images app --workload deploy/web',
+  'only-images app --workload deploy/web --for 1h',
+  'only-images * --image example.org/web -A',
+])('policy set %s warns once of what it opens, although admission warns too', async (place) => {
+  const { cluster } = await learnWeb();
+  await cluster.run('protect cluster --mode protect');
+  const printed = await cluster.run(`policy set ${place} memoryFiles=Allow`.split(' '));
+  expect(printed.match(/^warning: .*\(memoryFiles\)/gm), printed).toHaveLength(1);
 });

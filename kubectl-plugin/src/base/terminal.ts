@@ -100,6 +100,22 @@ export async function confirm({ ask }: Terminal, question: string): Promise<bool
   return /^y(es)?$/i.test((await ask(`${question} [y/N] `))?.trim() ?? '');
 }
 
+/**
+ * Lets a command and the API server share a terminal. The command prints to `terminal`, and `noteOfServer` omits each
+ * warning that the command has shown.
+ */
+export function withoutRepeatedWarnings(shared: Terminal) {
+  const shown: string[] = [];
+  const note = (line: Line): void => {
+    shown.push(toPlainText(line));
+    shared.note(line);
+  };
+  const noteOfServer = (line: string): void => {
+    if (!repeatsWarning(line, shown)) shared.note(line);
+  };
+  return { terminal: { ...shared, note }, noteOfServer };
+}
+
 /** Whether a warning of the API server repeats one that the plan has shown, with or without the object's name. */
 export function repeatsWarning(line: string, shown: readonly string[]): boolean {
   const [, text] = /^warning: (?:.* lowers protection: )?(.+)/.exec(line) ?? [];

@@ -2,6 +2,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseIgnored } from '../base/executable-argument.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
@@ -42,7 +43,7 @@ export const prunePolicy = createWriteCommand(
     const manager = managerOf(policy);
     if (manager !== undefined)
       throw new PluginError(
-        `${title} is managed by ClusterWorkloadPolicy ${manager}`,
+        `ClusterWorkloadPolicy ${quote(manager)} cannot be pruned`,
         `list its exceptions with: ${PLUGIN} policy exceptions -A; policy allow with --for 0 withdraws one`,
       );
     const history = await listRolloutHistory(connection, policy);

@@ -22,6 +22,7 @@ import { UsageError } from '@runtime-enforcer/api/base/errors';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describeEnd, parseEnd, toTimestamp } from '../base/duration.ts';
 import { PluginError } from '../base/plugin-error.ts';
+import { inNamespace } from '../output/named.ts';
 import type { CommandOptions } from '../cluster/command-context.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
@@ -172,8 +173,9 @@ class PolicyOpening {
     const manager = managerOf(policy);
     this.#opening = opening;
     this.#namespace = namespace;
-    this.#own = objectAt({ ...connection, namespace }, POLICIES, name);
-    this.#source = manager === undefined ? this.#own : objectAt(connection, CLUSTER_POLICIES, manager);
+    const own = objectAt({ ...connection, namespace }, POLICIES, name);
+    this.#source = manager === undefined ? own : objectAt(connection, CLUSTER_POLICIES, manager);
+    this.#own = manager === undefined ? own : { ...own, title: this.#source.title + inNamespace(namespace) };
     this.#change = toTemporaryChange((exceptions) => setOpening(exceptions, opening, clusterNowMs()));
     this.subject = `${this.#source.title} for ${describeScope(opening)}`;
   }

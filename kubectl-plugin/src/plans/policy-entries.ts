@@ -311,7 +311,7 @@ export function requestChanges(changes: readonly RuleChange[]): RuleUpdate['requ
       );
       const command = remedyCommand(policy, container, { denied: paths }, scope);
       return verb === 'deny' && paths.length > 0
-        ? { text: `this only removes entries from allowed. To deny ${paths.join(', ')}:`, command }
+        ? { text: `This only removes entries from allowed. To deny ${paths.join(', ')}:`, command }
         : [];
     });
   return ({ policy }) => ({

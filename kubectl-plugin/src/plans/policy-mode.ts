@@ -137,7 +137,7 @@ function withContainerMode(policy: KubeObject, container: string, mode: PolicyMo
 function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
   const manager = storedManagerOf(policy);
   if (manager === undefined) return;
-  const message = `WorkloadPolicy ${quote(policy.metadata.name)} is managed by ClusterWorkloadPolicy ${quote(manager)}`;
+  const message = `the mode of ClusterWorkloadPolicy ${quote(manager)} cannot be set for one namespace`;
   const command = `${PLUGIN} ${mode === 'protect' ? '' : 'un'}protect ${clusterScope(manager)} --mode ${mode}`;
   throw new PluginError(
     message,

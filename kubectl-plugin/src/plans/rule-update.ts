@@ -108,10 +108,8 @@ export async function planRuleUpdate(
 
   const reach = isEverywhere ? 'all' : 'namespace';
   const result = toChangedPolicy(source, edited ?? source.object, reach);
-  const withdrawn = describeWithdrawn(
-    toChangedPolicy(source, source.object, reach).exceptions,
-    edit.withdrawals,
-  );
+  const current = toChangedPolicy(source, source.object, reach);
+  const withdrawn = describeWithdrawn(current.exceptions, edit.withdrawals);
   if (edited === undefined && edit.plain.length === 0)
     refuseFutileWithdrawal(source, result, edit.withdrawals);
   const asWritten = changes.filter((each) => edit.plain.includes(each) || isGrant(each, update));
@@ -121,6 +119,8 @@ export async function planRuleUpdate(
   const warnings = [
     ...ofReview,
     ...findWarnings(policy, after, asWritten),
+    // These have the words of admission, so that its warnings are seen to be repetitions.
+    ...describePolicyLosses(current.policy.spec, result.policy.spec, clusterNowMs()),
     ...checkEnds(result, edit.granted),
     ...describeRemaining(result, edit),
   ];
@@ -389,7 +389,6 @@ function* findWarnings(
   }
   const known = new Set(pathWarnings(before.spec));
   yield* pathWarnings(after.spec).filter((warning) => !known.has(warning));
-  yield* describePolicyLosses(before.spec, after.spec, clusterNowMs());
   for (const { settings } of changes.filter(({ verb }) => verb === 'allow')) {
     const {
       allowedPatterns = [],

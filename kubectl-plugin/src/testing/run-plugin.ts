@@ -4,7 +4,7 @@ import colors from 'picocolors';
 import { reportError } from '../base/error-text.ts';
 import type { ExitCode } from '../base/exit-code.ts';
 import type { Widths } from '../base/screen.ts';
-import { createScreen, formatLine, type Terminal } from '../base/terminal.ts';
+import { createScreen, formatLine, withoutRepeatedWarnings } from '../base/terminal.ts';
 import { runProgram } from '../cli/program.ts';
 import { ROOT } from '../cli/root-command.ts';
 import { clusterNow } from '../base/cluster-clock.ts';
@@ -35,17 +35,17 @@ export async function runPlugin(words: readonly string[], surroundings: Surround
   let stdout = '';
   let stderr = '';
   const screen = createScreen(surroundings.widths ?? {});
-  const terminal: Terminal = {
+  const { terminal, noteOfServer } = withoutRepeatedWarnings({
     screen,
     colors: colors.createColors(false),
     interactive: answer !== undefined,
     write: (text) => void (stdout += text),
     note: (line) => void (stderr += formatLine(line, screen, 'stderr')),
     ask: () => Promise.resolve(typeof answer === 'function' ? answer() : answer),
-  };
+  });
   const warnings = new Set<string>();
   const client = connect((text) => {
-    if (!warnings.has(text)) terminal.note(`warning: ${escapeUnprintable(text)}`);
+    if (!warnings.has(text)) noteOfServer(`warning: ${escapeUnprintable(text)}`);
     warnings.add(text);
   });
   try {
