@@ -1,5 +1,12 @@
 // What the commands print on a terminal, compared with what they print into a pipe.
 import { expect, it } from 'vitest';
+import {
+  exampleDeployment,
+  examplePolicy,
+  writeImage,
+  writeManifests,
+  BASE_FILES,
+} from '../../kubectl-plugin/src/testing/image-example.ts';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 
@@ -39,6 +46,10 @@ const LINES = [
   'unprotect cluster --dry-run',
   'unprotect deploy/web --for 1h --reason incident --dry-run',
   'doctor',
+  'policy list -A',
+  'policy diff listed deploy-web',
+  'simulate only-images',
+  'options',
 ];
 
 async function startIncident(): Promise<MemoryCluster> {
@@ -65,6 +76,23 @@ async function startIncident(): Promise<MemoryCluster> {
   return cluster;
 }
 
+/** Command lines that need no cluster. Each of them fails with a long message. */
+async function writeFileCommands(): Promise<string[]> {
+  const policy = examplePolicy({ allowed: [PATH], allowedPatterns: ['/usr/bin/*'] });
+  const image = await writeImage([BASE_FILES], { command: ['sh', '-c', 'exec "$PROGRAM"'] });
+  const test = {
+    apiVersion: API_VERSION,
+    kind: 'PolicyTest',
+    metadata: { name: 'web' },
+    policy: writeManifests(examplePolicy({ imageFiles: 'All', drift: 'Deny', shells: 'Deny' })),
+    execs: [{ container: 'app', path: SHELL, caller: '/app/server', expect: 'allow' }],
+  };
+  return [
+    `check -f ${writeManifests(policy, exampleDeployment())} --image-src file --image-archive ${image}`,
+    `test ${writeManifests(test)}`,
+  ];
+}
+
 async function print(cluster: MemoryCluster, line: string, width?: number): Promise<string> {
   const { stdout, stderr } = await cluster.tryRun(line, { widths: { stdout: width, stderr: width } });
   return stdout + stderr;
@@ -72,32 +100,34 @@ async function print(cluster: MemoryCluster, line: string, width?: number): Prom
 
 const countOf = (text: string, part: string): number => text.split(part).length - 1;
 
-it.each([80, 120])('wraps prose at %i columns, and breaks no command, path or shell text', async (width) => {
-  const cluster = await startIncident();
-  for (const line of LINES) {
-    const piped = await print(cluster, line);
-    const shown = await print(cluster, line, width);
-    const lines = shown.split('\n').map((each) => each.trim());
-    const commands: readonly string[] = piped.match(COMMAND) ?? [];
+it.each([80, 120])(
+  'fits prose and tables into %i columns, and breaks no command, path or shell text',
+  async (width) => {
+    const cluster = await startIncident();
+    for (const line of [...LINES, ...(await writeFileCommands())]) {
+      const piped = await print(cluster, line);
+      const shown = await print(cluster, line, width);
+      const lines = shown.split('\n').map((each) => each.trim());
+      const commands: readonly string[] = piped.match(COMMAND) ?? [];
 
-    expect.soft(lines, line).toEqual(expect.arrayContaining([...commands]));
-    expect
-      .soft(
-        lines.filter((each) => each.startsWith('kubectl delete namespace')),
-        line,
-      )
-      .toEqual([]);
-    for (const text of [PATH, TEXT]) expect.soft(countOf(shown, text), line).toBe(countOf(piped, text));
-    const isProse = (each: string) =>
-      !/\S {3,}\S.* {3,}\S/.test(each) && ![PATH, TEXT, ...commands].some((whole) => each.includes(whole));
-    expect
-      .soft(
-        shown.split('\n').filter((each) => each.length > width && isProse(each)),
-        line,
-      )
-      .toEqual([]);
-  }
-});
+      expect.soft(lines, line).toEqual(expect.arrayContaining([...commands]));
+      expect
+        .soft(
+          lines.filter((each) => each.startsWith('kubectl delete namespace')),
+          line,
+        )
+        .toEqual([]);
+      for (const text of [PATH, TEXT]) expect.soft(countOf(shown, text), line).toBe(countOf(piped, text));
+      const mustFit = (each: string) => ![PATH, TEXT, ...commands].some((whole) => each.includes(whole));
+      expect
+        .soft(
+          shown.split('\n').filter((each) => each.length > width && mustFit(each)),
+          line,
+        )
+        .toEqual([]);
+    }
+  },
+);
 
 it('fits tables by cutting a reason and moving long cells below their row, but not with -o wide', async () => {
   const cluster = await startIncident();
@@ -111,6 +141,27 @@ it('fits tables by cutting a reason and moving long cells below their row, but n
   expect(await print(cluster, 'policy exceptions', 80)).toMatch(/the vendor has to .*…/);
   expect(await print(cluster, 'policy exceptions')).toContain(REASON);
   expect(await print(cluster, 'violations', 80)).toContain(`\n  EXECUTABLE: ${PATH}\n`);
+});
+
+it('fits the list of commands', async () => {
+  const help = await print(await startCluster(), 'help --all', 80);
+  expect(help.split('\n').filter((line) => line.length > 80)).toEqual([]);
+});
+
+it("does not print a tenant's shell text as it prints a command", async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run('protect cluster --restrict --mode protect --yes');
+  await cluster.run('policy set only-images app violationArguments=Record --workload deploy/web --wait');
+  web.exec(SHELL, { command: ['sh', '-c', 'kubectl delete namespace shop'] });
+  await cluster.untilQuiet();
+  for (const line of ['violations', 'policy allow only-images --from-violations --dry-run']) {
+    for (const width of [80, undefined]) {
+      const shown = await print(cluster, line, width);
+      expect(shown).toContain('text: kubectl delete namespace shop\n');
+      expect(shown).not.toMatch(/^ *kubectl delete namespace/m);
+    }
+  }
 });
 
 it('wraps only the stream that is a terminal, and no data', async () => {

@@ -1,6 +1,7 @@
 // The texts of `--help`. The help of a command has its examples first, then its main options, and the details last.
 import type { Help } from 'commander';
 import { longFlagOf, type OptionSpec } from '../base/option-spec.ts';
+import type { Line } from '../base/line.ts';
 import type { CommandSpec, OperandSpec } from './command-spec.ts';
 import { describeOlder, EVERYDAY, EXPERT, OLDER } from './tiers.ts';
 
@@ -9,13 +10,13 @@ const DEFAULT_WIDTH = 80;
 const TIER_TERM_WIDTH = 23;
 const HELP_OPTION: OptionSpec = { flags: '-h, --help', help: 'print help' };
 
-const ROOT_FOOTER = `
-Use --help after any command for examples.
-Use "${PROGRAM} options" for the global options.
-
-Exit codes: 0 success, 1 error, 2 invalid command line,
-3 finding (a difference, a violation, a failed test or a problem).
-`;
+const ROOT_FOOTER = [
+  'Use --help after any command for examples.',
+  `Use "${PROGRAM} options" for the global options.`,
+  '',
+  'Exit codes: 0 success, 1 error, 2 invalid command line,',
+  '3 finding (a difference, a violation, a failed test or a problem).',
+];
 
 type Row = readonly [term: string, text: string];
 
@@ -86,25 +87,28 @@ export function formatOperand({ name, optional = false, repeated = false }: Oper
 export function formatTiers(
   root: CommandSpec,
   { includesOlder }: { readonly includesOlder: boolean },
-): string {
+): Line[] {
   const everyday = EVERYDAY.map((path): Row => [path, summaryOf(root, path)]);
   const expert = Object.entries(EXPERT).map(([purpose, paths]): Row => [purpose, paths.join(', ')]);
-  let text = formatTier('Everyday commands', everyday) + formatTier('For git and for experts', expert);
+  const lines = [
+    ...formatTier('Everyday commands', everyday),
+    ...formatTier('For git and for experts', expert),
+  ];
   if (includesOlder) {
     const older = Object.entries(OLDER).map(([path, replacement]): Row => [
       path,
       replacement === undefined ? summaryOf(root, path) : `Use ${replacement}`,
     ]);
-    text += formatTier('Older commands', older);
+    lines.push(...formatTier('Older commands', older), '');
   } else {
-    text += `\nUse "${PROGRAM} help --all" to list the older commands too.`;
+    lines.push('', `Use "${PROGRAM} help --all" to list the older commands too.`);
   }
-  return text + ROOT_FOOTER;
+  return [...lines, ...ROOT_FOOTER];
 }
 
-function formatTier(heading: string, rows: readonly Row[]): string {
-  const lines = rows.map(([term, text]) => `  ${term.padEnd(TIER_TERM_WIDTH)}  ${text}\n`);
-  return `\n${heading}:\n${lines.join('')}`;
+function formatTier(heading: string, rows: readonly Row[]): Line[] {
+  const lines = rows.map(([term, text]) => ({ label: `  ${term.padEnd(TIER_TERM_WIDTH)}  `, text }));
+  return ['', `${heading}:`, ...lines];
 }
 
 function summaryOf(root: CommandSpec, path: string): string {

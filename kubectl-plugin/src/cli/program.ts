@@ -7,7 +7,7 @@ import { KUBE_FLAGS, type KubeFlags } from '../cluster/kube-flags.ts';
 import { type CommandContext, createCommandOptions } from '../cluster/command-context.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
-import type { Terminal } from '../base/terminal.ts';
+import { formatLine, type Terminal } from '../base/terminal.ts';
 import { normalizeArguments } from './arguments.ts';
 import type { CommandSpec } from './command-spec.ts';
 import { formatCommandHelp, formatOperand, formatTiers } from './help.ts';
@@ -36,7 +36,11 @@ export async function runProgram(
     })
     .exitOverride()
     .configureOutput({ writeOut: terminal.write, writeErr: () => undefined })
-    .addHelpText('after', () => formatTiers(root, { includesOlder: args.includes('--all') }));
+    .addHelpText('after', () =>
+      formatTiers(root, { includesOlder: args.includes('--all') })
+        .map((line) => formatLine(line, terminal.screen, 'stdout'))
+        .join(''),
+    );
   for (const flag of KUBE_FLAGS) program.addOption(createOption(flag).hideHelp(!flag.flags.startsWith('-n')));
   for (const spec of root.subcommands ?? []) add(program, spec, spec.name);
 

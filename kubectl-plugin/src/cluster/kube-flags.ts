@@ -49,5 +49,5 @@ export const KUBE_FLAGS: readonly OptionSpec[] = [
   { flags: '--request-timeout <time>', help: 'timeout of one request, such as 5s or 1m; 0 means 30s' },
   { flags: '--cache-dir <directory>', help: 'ignored: nothing is cached' },
   { flags: '--disable-compression', help: 'ignored: responses are not compressed' },
-  { flags: '--verbosity <level>', help: 'like kubectl -v: 6 logs every request to standard error' },
+  { flags: '--verbosity <level>', help: "6 logs every request to standard error, as kubectl's -v does" },
 ];

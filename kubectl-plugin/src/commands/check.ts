@@ -29,7 +29,8 @@ import { checkStarts, GAPS_ANNOTATION, toGapEntry } from '../drafts/start-findin
 import { type CheckOptions, checkWorkloads, type Report, toReport } from '../drafts/workload-check.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { createContainerView } from '../drafts/exec-analysis/container-view.ts';
-import type { Terminal } from '../base/terminal.ts';
+import { escapeLine } from '../base/line.ts';
+import { printLine, type Terminal } from '../base/terminal.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { findUnmatchableWorkloads } from '@runtime-enforcer/api/policy/exception-warnings';
 import {
@@ -63,6 +64,7 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
     ...each,
     namespace: each.namespace || (flags.namespace ?? ''),
   }));
+  terminal.screen?.keepWhole(manifests.map(({ data }) => data));
   const [policies, workloads] = [findPolicies(manifests), findWorkloads(manifests)];
   const passedOver = findPassedOver(manifests);
   const ofExceptions = checkExceptions(policies);
@@ -218,7 +220,9 @@ function describe({ container, path, message }: Finding): string {
 }
 
 /** Paths that pass are only counted. */
-function printReports({ write, colors }: Terminal, reports: readonly Report[]): void {
+function printReports(terminal: Terminal, reports: readonly Report[]): void {
+  const { write, colors, screen } = terminal;
+  screen?.keepWhole(reports);
   const marks = {
     ok: colors.green('ok  '),
     failed: colors.red('FAIL'),
@@ -229,14 +233,14 @@ function printReports({ write, colors }: Terminal, reports: readonly Report[]): 
     const shown = findings.filter(({ check, status }) => check !== 'path' || status !== 'ok');
     write(`${colors.bold(escapeUnprintable(subject))} (${escapeUnprintable(file)})\n`);
     for (const finding of shown)
-      write(`  ${marks[finding.status]}  ${escapeUnprintable(describe(finding))}\n`);
+      printLine(terminal, escapeLine({ label: `  ${marks[finding.status]}  `, text: describe(finding) }));
     if (shown.length < findings.length)
       write(`  ${marks.ok}  found ${counted(findings.length - shown.length, 'allowed path')}\n`);
   }
 }
 
 /** The annotation that acknowledges the open gaps of each subject. */
-function printAcknowledgements({ write }: Terminal, reports: readonly Report[]): void {
+function printAcknowledgements(terminal: Terminal, reports: readonly Report[]): void {
   for (const { subject, findings } of reports) {
     const entries = findings.flatMap(({ container = '', place, status }) =>
       place === undefined || status === 'skipped' ? [] : toGapEntry(container, place),
@@ -244,10 +248,10 @@ function printAcknowledgements({ write }: Terminal, reports: readonly Report[]):
     if (entries.length === 0) continue;
     const lines = [
       `To acknowledge the gaps of ${subject}, allow what is started there and add to its policy's annotations:`,
-      `  ${GAPS_ANNOTATION}: |`,
-      ...new Set(entries.map((entry) => `    ${entry}`)),
+      { verbatim: `  ${GAPS_ANNOTATION}: |` },
+      ...Array.from(new Set(entries), (entry) => ({ verbatim: `    ${entry}` })),
     ];
-    write(`${lines.map((line) => escapeUnprintable(line)).join('\n')}\n`);
+    for (const line of lines) printLine(terminal, escapeLine(line));
   }
 }
 

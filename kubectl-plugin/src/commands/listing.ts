@@ -87,7 +87,7 @@ const policyColumns: Columns = async ({ client, namespace, objects, now }) => {
   };
   const managerOf = (policy: Stored) => storedManagerOf(policy) ?? '';
   const hasManaged = objects.some((each) => managerOf(each) !== '');
-  const managerColumn = hasManaged ? [{ title: 'CLUSTER POLICY', cell: managerOf }] : [];
+  const managerColumn: Column<Stored> = { title: 'CLUSTER POLICY', overflow: 'verbatim', cell: managerOf };
   return [
     nameColumn,
     { title: 'MODE', cell: (policy) => textOf(uncheckedPolicy(policy).spec?.mode) },
@@ -100,9 +100,13 @@ const policyColumns: Columns = async ({ client, namespace, objects, now }) => {
       },
     },
     { title: 'ACTIVE VIOLATIONS', cell: (policy) => textOf(statusOf(policy).activeViolationCount) },
-    { title: 'TOTAL VIOLATIONS', cell: (policy) => textOf(statusOf(policy).violationCount) },
+    {
+      title: 'TOTAL VIOLATIONS',
+      overflow: 'verbatim',
+      cell: (policy) => textOf(statusOf(policy).violationCount),
+    },
     { title: 'PODS', cell: podsOf },
-    ...managerColumn,
+    ...(hasManaged ? [managerColumn] : []),
     { title: 'CONTAINERS', wide: true, cell: (policy) => containerNames(policy).join(',') },
     { title: 'PATHS', wide: true, cell: (policy) => String(pathCount(policy)) },
     ageColumn(now),

@@ -233,7 +233,7 @@ describe('an attack during a trial', () => {
     report(...attacked());
     const offer = await run('violations');
     expect(offer).toContain(
-      `    ping -c1 {}{}?\n      seen 12 times, first at ${STARTED}, last at ${SOON}; it started ping\n`,
+      `    text: ping -c1 {}{}?\n      seen 12 times, first at ${STARTED}, last at ${SOON}; it started ping\n`,
     );
     expect(offer).toMatch(
       /a\.example; id\n.*started ping, id\n +LEFT OUT.*adds a command to `ping -c1 a\.example`/,
@@ -415,7 +415,7 @@ it('violations prints equal offers once, with the command of each workload', asy
   const ofApi = start('date', { podName: 'api-0', workloadName: 'api' });
   report(start('date'), ofApi, start('id', { podName: 'db-0', workloadName: 'db' }));
   const offer = await run('violations');
-  expect(offer.match(/^ +date$/gm)).toHaveLength(1);
+  expect(offer.match(/^ +text: date$/gm)).toHaveLength(1);
   expect(offer).toMatch(
     /The same holds for 1 more: [^;\n]*\n +To allow these texts.*(\n +kubectl .*=date .*){2}/,
   );
@@ -428,7 +428,7 @@ it('the preview prints many equal offers once, names all, and has the commands o
   const { run, report } = await createTrial();
   report(...['a', 'b', 'c', 'd'].map((name) => start('date', { podName: `${name}-0`, workloadName: name })));
   const preview = await run('protect cluster --restrict --no-wait');
-  expect(preview.match(/^ +date$/gm)).toHaveLength(1);
+  expect(preview.match(/^ +text: date$/gm)).toHaveLength(1);
   expect(preview).toMatch(/The same holds for 3 more: .*b.*; .*c.*; .*d/);
   expect(preview.match(/To allow these texts/g)).toHaveLength(1);
   expect(preview.match(/^ +kubectl .*=date /gm)).toHaveLength(3);

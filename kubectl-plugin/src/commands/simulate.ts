@@ -127,8 +127,8 @@ function printSimulations(
     const { namespace, policy, execs } = simulation;
     const title = namespace === undefined ? policy : `${namespace}/${policy}`;
     if (!isSingle) terminal.write(`${terminal.colors.bold(title)}\n`);
-    if (execs.length > 0)
-      terminal.write(formatTable(execs, execColumns(execs, terminal.colors), { headers, wide: true }));
+    const layout = { headers, width: terminal.screen?.widths.stdout };
+    if (execs.length > 0) terminal.write(formatTable(execs, execColumns(execs, terminal.colors), layout));
     printLine(terminal, describeResult(simulation));
   }
 }
@@ -149,11 +149,12 @@ function execColumns(
       },
     },
     ...callerColumns(execs, (exec) => exec),
-    { title: 'EXECUTABLE', cell: describeExecutable },
+    { title: 'EXECUTABLE', overflow: 'verbatim', cell: describeExecutable },
     ...argumentColumns(execs, (exec) => exec),
   ];
   if (execs.some(describeExcepted)) columns.push({ title: 'EXCEPTION FOR', cell: describeExcepted });
-  return columns;
+  // The command has no `-o wide`.
+  return columns.map((column) => ({ ...column, wide: false }));
 }
 
 function describeResult({ execs, mode }: PolicySimulation): string {

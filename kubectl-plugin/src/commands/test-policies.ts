@@ -22,13 +22,13 @@ import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
 import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { type Line, toPlainText } from '../base/line.ts';
+import { escapeLine, type Line, toPlainText } from '../base/line.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
 import { readInput, unreadable } from '../base/input-file.ts';
 import { textOf, unchecked } from '../base/kube-types.ts';
 import { parseManifest, readManifests } from '../base/manifest-files.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
-import type { Terminal } from '../base/terminal.ts';
+import { printLine, type Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { policiesFromFile, isClusterPolicy, isMeantAsPolicy } from '../cluster/policy-file.ts';
 import { junitReport, type TestSuite } from '../output/junit.ts';
@@ -45,6 +45,8 @@ const OTHER_KINDS: readonly string[] = [
   CLUSTER_WORKLOAD_POLICY_KIND,
 ];
 
+type Output = Pick<Terminal, 'note' | 'screen'>;
+
 /** `test DIR`: runs every PolicyTest below a directory, without a cluster. Exit code 3 when one fails. */
 export const testPolicies: RunCommand = async ({ terminal, now }, [operand = ''], options) => {
   const format = options.text('output') ?? 'text';
@@ -58,7 +60,8 @@ export const testPolicies: RunCommand = async ({ terminal, now }, [operand = '']
     if (!noted.has(toPlainText(line))) terminal.note(line);
     noted.add(toPlainText(line));
   };
-  for (const file of files) suites.push(...(await suitesOf(file, noteOnce, now().getTime())));
+  const output = { note: noteOnce, screen: terminal.screen };
+  for (const file of files) suites.push(...(await suitesOf(file, output, now().getTime())));
   if (suites.length === 0) {
     throw new PluginError(
       `no policy tests found in ${quote(operand)} (${counted(files.length, 'YAML file')})`,
@@ -95,7 +98,7 @@ async function yamlFiles(path: string): Promise<readonly string[]> {
 }
 
 /** Runs the tests of a file. Documents of other kinds are ignored. */
-async function suitesOf(file: string, note: Terminal['note'], nowMs: number): Promise<readonly TestSuite[]> {
+async function suitesOf(file: string, output: Output, nowMs: number): Promise<readonly TestSuite[]> {
   const shown = relative(process.cwd(), file);
   let documents: readonly ResourceDocument[];
   try {
@@ -111,9 +114,10 @@ async function suitesOf(file: string, note: Terminal['note'], nowMs: number): Pr
     // An unknown kind of our group is a misspelt test, which its validation reports.
     if (group === GROUP ? OTHER_KINDS.includes(textOf(kind)) : group !== '' || !isTest) continue;
     const name = textOf(metadata?.name) || shown;
+    output.screen?.keepWhole(document.data);
     const run = async () => {
       const test = parseManifest({ ...document, file: shown }, parsePolicyTest);
-      return runPolicyTest(test, await policyOfTest(file, test, note), nowMs);
+      return runPolicyTest(test, await policyOfTest(file, test, output), nowMs);
     };
     const cases = await run().catch((error: unknown) => [notRun(error)]);
     suites.push({ name, file: shown, cases });
@@ -145,7 +149,7 @@ function notRun(error: unknown): PolicyTestCase {
 }
 
 /** In a file with both kinds, a cluster policy is tested only if `policyName` names it and no WorkloadPolicy. */
-async function policyOfTest(file: string, test: PolicyTest, note: Terminal['note']): Promise<TestedPolicy> {
+async function policyOfTest(file: string, test: PolicyTest, output: Output): Promise<TestedPolicy> {
   const path = resolve(dirname(file), test.policy);
   const manifests = (await readManifests([path])).filter(isMeantAsPolicy);
   const named = manifests.filter(({ name }) => name === test.policyName);
@@ -154,7 +158,7 @@ async function policyOfTest(file: string, test: PolicyTest, note: Terminal['note
     const policies = candidates.map((each) => parseManifest(each, readClusterPolicy));
     return { kind: 'cluster', policy: choosePolicy(test, policies) };
   }
-  const policies = (await policiesFromFile(path, { note })).map(({ policy }) => policy);
+  const policies = (await policiesFromFile(path, output)).map(({ policy }) => policy);
   const { metadata, spec } = choosePolicy(test, policies);
   if ([test, ...test.execs].some(({ namespace }) => namespace !== undefined)) {
     throw new PluginError(
@@ -181,13 +185,14 @@ function choosePolicy<Policy extends { readonly metadata: { readonly name: strin
   );
 }
 
-function printSuites({ write, colors }: Terminal, suites: readonly TestSuite[]): void {
+function printSuites(terminal: Terminal, suites: readonly TestSuite[]): void {
+  const { write, colors } = terminal;
   for (const { name, file, cases } of suites) {
     write(`${colors.bold(escapeUnprintable(name))} (${escapeUnprintable(file)})\n`);
     for (const { title, failure } of cases) {
-      const shown = escapeUnprintable(title);
-      if (failure === undefined) write(`  ${colors.green('ok')}    ${shown}\n`);
-      else write(`  ${colors.red('FAIL')}  ${shown}\n        ${escapeUnprintable(failure)}\n`);
+      const mark = failure === undefined ? `${colors.green('ok')}  ` : colors.red('FAIL');
+      write(`  ${mark}  ${escapeUnprintable(title)}\n`);
+      if (failure !== undefined) printLine(terminal, escapeLine({ label: '        ', text: failure }));
     }
   }
 }

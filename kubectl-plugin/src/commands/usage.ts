@@ -1,11 +1,13 @@
 import { KUBE_FLAGS } from '../cluster/kube-flags.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { EXIT_OK } from '../base/exit-code.ts';
+import { printLine } from '../base/terminal.ts';
 
 export const printKubeOptions: RunCommand = async ({ terminal }) => {
   const width = Math.max(...KUBE_FLAGS.map(({ flags }) => flags.length));
   terminal.write('The following options can be passed to any command:\n\n');
-  for (const { flags, help } of KUBE_FLAGS) terminal.write(`  ${flags.padEnd(width)}  ${help}\n`);
+  for (const { flags, help } of KUBE_FLAGS)
+    printLine(terminal, { label: `  ${flags.padEnd(width)}  `, text: help });
   return await Promise.resolve(EXIT_OK);
 };
 

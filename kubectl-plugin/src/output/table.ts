@@ -13,7 +13,8 @@ export interface Column<Row> {
   /** Shown with `-o wide` only. */
   readonly wide?: boolean;
   /**
-   * How the column gives way on a narrow terminal. Without it, the column stays as it is.
+   * How the column gives way on a narrow terminal. Without it, the column is treated as `verbatim` once all the others
+   * have given way.
    * - `shorten`: its cells are cut. If one has a path, the column is treated as `verbatim`.
    * - `note`: each cell moves below its row, and wraps.
    * - `verbatim`: each cell moves below its row, and stays on one line.
@@ -64,15 +65,19 @@ export function formatTable<Row>(
   return lines.map((line) => `${line}\n`).join('');
 }
 
-/** The columns that have to leave the table, so that the others fit once they are shortened. The widest leave first. */
+/**
+ * The columns that have to leave the table, so that the others fit once they are shortened. Those that are meant to
+ * leave go first, from the widest. The others follow from the right, apart from the first column.
+ */
 function chooseBelow<Row>(columns: readonly FilledColumn<Row>[], width: number): FilledColumn<Row>[] {
   const movable = columns.filter((column) => column.overflow !== undefined && !mayShorten(column));
+  const widestFirst = movable.toSorted((one, other) => other.width - one.width);
   const moved = new Set<FilledColumn<Row>>();
-  for (const column of movable.toSorted((one, other) => other.width - one.width)) {
+  for (const column of [...widestFirst, ...columns.slice(1).reverse()]) {
     if (totalOf(columns.filter((each) => !moved.has(each)).map(leastWidthOf)) <= width) break;
     moved.add(column);
   }
-  return movable.filter((column) => moved.has(column));
+  return columns.filter((column) => moved.has(column));
 }
 
 function shorten<Row>(columns: readonly FilledColumn<Row>[], limit: number): FilledColumn<Row>[] {
@@ -105,7 +110,7 @@ function formatBelow<Row>(
     if (cell === NONE || cell === '-') return [];
     const label = `  ${`${column.title}:`.padEnd(labelWidth)} `;
     const text = paint(column, cell, row);
-    const wraps = column.overflow === 'note' && !hasPath(cell);
+    const wraps = (column.overflow === 'note' || column.overflow === 'shorten') && !hasPath(cell);
     return wraps ? new Screen({}).layOut({ label, text }, width) : [label + text];
   });
 }

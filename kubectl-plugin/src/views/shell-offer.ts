@@ -8,6 +8,7 @@ import {
   type OfferedEntry,
 } from '@runtime-enforcer/api/policy/shell-offer/start-offer';
 import { toReportedStart } from '@runtime-enforcer/api/learning/shell-starts';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
 import { describeCosts } from '@runtime-enforcer/api/policy/remedy';
 import { isEnabled, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
@@ -114,7 +115,7 @@ export function describeEqualOffers([first, ...others]: readonly ShellOffer[]): 
 export function describeCovered({ policy, container, scope }: ShellOffer): string {
   const { namespace, name } = policy.metadata;
   return scope === undefined
-    ? `container ${container} under policy ${name} in namespace ${namespace}`
+    ? `container ${container} under policy ${managerOf(policy) ?? name} in namespace ${namespace}`
     : describeScope({ namespace, container, ...scope });
 }
 
@@ -124,10 +125,10 @@ function describeEntry(entry: OfferedEntry): Line[] {
   const [first, last] = [firstSeen, lastSeen].map((time) => time.replace(/\.\d+/, ''));
   const times =
     count === 1 ? `once, at ${first}` : `${counted(count, 'time')}, first at ${first}, last at ${last}`;
+  const missing = entry.kind === 'unrecorded' ? 'the text was not recorded' : 'further starts';
   return [
-    {
-      verbatim: `  ${text ?? (entry.kind === 'unrecorded' ? '(the text was not recorded)' : '(further starts)')}`,
-    },
+    // Without the label, a tenant's text could pass for a command that this program advises.
+    { verbatim: text === undefined ? `  (${missing})` : `  text: ${text}` },
     `    seen ${times}${programs.length > 0 ? `; it ${verb} ${shortList(programs)}` : ''}`,
     ...remarksOn(entry).map((remark) => `    ${remark}`),
   ];

@@ -35,6 +35,7 @@ import {
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
+import type { Sentence } from '../base/line.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { narrowestScope, type PlacedContainer, workloadOperand } from '../rules/policy-exceptions.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
@@ -101,7 +102,7 @@ export function scopeFor(policy: WorkloadPolicy, exec: PlacedExec): NarrowScope 
 export interface RemedyPlan {
   readonly changes: readonly RuleChange[];
   /** The violations that stay, each with the reason. */
-  readonly unresolved: readonly string[];
+  readonly unresolved: readonly (string | Sentence)[];
   /** How the application could be changed instead. */
   readonly advice: readonly string[];
 }
@@ -114,7 +115,7 @@ export function planRemedies(
   consents: (option: string) => boolean,
 ): RemedyPlan {
   const needs: Need[] = [];
-  const unresolved = new Set<string>();
+  const unresolved: (string | Sentence)[] = [];
   const advice = new Set<string>();
   for (const violation of violations) {
     const { containerName: container, executablePath } = violation;
@@ -126,14 +127,14 @@ export function planRemedies(
 
     const subject = `${container}: ${executablePath || 'further violations'}`;
     if (remedy.kind === 'none') {
-      unresolved.add(`${subject}: ${remedy.why}`);
+      unresolved.push(`${subject}: ${remedy.why}`);
       continue;
     }
     const { settings } = remedy;
     const obstacle = findObstacle(policy, violation, settings, { target, consents });
     const scope = target === OTHER_CONTAINERS ? undefined : scopeFor(policy, violation);
     if (obstacle === undefined) needs.push({ container, settings, scope });
-    else unresolved.add(`${subject}${obstacle}`);
+    else unresolved.push({ ...obstacle, text: `${subject}${obstacle.text}` });
   }
 
   const kept = withoutConflictingRestrictions(needs);
@@ -144,7 +145,7 @@ export function planRemedies(
     settings: need.settings,
     scope: need.scope,
   }));
-  return { changes, unresolved: [...unresolved], advice: [...advice] };
+  return { changes, unresolved, advice: [...advice] };
 }
 
 /** The settings that one violation needs. */
@@ -163,20 +164,19 @@ function findObstacle(
     target,
     consents,
   }: { readonly target: string | undefined; readonly consents: (option: string) => boolean },
-): string | undefined {
+): Sentence | undefined {
   const { containerName } = violation;
   const hasOwnRules =
     policy.spec.rulesByContainer.has(containerName) && !followsDefault(policy, containerName);
   if (target === OTHER_CONTAINERS && hasOwnRules)
-    return ": the container has its own rules, which '*' does not reach";
+    return { text: ": the container has its own rules, which '*' does not reach" };
   const consent = consentFor(settings);
   if (consent === 'none' || (consent !== 'unavailable' && consents(consent))) return undefined;
-  if (consent === 'foreign-root') return ' is a host file; add --foreign-root to allow all host files';
-  const how =
-    consent === 'allow-drift'
-      ? '--allow-drift'
-      : remedyCommand(policy, containerName, settings, scopeFor(policy, violation));
-  return `: ${describeRemedyFor(policy, violation) ?? ''}; that takes ${how}`;
+  if (consent === 'foreign-root')
+    return { text: ' is a host file; add --foreign-root to allow all host files' };
+  const text = `: ${describeRemedyFor(policy, violation) ?? ''}; that takes`;
+  if (consent === 'allow-drift') return { text: `${text} --allow-drift` };
+  return { text, command: remedyCommand(policy, containerName, settings, scopeFor(policy, violation)) };
 }
 
 /** A program that the application needs too must not be restricted for the sake of a script. */

@@ -114,7 +114,7 @@ enforcedSuite(
       const { printed, trial } = await callOperator('follow', application.name, lines, label);
       if (needs.kind === 'shell' || isByHand) assert.match(printed, /WILL BE DENIED: .*no entry can list/);
       else assert.doesNotMatch(printed, /shellCallers|WILL BE DENIED/);
-      const leftOut = printed.match(/(?<=^ +)\S.*(?=\n.*\n +LEFT OUT)/gm) ?? [];
+      const leftOut = printed.match(/(?<=^ +text: ).*(?=\n.*\n +LEFT OUT)/gm) ?? [];
       assert.deepEqual(leftOut, needs.kind === 'texts' ? (needs.leftOut ?? []) : []);
       await load(suite, trial);
       if (isByHand)
