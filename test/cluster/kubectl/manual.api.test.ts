@@ -26,7 +26,7 @@ let node: SimulatedNode;
 beforeAll(async () => {
   node = await startSimulatedNode('shop');
   node.loadEveryPolicy();
-  await node.learned('web', LEARNED);
+  await node.learned('web', [...LEARNED, '/usr/bin/cp', '/tmp/id']);
 });
 afterAll(async () => await node.stop());
 

@@ -45,7 +45,8 @@ describe('the everyday commands', () => {
   });
 
   it.each([
-    { page: 'docs/start/quick-start.md', further: [] },
+    // The quick start drops a program into the workload, which must not get into its allow-list.
+    { page: 'docs/start/quick-start.md', further: ['proposal deny'] },
     { page: 'docs/operate/break-glass.md', further: [] },
     // The README also shows the single steps of `protect`, and an exception for a shell.
     { page: 'README.md', further: ['promote', 'bind', 'policy set'] },

@@ -14,6 +14,7 @@ const COMMAND_LIMIT_MS = 300_000;
 /** How long to retry a read-only command until it prints the documented output. */
 const SEEN_BUDGET_MS = 120_000;
 const RETRY_MS = 1_000;
+const LINK = /\[([^\]]+)\]\([^)]+\)/g;
 const QUESTION = new RegExp(
   '^kubectl (-n \\S+ )?(get|exec|logs|runtime-enforcer ' +
     '(status|workloads|doctor|violations|explain|proposal (list|review)|policy (list|show)))\\b',
@@ -36,7 +37,7 @@ export async function playSection(
 ): Promise<void> {
   narrator.step(section.title);
   for (const part of section.parts) {
-    if (typeof part === 'string') narrator.print(part);
+    if (typeof part === 'string') narrator.print(part.replaceAll(LINK, '$1'));
     else narrator.show(part.command, await playCommand(cluster, part));
   }
 }
