@@ -59,3 +59,11 @@ it.each(['unprotect cluster --mode monitor', PROTECT, 'policy allow cluster-poli
     expect(countViolations(cluster)).toBe(1);
   },
 );
+
+it('lists no violation that an earlier change of another cluster policy deletes', async () => {
+  const cluster = await startAttacked([RESTRICT]);
+  await cluster.controller.stop();
+  await cluster.run('policy set only-images app shellCallers+=/app/server --workload deploy/web');
+  const printed = await cluster.run('protect cluster --name other -l team=other --no-wait');
+  expect(printed).not.toContain('deletes');
+});

@@ -164,7 +164,7 @@ export async function planClusterProtection(
   const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, labelled));
   // An adoption deletes the policies of the trial, and another selector those of the namespaces that it leaves.
   const lost = Array.from(before).flatMap(([namespace, winner]) =>
-    winner
+    winner && winner !== after.get(namespace)
       ? findLostCopies(stateOf(namespace).policies, winner.metadata.name, () => after.get(namespace))
       : [],
   );
