@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import { statusOf } from '../../controller/src/status/known-policy.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import { CONTROLLER_USER } from '../harness/memory-cluster/cluster-parts.ts';
 
 const PROTECT = 'protect cluster --mode protect --yes';
 const RESTRICT = 'protect cluster --restrict --mode protect --yes';
@@ -62,8 +63,11 @@ it.each(['unprotect cluster --mode monitor', PROTECT, 'policy allow cluster-poli
 
 it('lists no violation that an earlier change of another cluster policy deletes', async () => {
   const cluster = await startAttacked([RESTRICT]);
-  await cluster.controller.stop();
+  cluster.api.holdEvents(
+    ({ path }, user) => user === CONTROLLER_USER && path.endsWith('/clusterworkloadpolicies'),
+  );
   await cluster.run('policy set only-images app shellCallers+=/app/server --workload deploy/web');
   const printed = await cluster.run('protect cluster --name other -l team=other --no-wait');
+  expect(countViolations(cluster)).toBe(1);
   expect(printed).not.toContain('deletes');
 });
