@@ -257,3 +257,50 @@ it('advises no recording at the adoption of a trial that records for a limited t
   expect(adoption).toContain('LEFT OUT as a possible attack');
   expect(adoption).not.toContain('To record the texts');
 });
+
+describe('an unlisted shell that needs only its place in allowedInScripts', () => {
+  const AWK = '/usr/bin/mawk';
+  const TEXT = 'date +%s';
+
+  async function startScript(executables: object) {
+    const cluster = await startCluster();
+    const rules = { allowed: ['/app/server'], drift: 'Deny', violationArguments: 'Record', ...executables };
+    await cluster.apply({
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'web' },
+      spec: { mode: 'protect', rulesByContainer: { app: { executables: rules } } },
+    });
+    await cluster.untilQuiet();
+    const web = await cluster.deploy('web', { policy: 'web' });
+    return { cluster, start: (text: string) => web.exec(SHELL, { ...shell(text), caller: AWK }) };
+  }
+  const EXPLAIN = `explain deployment/web ${SHELL} -n shop -c app --caller ${AWK}`;
+
+  it('gets a command, with the cost that a caller of that list can pass any text', async () => {
+    const { cluster, start } = await startScript({ allowedInScripts: [AWK] });
+    expect(start(TEXT)).toBe('denied');
+    expect(await print(cluster, EXPLAIN)).toContain(`at the cost that ${AWK} may start it with any text`);
+    expect(await follow(cluster, EXPLAIN)).toHaveLength(1);
+    expect(start(TEXT)).toBe('allowed');
+  });
+
+  it('gets no command beside an injection', async () => {
+    const { cluster, start } = await startScript({ allowedInScripts: [AWK] });
+    for (const text of [TEXT, `${TEXT}; id`]) start(text);
+    await cluster.untilQuiet();
+    start(TEXT);
+    expect(await follow(cluster, EXPLAIN)).toEqual([]);
+  });
+
+  it('gets a command that allows no other text, if its text is listed', async () => {
+    const { cluster, start } = await startScript({
+      allowedInScripts: ['/usr/bin/bash'],
+      allowedShellCommands: [TEXT],
+    });
+    expect(start(TEXT)).toBe('denied');
+    expect(await print(cluster, EXPLAIN)).not.toContain('any text');
+    expect(await follow(cluster, EXPLAIN)).toHaveLength(1);
+    expect([start(TEXT), start('id')]).toEqual(['allowed', 'denied']);
+  });
+});

@@ -3,7 +3,13 @@
 import { toMarked } from '../policy/condition-remedy.ts';
 import { type EffectiveRules, withSettings } from '../policy/effective-rules.ts';
 import { asViolation, decideRecorded } from '../policy/recorded-exec.ts';
-import { allowsAnyText, describeRemedy, findRemedy, type WorkloadExec } from '../policy/remedy.ts';
+import {
+  allowsAnyText,
+  describeRemedy,
+  findRemedy,
+  formatSettings,
+  type WorkloadExec,
+} from '../policy/remedy.ts';
 import { isEnabled, joinSettings, type Settings } from '../resources/rule-settings.ts';
 import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
 import { isLauncher, isMultiCall, isShell, mayStartAsShell } from '../shell/known-programs.ts';
@@ -37,6 +43,11 @@ export interface StepContext {
   readonly all: readonly ViolationRecord[];
 }
 
+const BESIDE_INJECTION = {
+  need: { kind: 'none' },
+  cause: 'no entry can list its text, and another text of this caller looks like an injection',
+} as const;
+
 /** The next step for an exec under one policy. */
 export function findNextStep(exec: SuspectedExec, { rules, own, all }: StepContext): NextStep {
   const decision = decideRecorded(rules, asViolation(exec));
@@ -54,6 +65,8 @@ export function findNextStep(exec: SuspectedExec, { rules, own, all }: StepConte
   const restriction: Settings = isUnlistedShell ? { allowedInScripts: toMarked(exec.executablePath) } : {};
   const restricted = isUnlistedShell ? withSettings(rules, restriction) : rules;
   const remedy = findRemedy(restricted, exec, own);
+  if (remedy.kind === 'allowed' && exec.arguments !== undefined)
+    return { suspicion, ...findRestrictionStep(exec, restriction, { rules: restricted, all }) };
   const cause = describeRemedy(exec, restricted, own);
 
   if (remedy.kind !== 'change') {
@@ -70,10 +83,26 @@ export function findNextStep(exec: SuspectedExec, { rules, own, all }: StepConte
   if (!allowsAnyText(settings)) return { suspicion, need: { kind: 'change', settings }, cause };
   if (mayOfferLastResort(exec, all, rules.executables))
     return { suspicion, need: { kind: 'lastResort', settings }, cause };
+  return { suspicion, ...BESIDE_INJECTION };
+}
+
+/**
+ * For an unlisted shell that its restriction alone allows: either its text is listed, or its caller may pass any text.
+ * @param rules with the restriction
+ */
+function findRestrictionStep(
+  exec: SuspectedExec,
+  settings: Settings,
+  { rules, all }: Omit<StepContext, 'own'>,
+): Omit<NextStep, 'suspicion'> {
+  const { arguments: _text, ...withoutText } = exec;
+  if (decideRecorded(rules, asViolation(withoutText)).outcome === 'violation')
+    return { need: { kind: 'change', settings }, cause: 'its text is listed, but the shell is not' };
+  if (!mayOfferLastResort(exec, all, rules.executables)) return BESIDE_INJECTION;
+  const cost = `${exec.caller ?? 'its caller'} may start it with any text`;
   return {
-    suspicion,
-    need: { kind: 'none' },
-    cause: 'no entry can list its text, and another text of this caller looks like an injection',
+    need: { kind: 'lastResort', settings },
+    cause: `no entry can limit the texts of its caller; as the last resort, add ${formatSettings(settings)}, at the cost that ${cost}`,
   };
 }
 
