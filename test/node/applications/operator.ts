@@ -17,6 +17,7 @@ import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/remedy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { shellWord } from '@runtime-enforcer/kubectl-plugin/output/shell-word';
+import { isStartedByApplicationShell } from '@runtime-enforcer/api/status/suspicion';
 import { parse } from 'yaml';
 import { violationStatus } from '../../harness/plugin/cluster-contents.ts';
 import type { CommandResult, PluginRunner } from '../../harness/plugin/plugin-runner.ts';
@@ -80,12 +81,13 @@ export function createOperator(
   }
 
   /**
-   * Only `explain` offers to allow a changed program, or a shell that was denied. For the libraries and the files on volumes
-   * that an operator recognises, the guide has one command.
+   * Only `explain` offers to allow a changed program, or a shell that was denied. For the libraries, the files on volumes
+   * and the programs of a shell text that an operator recognises, the guide has one command.
    */
   async function findCommand({ metadata: { name, namespace }, status }: WorkloadPolicy): Promise<string> {
     const isRecognised = (each: ViolationRecord) =>
-      mayBeDropped(each) && (each.loadedAs === 'Library' || each.fileState === 'Volume');
+      (mayBeDropped(each) && (each.loadedAs === 'Library' || each.fileState === 'Volume')) ||
+      isStartedByApplicationShell(each, status?.violations ?? []);
     if (status?.violations.some(isRecognised))
       return `kubectl runtime-enforcer policy allow ${name} --from-violations -n ${namespace}`;
     const questions = (status?.violations ?? []).map((each) => [
