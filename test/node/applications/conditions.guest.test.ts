@@ -55,6 +55,8 @@ interface Scenario {
   readonly needs: readonly Need[];
   /** How many commands write that exception, if `policy allow --from-violations` covers two needs. */
   readonly commands?: number;
+  /** Its learned policy lacks a shell that it starts. No command allows that shell before its text is recorded. */
+  readonly hasUnlearnedShell?: true;
   /** The programs that get the last resort, because no text can be listed for them. */
   readonly shellCallers?: readonly string[];
 }
@@ -68,7 +70,7 @@ const JAVA = '/usr/lib/jvm/java-21-openjdk-amd64/bin/java';
 
 const SCENARIOS: readonly Scenario[] = [
   { application: s6, program: '/usr/bin/s6-svscan', learnsOn: 'empty', needs: ['files'] },
-  { application: site, program: BUSYBOX, learnsOn: 'filled', needs: ['texts'] },
+  { application: site, program: BUSYBOX, learnsOn: 'filled', needs: ['texts'], hasUnlearnedShell: true },
   { application: job, program: BUSYBOX, learnsOn: 'empty', needs: ['files', 'texts'], commands: 1 },
   { application: cron, program: '/usr/sbin/cron', learnsOn: 'empty', needs: ['texts'] },
   {
@@ -325,7 +327,9 @@ enforcedSuite(
           );
         const [ofCluster, ofOwn] = [await resolve(monitoring, seen), await resolve(monitored, seen)];
         console.log(`${name} needs: ${JSON.stringify([ofCluster.commands, ofOwn.commands])}`);
-        assert.ok(ofOwn.commands.length <= 2);
+        const recordings = ofOwn.commands.filter((each) => each.includes('violationArguments=Record'));
+        assert.equal(recordings.length, scenario.hasUnlearnedShell ? 1 : 0);
+        assert.ok(ofOwn.commands.length - recordings.length <= 2);
 
         await load(suite, await callOperator('protect', name, '--mode protect'));
         await load(suite, ofOwn.policy.replace('mode: monitor', 'mode: protect'));
