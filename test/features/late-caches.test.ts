@@ -82,3 +82,18 @@ it('keeps the late observations of a promoted proposal out of its successor', as
   expect(JSON.stringify(proposal?.['status'])).toContain(web.pod.name);
   expect(JSON.stringify(proposal?.['status'])).not.toContain(pod.name);
 });
+
+it('restores a status that it has changed while its watch stalled', async () => {
+  const cluster = await startCluster();
+  await cluster.apply(POLICY);
+  await cluster.deploy('web', { policy: 'web' });
+  await cluster.advance('1m');
+  const stalled = stallWatch(cluster, 'workloadpolicies');
+  for (const node of cluster.nodes) node.lose();
+  await cluster.until(() => !JSON.stringify(cluster.policy('web')).includes('"phase":"Ready"'));
+  for (const node of cluster.nodes) node.reconnect();
+  await cluster.advance('20s');
+  stalled.release();
+  await cluster.advance('20s');
+  expect(cluster.policy('web')).toMatchObject({ status: { phase: 'Ready' } });
+});

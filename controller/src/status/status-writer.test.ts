@@ -110,6 +110,15 @@ describe('self-write filter', () => {
     expect(foreign).toEqual([KEY]);
   });
 
+  it('reports its own write if a later reconcile has not seen it', () => {
+    writes.begin(KEY);
+    writes.end(KEY, '7');
+    writes.begin(KEY);
+    writes.end(KEY, undefined);
+    writes.observe(KEY, '7');
+    expect(foreign).toEqual([KEY]);
+  });
+
   it('reports a missing version, and the version of a recreated object', () => {
     writes.begin(KEY);
     writes.end(KEY, '7');

@@ -273,7 +273,11 @@ export function createSelfWriteFilter(onForeign: (key: string) => void): SelfWri
   const reconciling = new Map<string, string | undefined>();
 
   return {
-    begin: (key) => void reconciling.set(key, undefined),
+    begin(key) {
+      // The cache still lacks the last write, so this reconcile may take a status for stored that the write has replaced.
+      awaited.delete(key);
+      reconciling.set(key, undefined);
+    },
     end(key, written) {
       const last = reconciling.get(key);
       reconciling.delete(key);
