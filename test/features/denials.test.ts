@@ -37,13 +37,13 @@ function groupsOnPage(cluster: MemoryCluster) {
 }
 
 /** A web server whose own policy lists only the server. */
-async function startWithAllowList(mode: string) {
+async function startWithAllowList(mode: string, settings: object = {}) {
   const cluster = await startCluster();
   await cluster.apply({
     apiVersion: API_VERSION,
     kind: 'WorkloadPolicy',
     metadata: { name: 'web' },
-    spec: { mode, rulesByContainer: { app: { executables: { allowed: ['/app/server'] } } } },
+    spec: { mode, rulesByContainer: { app: { executables: { allowed: ['/app/server'], ...settings } } } },
   });
   await cluster.untilQuiet();
   return { cluster, web: await cluster.deploy('web', { policy: 'web' }) };
@@ -263,16 +263,8 @@ describe('an unlisted shell that needs only its place in allowedInScripts', () =
   const TEXT = 'date +%s';
 
   async function startScript(executables: object) {
-    const cluster = await startCluster();
-    const rules = { allowed: ['/app/server'], drift: 'Deny', violationArguments: 'Record', ...executables };
-    await cluster.apply({
-      apiVersion: API_VERSION,
-      kind: 'WorkloadPolicy',
-      metadata: { name: 'web' },
-      spec: { mode: 'protect', rulesByContainer: { app: { executables: rules } } },
-    });
-    await cluster.untilQuiet();
-    const web = await cluster.deploy('web', { policy: 'web' });
+    const settings = { drift: 'Deny', violationArguments: 'Record', ...executables };
+    const { cluster, web } = await startWithAllowList('protect', settings);
     return { cluster, start: (text: string) => web.exec(SHELL, { ...shell(text), caller: AWK }) };
   }
   const EXPLAIN = `explain deployment/web ${SHELL} -n shop -c app --caller ${AWK}`;
