@@ -274,7 +274,7 @@ export function createSelfWriteFilter(onForeign: (key: string) => void): SelfWri
 
   return {
     begin(key) {
-      // The cache still lacks the last write, so this reconcile may take a status for stored that the write has replaced.
+      // If the cache lacks the last write, this reconcile compares with an outdated status and must be repeated.
       awaited.delete(key);
       reconciling.set(key, undefined);
     },

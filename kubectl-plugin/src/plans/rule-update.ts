@@ -119,7 +119,7 @@ export async function planRuleUpdate(
   const warnings = [
     ...ofReview,
     ...findWarnings(policy, after, asWritten),
-    // These have the words of admission, so that its warnings are seen to be repetitions.
+    // Admission compares the same two policies, so its warnings are equal to these and are printed only once.
     ...describePolicyLosses(current.policy.spec, result.policy.spec, clusterNowMs()),
     ...checkEnds(result, edit.granted),
     ...describeRemaining(result, edit),
