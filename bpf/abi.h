@@ -71,6 +71,9 @@ enum policy_flag {
 	 * or an agent that does not know this flag protects.
 	 */
 	POLICY_HAS_OPENING = 32768,
+	POLICY_ALLOWS_INIT_FILES = 65536,
+	/* POLICY_DENIES_MEMORY_FILES spares shared mappings. The word of an earlier agent spares none. */
+	POLICY_ALLOWS_SHARED_MAPPINGS = 131072,
 };
 
 enum container_flag {
@@ -239,6 +242,22 @@ struct container_extension {
 	__u32 writable_mounts[WRITABLE_MOUNTS_MAX];
 };
 
+#define INIT_MOUNTS_MAX 32
+
+/*
+ * init_volumes[mount namespace], see init_file.h. Each mount has two spans of time, in nanoseconds since
+ * 1970: the first run of the init containers that the agent knows, and the latest. An unknown span is zeros.
+ */
+struct init_volumes {
+	__u32 namespace_serial;
+	__u32 is_current;	       /* no later run than the latest can have written the volumes */
+	__u32 mounts[INIT_MOUNTS_MAX]; /* ids; the first 0 ends the list */
+	__u64 first_from_ns[INIT_MOUNTS_MAX];
+	__u64 first_until_ns[INIT_MOUNTS_MAX];
+	__u64 latest_from_ns[INIT_MOUNTS_MAX];
+	__u64 latest_until_ns[INIT_MOUNTS_MAX];
+};
+
 /* Exact totals of a slot, also when records are lost. Only the program writes them. */
 struct container_counters {
 	__u64 violations;
@@ -279,6 +298,14 @@ enum file_state {
 	FILE_CREATED = 3,
 	FILE_MODIFIED = 4,
 	FILE_METADATA = 5,
+};
+
+/* Who last changed a file on a volume that init containers fill, see init_file.h. */
+enum init_file {
+	INIT_FILE_NONE = 0, /* it is on no such volume */
+	INIT_FILE_LEFT = 1,
+	INIT_FILE_CHANGED = 2,
+	INIT_FILE_UNKNOWN = 3,
 };
 
 enum file_use {
@@ -356,12 +383,14 @@ enum event_flag {
 	EVENT_HOST_FILE = 1,	     /* see is_host_file in facts.h */
 	EVENT_READ_ONLY_VOLUME = 64, /* see volume.h */
 	EVENT_CALLER_CHANGED = 128,  /* the caller fails the test for drift */
+	EVENT_SHARED_MAPPING = 1024, /* of a memory file */
 	EVENT_HAS_CALL = 65536,	     /* not in records of earlier programs, and not in a seen_key */
 };
 
-/* The flags of an event also hold an enum file_state in three bits, and an enum file_use in two. */
+/* The flags of an event also hold an enum file_state in three bits, and the other enums in two each. */
 #define EVENT_STATE_SHIFT 1
 #define EVENT_USE_SHIFT 4
+#define EVENT_INIT_FILE_SHIFT 8
 
 /* A ring buffer record. The path follows it, without a terminating zero. */
 struct exec_event {

@@ -70,7 +70,7 @@ SEC("?lsm/mmap_file")
 int BPF_PROG(mmap_lsm, struct file *file, unsigned long requested, unsigned long prot, unsigned long flags,
 	     int earlier)
 {
-	return earlier || !(prot & PROT_EXEC) ? earlier : check_mmap(file, ATTACHED_LSM);
+	return earlier || !(prot & PROT_EXEC) ? earlier : check_mmap(file, flags, ATTACHED_LSM);
 }
 
 SEC("?fmod_ret/security_mmap_file")
@@ -78,7 +78,7 @@ int BPF_PROG(mmap_fmod_ret, struct file *file, unsigned long prot, unsigned long
 {
 	if (earlier || !(prot & PROT_EXEC || (prot & PROT_READ && is_read_executable())))
 		return earlier;
-	return check_mmap(file, ATTACHED_FMOD_RET);
+	return check_mmap(file, flags, ATTACHED_FMOD_RET);
 }
 
 SEC("?lsm/file_mprotect")

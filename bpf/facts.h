@@ -5,6 +5,7 @@
 
 #include "conditions.h"
 #include "entering.h"
+#include "init_file.h"
 #include "shell_command.h"
 #include "volume.h"
 
@@ -84,6 +85,21 @@ static __always_inline bool is_on_read_only_volume(struct subject *file)
 {
 	return !is_in_other_namespace(file) &&
 	       is_read_only_volume(facts_of(file)->first_slot, (__u64)mount_of_file(file));
+}
+
+static __always_inline enum init_file init_file_of(struct subject *file)
+{
+	struct path *path = facts_of(file)->path;
+
+	if (is_in_other_namespace(file))
+		return INIT_FILE_NONE;
+	return read_init_file(facts_of(file)->first_slot, (__u64)mount_of_file(file),
+			      (__u64)BPF_CORE_READ(path, dentry, d_inode));
+}
+
+static __always_inline bool is_shared_mapping(struct subject *file)
+{
+	return facts_of(file)->is_shared;
 }
 
 static __always_inline bool has_exact_entry(struct subject *file, __u64 policy)

@@ -13,6 +13,8 @@
 
 #define PROT_READ 1
 #define PROT_EXEC 4
+#define MAP_SHARED 1 /* also set in MAP_SHARED_VALIDATE */
+#define VM_MAYSHARE 0x80
 #define READ_IMPLIES_EXEC 0x400000
 #define S_IFMT 0170000
 #define S_IFREG 0100000
@@ -29,6 +31,13 @@ enum file_hook {
 	HOOK_MMAP,
 	HOOK_MPROTECT,
 	HOOK_OPEN,
+};
+
+/* A file that is used, and how. */
+struct used_file {
+	struct path *path;
+	enum file_use use;
+	bool is_shared; /* of a library: the mapping is MAP_SHARED */
 };
 
 /* Like is_own_namespace, for the current task and with checked reads. */
@@ -99,9 +108,11 @@ __attribute__((noinline)) int learn_file(__u32 scratch_id, __u32 slot, __u32 use
 }
 
 /* The slow path, with checked reads only. A violation counts for its policy, and is no exec outcome. */
-static __always_inline int check_file(struct found *found, struct path *path, enum file_use use,
-				      enum attachment attachment, __u32 scratch_id)
+static __always_inline int check_file(struct found *found, struct used_file used, enum attachment attachment,
+				      __u32 scratch_id)
 {
+	struct path *path = used.path;
+	enum file_use use = used.use;
 	struct dentry *dentry = BPF_CORE_READ(path, dentry);
 	struct settings *node = node_settings();
 
@@ -115,6 +126,7 @@ static __always_inline int check_file(struct found *found, struct path *path, en
 		    .path = path,
 		    .first_slot = found->slot,
 		    .other_namespace = !is_in_own_namespace(found->container),
+		    .is_shared = used.is_shared,
 		    .path_problem =
 			read_path(scratch_id, (__u64)mount_of(BPF_CORE_READ(path, mnt)), (__u64)dentry),
 		};
@@ -167,7 +179,8 @@ static __always_inline int check_interpreter(struct linux_binprm *bprm, enum att
 	     is_image_file(bprm->file, found.container->flags, has_typed_cast)) ||
 	    is_node_emulator(bprm))
 		return ALLOW;
-	return check_file(&found, &bprm->file->f_path, USE_INTERPRETER, attachment, HOOK_INTERPRETER);
+	return check_file(&found, (struct used_file){&bprm->file->f_path, USE_INTERPRETER, false}, attachment,
+			  HOOK_INTERPRETER);
 }
 
 /* With READ_IMPLIES_EXEC, the kernel adds PROT_EXEC. The LSM hook sees that, and fmod_ret does not. */
@@ -181,7 +194,7 @@ static __always_inline bool is_read_executable(void)
 	return BPF_CORE_READ(task, personality) & READ_IMPLIES_EXEC;
 }
 
-static __always_inline int check_mmap(struct file *file, enum attachment attachment)
+static __always_inline int check_mmap(struct file *file, unsigned long flags, enum attachment attachment)
 {
 	struct found found = {};
 	__u64 policies = find_policies(&found);
@@ -206,7 +219,8 @@ static __always_inline int check_mmap(struct file *file, enum attachment attachm
 	/* the exec check has decided about the program itself */
 	if (BPF_CORE_READ(task, mm, exe_file) == file)
 		return ALLOW;
-	return check_file(&found, &file->f_path, USE_LIBRARY, attachment, HOOK_MMAP);
+	return check_file(&found, (struct used_file){&file->f_path, USE_LIBRARY, flags & MAP_SHARED},
+			  attachment, HOOK_MMAP);
 }
 
 /* A mapping holds the file of the overlay's layer. From 6.7 on, its f_path is the layer's too. */
@@ -226,7 +240,11 @@ static __always_inline int check_mprotect(struct vm_area_struct *vma, enum attac
 		path = &((struct backing_file *)file)->user_path;
 	if (passes_image_file(USE_LIBRARY, policies) && read_state_at((__u64)path, found.slot) == FILE_IMAGE)
 		return ALLOW;
-	return check_file(&found, path, USE_LIBRARY, attachment, HOOK_MPROTECT);
+
+	bool is_shared = BPF_CORE_READ(vma, vm_flags) & VM_MAYSHARE;
+
+	return check_file(&found, (struct used_file){path, USE_LIBRARY, is_shared}, attachment,
+			  HOOK_MPROTECT);
 }
 
 /* Runs for every open on the node, so the cheapest tests come first. Never denies. */
@@ -243,7 +261,8 @@ static __always_inline int report_script(struct file *file, enum attachment atta
 	    inode->i_sb->s_dev != root_device(found.container->flags) ||
 	    !is_script_argument((__u64)BPF_CORE_READ(file, f_path.dentry)))
 		return ALLOW;
-	return check_file(&found, &file->f_path, USE_SCRIPT, attachment, HOOK_OPEN);
+	return check_file(&found, (struct used_file){&file->f_path, USE_SCRIPT, false}, attachment,
+			  HOOK_OPEN);
 }
 
 #endif

@@ -29,6 +29,7 @@ struct path {
 struct super_block {
 	__u32 s_dev;
 	unsigned long s_magic;
+	__u32 s_time_gran;
 };
 
 struct hlist_node {
@@ -42,6 +43,27 @@ struct inode {
 	struct hlist_node i_hash;
 	struct super_block *i_sb;
 	void *i_private;
+};
+
+struct timespec64 {
+	__s64 tv_sec;
+	long tv_nsec;
+};
+
+/* up to 6.5 */
+struct inode___public {
+	struct timespec64 i_ctime;
+};
+
+/* from 6.6 to 6.10 */
+struct inode___private {
+	struct timespec64 __i_ctime;
+};
+
+/* from 6.11 on */
+struct inode___split {
+	__s64 i_ctime_sec;
+	__u32 i_ctime_nsec;
 };
 
 struct user_namespace {
@@ -68,6 +90,7 @@ struct backing_file {
 
 struct vm_area_struct {
 	struct file *vm_file;
+	unsigned long vm_flags;
 };
 
 struct fdtable {

@@ -71,6 +71,15 @@ struct {
 	__type(value, struct container_extension);
 } container_extensions SEC(".maps");
 
+/* inode number of a container's mount namespace -> its mounts of the volumes that init containers fill */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 8192);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __u32);
+	__type(value, struct init_volumes);
+} init_volumes SEC(".maps");
+
 /* policy id -> list id, mode and flags in one word, so that they change together */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);

@@ -28,6 +28,8 @@ static __always_inline bool is_in_other_namespace(struct subject *file);
 static __always_inline bool is_host_file(struct subject *file);
 static __always_inline enum file_state state_of(struct subject *file);
 static __always_inline bool is_on_read_only_volume(struct subject *file);
+static __always_inline enum init_file init_file_of(struct subject *file);
+static __always_inline bool is_shared_mapping(struct subject *file);
 static __always_inline bool has_exact_entry(struct subject *file, __u64 policy);
 static __always_inline bool has_pattern(struct subject *file, __u64 policy);
 static __always_inline bool has_marked_entry(struct subject *file, __u64 policy, __u32 mark);
@@ -101,9 +103,19 @@ static __always_inline bool counts_as_image(struct subject *file, __u64 policy)
 {
 	enum file_state state = state_of(file);
 
-	if (state == FILE_VOLUME)
-		return has_flag(policy, POLICY_ALLOWS_READ_ONLY_VOLUMES) && is_on_read_only_volume(file);
-	return state < FILE_CREATED;
+	if (state != FILE_VOLUME)
+		return state < FILE_CREATED;
+	if (has_flag(policy, POLICY_ALLOWS_READ_ONLY_VOLUMES) && is_on_read_only_volume(file))
+		return true;
+	return has_flag(policy, POLICY_ALLOWS_INIT_FILES) && init_file_of(file) == INIT_FILE_LEFT;
+}
+
+/* A compiler maps its output shared, which gives it no more than anonymous memory. A loader maps privately.
+ */
+static __always_inline bool is_memory_file_exempt(struct subject *file, __u64 policy)
+{
+	return !has_flag(policy, POLICY_DENIES_MEMORY_FILES) ||
+	       (has_flag(policy, POLICY_ALLOWS_SHARED_MAPPINGS) && is_shared_mapping(file));
 }
 
 /* Whether the file may be used without being on the allow-list. */
@@ -121,7 +133,7 @@ static __always_inline bool is_exempt(struct subject *file, enum file_use use, _
 	if (use != USE_LIBRARY)
 		return !has_flag(policy, POLICY_DENIES_DRIFT);
 	if (path_problem(file) == REASON_MEMFD)
-		return !has_flag(policy, POLICY_DENIES_MEMORY_FILES);
+		return is_memory_file_exempt(file, policy);
 	if (!has_flag(policy, POLICY_DENIES_LIBRARIES))
 		return true;
 	return is_own_path(file) && has_marked_entry(file, policy, LIBRARY_MARK_BYTE);

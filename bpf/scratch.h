@@ -58,6 +58,7 @@ struct facts {
 	__u8 path_problem;    /* enum reason: why the path does not name the file */
 	__u8 reason;	      /* enum reason: why the rules have denied it */
 	__u8 has_listed_text; /* under the policy that is being checked; saves a second walk */
+	__u8 is_shared;	      /* of a library: the mapping is MAP_SHARED */
 };
 
 struct scratch {

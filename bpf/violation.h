@@ -38,9 +38,15 @@ static __always_inline void count_reason(enum reason reason)
 /* The flags of a record that describe the state of its file. */
 static __always_inline __u32 describe_state(struct subject *file, enum file_use use)
 {
-	__u32 flags =
-	    state_of(file) == FILE_VOLUME && is_on_read_only_volume(file) ? EVENT_READ_ONLY_VOLUME : 0;
+	__u32 flags = 0;
 
+	if (state_of(file) == FILE_VOLUME) {
+		if (is_on_read_only_volume(file))
+			flags |= EVENT_READ_ONLY_VOLUME;
+		if (use == USE_LIBRARY && path_problem(file) == REASON_MEMFD && is_shared_mapping(file))
+			flags |= EVENT_SHARED_MAPPING;
+		flags |= init_file_of(file) << EVENT_INIT_FILE_SHIFT;
+	}
 	return flags | facts_of(file)->state << EVENT_STATE_SHIFT | use << EVENT_USE_SHIFT;
 }
 

@@ -6,6 +6,8 @@ import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-ori
 import {
   FILE_STATES,
   FILE_USES,
+  INIT_FILES,
+  type FileFacts,
   toFileFacts,
   type FileState,
 } from '@runtime-enforcer/api/resources/file-state';
@@ -28,6 +30,7 @@ import {
   SEEN_KEY_LAYOUT,
   SEEN_VALUE_LAYOUT,
   EventFlag,
+  EVENT_INIT_FILE_SHIFT,
   EVENT_STATE_SHIFT,
   EVENT_USE_SHIFT,
 } from './gen/abi.ts';
@@ -149,8 +152,7 @@ function decodeExecEvent(
   const slot = u32(EVENT.slot);
   const generation = u32(EVENT.generation);
   const container = lookup(slot, generation);
-  const fileFacts =
-    fileState && toFileFacts({ fileState, loadedAs: FILE_USES[(flags >> EVENT_USE_SHIFT) & 3] });
+  const fileFacts = fileState && decodeFileFacts(fileState, flags);
   const event: Writable<ExecEvent> = {
     kind,
     key: recordKey(
@@ -178,9 +180,18 @@ function decodeExecEvent(
     parentCommand: commandAt(view, start + EVENT.parent_command),
   };
   if ((flags & EventFlag.EVENT_HOST_FILE) !== 0) event.foreignRoot = true;
-  if ((flags & EventFlag.EVENT_READ_ONLY_VOLUME) !== 0) event.readOnlyVolume = true;
   if ((flags & EventFlag.EVENT_CALLER_CHANGED) !== 0) event.callerChanged = true;
   return event;
+}
+
+function decodeFileFacts(fileState: FileState, flags: number): FileFacts {
+  return toFileFacts({
+    fileState,
+    loadedAs: FILE_USES[(flags >> EVENT_USE_SHIFT) & 3],
+    readOnlyVolume: (flags & EventFlag.EVENT_READ_ONLY_VOLUME) !== 0,
+    initFile: INIT_FILES[((flags >> EVENT_INIT_FILE_SHIFT) & 3) - 1],
+    sharedMapping: (flags & EventFlag.EVENT_SHARED_MAPPING) !== 0,
+  });
 }
 
 function decodeCall(view: DataView, start: number, end: number): Call | undefined {

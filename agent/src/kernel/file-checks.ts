@@ -17,6 +17,7 @@ const HOOKS_BY_CHECK: Readonly<Record<FlagSetting, readonly FileHook[]>> = {
   otherMountNamespaces: [],
   foreignRoot: [],
   readOnlyVolumes: [],
+  initFiles: [],
   denied: ['interpreter'],
   drift: ['interpreter', 'open'],
   imageFiles: [],

@@ -23,6 +23,7 @@ export interface KernelMaps {
   readonly containers: NativeMap;
   readonly containerCounters: NativeMap;
   readonly containerExtensions: NativeMap;
+  readonly initVolumes: NativeMap;
   readonly policies: NativeMap;
   readonly monitorWindows: NativeMap;
   readonly patternHints: NativeMap;
@@ -54,6 +55,7 @@ export const OPTIONAL_MAPS: ReadonlySet<string> = new Set([
   'marked_slots',
   'entering_marks',
   'further_outcomes',
+  'init_volumes',
 ]);
 
 /** The maps of a loaded object that outlive the agent, by name. */
@@ -76,6 +78,7 @@ export function createKernelMaps(maps: ReadonlyMap<string, NativeMap>, plan: Loa
     containers: map('containers'),
     containerCounters: map('container_counters'),
     containerExtensions: map('container_extensions'),
+    initVolumes: map('init_volumes'),
     policies: map('policies'),
     monitorWindows: map('monitor_windows'),
     patternHints: map('pattern_hints'),

@@ -3,6 +3,7 @@
 import { isRestrictable } from '@runtime-enforcer/api/learning/callers';
 import { loadKey } from '@runtime-enforcer/api/learning/learned-files';
 import { displayExecutable, type ExecutableKind } from '@runtime-enforcer/api/paths/executable-path';
+import { toFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { MAX_LEARNED_PATHS, MAX_OBSERVED_LOADS } from '@runtime-enforcer/api/resources/limits';
 import type { ObservedLoads } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ExecEvent } from '../kernel/enforcer.ts';
@@ -36,18 +37,19 @@ export function createContainerFiles(): ContainerFiles {
       if (execs.length < 2 * MAX_LEARNED_PATHS && isRestrictable(path)) execs.push({ path, name, pid });
       return script === caller ? undefined : script;
     },
-    addLoad({ path, reason, fileState = 'Volume', readOnlyVolume, loadedAs }) {
+    addLoad({ path, reason, fileState = 'Volume', loadedAs, ...facts }) {
       const kind = KINDS.get(reason);
-      const loaded = {
+      const file = {
+        ...toFileFacts(facts),
         path: displayExecutable(path, kind ?? 'file'),
         loadedAs: loadedAs === 'Interpreter' ? loadedAs : 'Library',
         fileState,
       } as const;
-      const file = readOnlyVolume === true ? { ...loaded, readOnlyVolume } : loaded;
       const key = kind && loadKey(file);
-      if (key !== undefined && loads.has(`${key} ${fileState}`)) return undefined;
+      const variant = `${key} ${fileState} ${facts.initFile}`;
+      if (key !== undefined && loads.has(variant)) return undefined;
       if (key !== undefined && loads.size < MAX_OBSERVED_LOADS) {
-        loads.add(`${key} ${fileState}`);
+        loads.add(variant);
         return { files: [file] };
       }
       if (isIncomplete) return undefined;

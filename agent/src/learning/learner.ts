@@ -160,11 +160,11 @@ export function createLearnerWithOutput(
     const kind = textCount > MAX_FOLLOWED_TEXTS ? 'repeat' : 'new';
     const state = stateOf(container);
     const script = state.files.addExec(event, displayExecutable(path, 'file'));
-    const { fileState, readOnlyVolume } = event;
+    const { fileState, readOnlyVolume, initFile } = event;
     // The loads of a container are complete if the kernel has reported them since its first program.
     // Without a file state, the root is no overlay and nothing shows which loads are from the image.
     const isWatched = learnsLoads(timeMs) && caller === FIRST_PROGRAM && fileState !== undefined;
-    const traits: Writable<ExecTraits> = toFileFacts({ fileState, readOnlyVolume });
+    const traits: Writable<ExecTraits> = toFileFacts({ fileState, readOnlyVolume, initFile });
     if (isWatched) traits.loads = { fromStart: true };
     const entry = add(
       container,

@@ -214,6 +214,7 @@ function encodePolicyWord({ list, mode, ...word }: PolicyWord): bigint {
   const code = mode === 'monitor' ? Mode.MODE_MONITOR : Mode.MODE_PROTECT;
   let flags = 0;
   for (const name of word.enabled) flags |= PolicyFlag[SETTINGS[name].flag];
+  if (word.sharedMappings === true) flags |= PolicyFlag.POLICY_ALLOWS_SHARED_MAPPINGS;
   if (word.hasPatterns === true) flags |= PolicyFlag.POLICY_HAS_PATTERNS;
   if (word.hasExceptions === true) flags |= PolicyFlag.POLICY_HAS_EXCEPTIONS;
   if (word.openUntilMs !== undefined) flags |= PolicyFlag.POLICY_HAS_OPENING;
@@ -231,6 +232,7 @@ export function decodePolicyWord(word: bigint): PolicyWord {
     mode: code === Mode.MODE_MONITOR ? 'monitor' : 'protect',
     enabled: FLAG_SETTINGS.filter((name) => hasFlag(word, PolicyFlag[SETTINGS[name].flag])),
   };
+  if (hasFlag(word, PolicyFlag.POLICY_ALLOWS_SHARED_MAPPINGS)) decoded.sharedMappings = true;
   if (hasFlag(word, PolicyFlag.POLICY_HAS_PATTERNS)) decoded.hasPatterns = true;
   if (hasFlag(word, PolicyFlag.POLICY_HAS_EXCEPTIONS)) decoded.hasExceptions = true;
   return decoded;

@@ -7,7 +7,14 @@ import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/pol
 import { fieldError, formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { MAX_HOOK_COMMANDS } from '@runtime-enforcer/api/resources/limits';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
-import { parseWith, mapped, object, text, type Check } from '@runtime-enforcer/api/schema/validators';
+import {
+  isObject,
+  parseWith,
+  mapped,
+  object,
+  text,
+  type Check,
+} from '@runtime-enforcer/api/schema/validators';
 import { toExecFacts, violation, type ExecFacts } from '@runtime-enforcer/api/resources/violation';
 import { observation, hookCommandList } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type {
@@ -371,11 +378,19 @@ function observationToWire(observed: NodeObservation): WireObservation {
       ? JSON.stringify(observed.callers.map(({ scripts }) => scripts))
       : '',
     shellStarts: observed.shellStarts ? JSON.stringify(observed.shellStarts) : '',
-    loads: observed.loads ? JSON.stringify(observed.loads) : '',
+    ...loadsToWire(observed.loads),
     fileState: observed.fileState ?? '',
     readOnlyVolume: observed.readOnlyVolume ?? false,
+    initFile: observed.initFile ?? '',
     processes: observed.processes ? JSON.stringify(observed.processes) : '',
   };
+}
+
+function loadsToWire(loads: NodeObservation['loads']): Pick<WireObservation, 'loads' | 'loadFacts'> {
+  if (loads === undefined) return { loads: '', loadFacts: '' };
+  const files = loads.files?.map(({ initFile: _initFile, sharedMapping: _shared, ...file }) => file);
+  const facts = loads.files?.map(({ initFile, sharedMapping }) => ({ initFile, sharedMapping }));
+  return { loads: JSON.stringify({ ...loads, files }), loadFacts: facts ? JSON.stringify(facts) : '' };
 }
 
 /** Validates an observation against the limits of `api/`. */
@@ -405,8 +420,12 @@ function observationFromWire(wire: WireObservation): Parsed<NodeObservation> {
     nodes,
     callers: withScripts(parseJsonField(wire.callers), parseJsonField(wire.scripts)),
     shellStarts: parseJsonField(wire.shellStarts),
-    loads: parseJsonField(wire.loads),
-    ...toFileFacts({ fileState: wire.fileState, readOnlyVolume: wire.readOnlyVolume }),
+    loads: withLoadFacts(parseJsonField(wire.loads), parseJsonField(wire.loadFacts)),
+    ...toFileFacts({
+      fileState: wire.fileState,
+      readOnlyVolume: wire.readOnlyVolume,
+      initFile: wire.initFile,
+    }),
     processes: parseJsonField(wire.processes),
   };
   if (images.length > 0) observation['images'] = images;
@@ -421,6 +440,15 @@ function withScripts(callers: unknown, scripts: unknown): unknown {
   return callers.map((call: object, index) =>
     scripts[index] ? { ...call, scripts: scripts[index] as unknown } : call,
   );
+}
+
+function withLoadFacts(loads: unknown, facts: unknown): unknown {
+  if (!isObject(loads) || !Array.isArray(loads['files']) || !Array.isArray(facts)) return loads;
+  const files = loads['files'].map((file: object, index) => ({
+    ...file,
+    ...toFileFacts(Object(facts[index]) as object),
+  }));
+  return { ...loads, files };
 }
 
 /** Undefined for an empty field, and null, which no check accepts, for an invalid one. */

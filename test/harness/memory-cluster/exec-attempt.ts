@@ -4,7 +4,7 @@ import { type AttemptFacts, type ExecAttempt, toAttempt } from '@runtime-enforce
 /** What the kernel in memory can play: the exec of a file that has a path in the container. */
 export type ExecFacts = Pick<
   AttemptFacts,
-  'fileState' | 'readOnlyVolume' | 'caller' | 'command' | 'descendsFromRuntime'
+  'fileState' | 'readOnlyVolume' | 'initFile' | 'caller' | 'command' | 'descendsFromRuntime'
 >;
 
 /** Without facts, the file is an unchanged one of the image, and is started without arguments. */

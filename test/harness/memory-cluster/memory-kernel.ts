@@ -12,6 +12,7 @@ import {
   Caller,
   COMMAND_BYTES,
   CONTAINER_COUNTERS_LAYOUT,
+  EVENT_INIT_FILE_SHIFT,
   EVENT_STATE_SHIFT,
   EventFlag,
   EventKind,
@@ -28,7 +29,7 @@ import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { toProtectingRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { decide, type ExecAttempt } from '@runtime-enforcer/api/policy/matcher';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
-import { FILE_STATES } from '@runtime-enforcer/api/resources/file-state';
+import { FILE_STATES, INIT_FILES } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import { type Binding, findBindings, readRules } from './rules-in-maps.ts';
 
@@ -193,7 +194,7 @@ function toReasonCode(reason: ViolationReason): number {
 
 /** A `struct exec_event` with its path and call, and its `struct seen_key`. */
 function encodeRecord(task: Task, attempt: ExecAttempt, report: Report, nowNs: bigint) {
-  const { path, caller = '', command = [], fileState = 'Image', readOnlyVolume } = attempt;
+  const { path, caller = '', command = [], fileState = 'Image', readOnlyVolume, initFile } = attempt;
   const { slot, list, mode, reason } = report;
   const callerPath = Buffer.from(CALLERS.has(caller) ? '' : caller);
   const argumentBytes = Buffer.from(report.hasArguments ? command.map((each) => `${each}\0`).join('') : '');
@@ -206,6 +207,8 @@ function encodeRecord(task: Task, attempt: ExecAttempt, report: Report, nowNs: b
   let flags = 0;
   if (report.hasState) flags |= (FILE_STATES.indexOf(fileState) + 1) << EVENT_STATE_SHIFT;
   if (report.hasState && readOnlyVolume === true) flags |= EventFlag.EVENT_READ_ONLY_VOLUME;
+  if (report.hasState && initFile !== undefined)
+    flags |= (INIT_FILES.indexOf(initFile) + 1) << EVENT_INIT_FILE_SHIFT;
   const isFromRuntime = caller === RUNTIME || attempt.descendsFromRuntime === true;
 
   const event = Buffer.alloc(EXEC_EVENT_LAYOUT.size);

@@ -27,6 +27,7 @@ struct policy {
 
 struct subject {
 	__u32 use, problem, shortened, other_namespace, host_file, state, read_only_volume;
+	__u32 init_file, shared_mapping;
 	__u32 caller, caller_is_shell, caller_changed, descends_from_runtime, started_as_shell;
 	__u32 policy_count, policies[POLICIES_PER_CONTAINER];
 };
@@ -62,6 +63,8 @@ FACT(bool, is_in_other_namespace, file->other_namespace)
 FACT(bool, is_host_file, file->host_file)
 FACT(enum file_state, state_of, file->state)
 FACT(bool, is_on_read_only_volume, file->read_only_volume)
+FACT(enum init_file, init_file_of, file->init_file)
+FACT(bool, is_shared_mapping, file->shared_mapping)
 FACT(enum caller, kind_of_caller, file->caller)
 FACT(bool, is_caller_changed, file->caller_changed)
 FACT(bool, descends_from_runtime, file->descends_from_runtime)

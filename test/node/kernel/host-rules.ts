@@ -19,8 +19,9 @@ import { toNodeEntries } from '@runtime-enforcer/api/policy/policy-digest';
 import { COMMAND_MARKS, toCommandEntries } from '@runtime-enforcer/api/resources/allowed-command';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
-import { FILE_STATES, FILE_USES } from '@runtime-enforcer/api/resources/file-state';
+import { FILE_STATES, FILE_USES, INIT_FILES } from '@runtime-enforcer/api/resources/file-state';
 import {
+  allowsSharedMappings,
   FLAG_SETTINGS,
   isEnabled,
   LISTS,
@@ -90,6 +91,9 @@ const STATES: readonly Partial<ExecAttempt>[] = [
   {},
   ...FILE_STATES.map((fileState) => ({ fileState })),
   { fileState: 'Volume', readOnlyVolume: true },
+  { fileState: 'Volume', readOnlyVolume: true, initFile: 'Left' },
+  ...INIT_FILES.map((initFile) => ({ fileState: 'Volume' as const, initFile })),
+  { fileState: 'Volume', sharedMapping: true },
 ];
 const CALLS: readonly Partial<ExecAttempt>[] = [
   { caller: RUNTIME },
@@ -103,13 +107,19 @@ const CALLS: readonly Partial<ExecAttempt>[] = [
 export function allSubjects(): Subject[] {
   return FILE_USES.flatMap((loadedAs) =>
     ALL_PLACES.flatMap(([problem, place]) =>
-      STATES.filter(({ readOnlyVolume }) => !(readOnlyVolume && place.mountNamespace)).flatMap((state) =>
+      STATES.filter((state) => canOccur({ loadedAs, ...place, ...state })).flatMap((state) =>
         (loadedAs === 'Program' ? CALLS : [{}]).map((call) =>
           toSubject(problem, { loadedAs, ...place, ...state, ...call }),
         ),
       ),
     ),
   );
+}
+
+function canOccur({ mountNamespace, kind, loadedAs, ...file }: Partial<ExecAttempt>): boolean {
+  if (file.sharedMapping === true) return loadedAs === 'Library';
+  if (file.initFile !== undefined && kind === 'memfd') return false;
+  return mountNamespace === undefined || (file.readOnlyVolume ?? file.initFile) === undefined;
 }
 
 export function toSubject(problem: number, facts: Partial<ExecAttempt>): Subject {
@@ -130,6 +140,8 @@ export function toSubject(problem: number, facts: Partial<ExecAttempt>): Subject
         ? FileState.FILE_UNKNOWN
         : FileState.FILE_IMAGE + FILE_STATES.indexOf(fileState),
       facts.readOnlyVolume === true,
+      facts.initFile === undefined ? 0 : 1 + INIT_FILES.indexOf(facts.initFile),
+      facts.sharedMapping === true,
       caller === RUNTIME || caller === FIRST_PROGRAM ? callers[caller] : Caller.CALLER_PROGRAM,
       caller === SHELL,
       facts.callerChanged === true,
@@ -203,7 +215,8 @@ export function toPolicyWords(
     (all, name) => (isEnabled(settings, name) ? all | PolicyFlag[SETTINGS[name].flag] : all),
     entries.hasPatterns ? PolicyFlag.POLICY_HAS_PATTERNS : 0,
   );
-  return [flags, mode === 'monitor' ? Mode.MODE_MONITOR : Mode.MODE_PROTECT, ...entries.words];
+  const shared = allowsSharedMappings(settings) ? PolicyFlag.POLICY_ALLOWS_SHARED_MAPPINGS : 0;
+  return [flags | shared, mode === 'monitor' ? Mode.MODE_MONITOR : Mode.MODE_PROTECT, ...entries.words];
 }
 
 /** Encodes policies once for many runs. */

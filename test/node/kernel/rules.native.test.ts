@@ -46,11 +46,17 @@ const LIST_VALUES = {
   allowedShellCommands: [[]],
 } satisfies Record<Exclude<SettingName, SwitchName>, unknown[]>;
 
+function switchValues(name: SwitchName): readonly (string | undefined)[] {
+  const { off, on } = SWITCHES[name];
+  // Only for this switch, absent differs from both values.
+  return name === 'memoryFiles' ? [off, on, undefined] : [off, on];
+}
+
 /** Policies whose index has one digit for each setting. The switches change fastest. */
 function createSpace(unused: readonly SettingName[]) {
   const dimensions = [
     ...Object.entries<readonly unknown[]>(LIST_VALUES),
-    ...SWITCH_NAMES.map((name) => [name, [SWITCHES[name].off, SWITCHES[name].on]] as const),
+    ...SWITCH_NAMES.map((name) => [name, switchValues(name)] as const),
   ]
     .map(
       ([name, values]) => [name, unused.some((each) => each === name) ? values.slice(0, 1) : values] as const,
@@ -64,10 +70,26 @@ function createSpace(unused: readonly SettingName[]) {
 }
 type Space = ReturnType<typeof createSpace>;
 
-/** All settings together make 1.8 million policies. So each of two spaces leaves some at their defaults. */
+/** All settings together make 5.3 million policies. So each of three spaces leaves some at their defaults. */
 const SPACES = [
-  createSpace(['allowedDrift', 'shellCallers', 'shells']),
-  createSpace(['allowedLibraries', 'memoryFiles', 'violationArguments', 'foreignRoot', 'readOnlyVolumes']),
+  createSpace(['allowedDrift', 'shellCallers', 'shells', 'initFiles', 'violationArguments']),
+  createSpace([
+    'allowedLibraries',
+    'memoryFiles',
+    'violationArguments',
+    'foreignRoot',
+    'readOnlyVolumes',
+    'initFiles',
+  ]),
+  createSpace([
+    'allowedPatterns',
+    'allowedDrift',
+    'allowedCommands',
+    'shellCallers',
+    'foreignRoot',
+    'otherMountNamespaces',
+    'memoryFiles',
+  ]),
 ] as const;
 const SUBJECTS = allSubjects();
 const SUBJECTS_PER_RUN = 64;

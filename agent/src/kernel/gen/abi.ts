@@ -43,9 +43,11 @@ export const PATTERN_DIRECTORY_BYTES_MAX = 248;
 export const PATTERN_HINT_BITS = 16;
 export const POLICIES_PER_CONTAINER = 4;
 export const WRITABLE_MOUNTS_MAX = 7;
+export const INIT_MOUNTS_MAX = 32;
 export const FURTHER_OUTCOMES_MAX = 16;
 export const EVENT_STATE_SHIFT = 1;
 export const EVENT_USE_SHIFT = 4;
+export const EVENT_INIT_FILE_SHIFT = 8;
 export const CALLER_BYTES_MAX = 3072;
 
 /** Key sizes of the allow-list tables, ascending; table `allowed_<bytes>`. */
@@ -82,6 +84,8 @@ export const PolicyFlag = Object.freeze({
   POLICY_DENIES_SHELLS: 8192,
   POLICY_HAS_EXCEPTIONS: 16384,
   POLICY_HAS_OPENING: 32768,
+  POLICY_ALLOWS_INIT_FILES: 65536,
+  POLICY_ALLOWS_SHARED_MAPPINGS: 131072,
 } as const);
 export type PolicyFlag = (typeof PolicyFlag)[keyof typeof PolicyFlag];
 
@@ -146,6 +150,14 @@ export const FileState = Object.freeze({
   FILE_METADATA: 5,
 } as const);
 export type FileState = (typeof FileState)[keyof typeof FileState];
+
+export const InitFile = Object.freeze({
+  INIT_FILE_NONE: 0,
+  INIT_FILE_LEFT: 1,
+  INIT_FILE_CHANGED: 2,
+  INIT_FILE_UNKNOWN: 3,
+} as const);
+export type InitFile = (typeof InitFile)[keyof typeof InitFile];
 
 export const FileUse = Object.freeze({
   USE_PROGRAM: 0,
@@ -215,6 +227,7 @@ export const EventFlag = Object.freeze({
   EVENT_HOST_FILE: 1,
   EVENT_READ_ONLY_VOLUME: 64,
   EVENT_CALLER_CHANGED: 128,
+  EVENT_SHARED_MAPPING: 1024,
   EVENT_HAS_CALL: 65536,
 } as const);
 export type EventFlag = (typeof EventFlag)[keyof typeof EventFlag];
@@ -276,6 +289,19 @@ export const CONTAINER_EXTENSION_LAYOUT = Object.freeze({
   offsets: Object.freeze({
     next_slot: 0,
     writable_mounts: 4,
+  } as const),
+} as const);
+
+export const INIT_VOLUMES_LAYOUT = Object.freeze({
+  size: 1160,
+  offsets: Object.freeze({
+    namespace_serial: 0,
+    is_current: 4,
+    mounts: 8,
+    first_from_ns: 136,
+    first_until_ns: 392,
+    latest_from_ns: 648,
+    latest_until_ns: 904,
   } as const),
 } as const);
 

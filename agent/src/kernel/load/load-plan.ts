@@ -71,6 +71,7 @@ export function planLoad(
     slot_marks: CONTAINERS_MAX,
     cgroups: CONTAINERS_MAX,
     mount_namespaces: CONTAINERS_MAX,
+    init_volumes: CONTAINERS_MAX,
     policies,
     monitor_windows: policies,
     shell_tables: Math.max(TABLE_ENTRIES_MIN, Math.floor(capacity / PATHS_PER_BLOCK)),

@@ -156,6 +156,14 @@ properties:
     enum:
       - Allow
       - Deny
+  initFiles:
+    type: string
+    description: >-
+      Allow treats a file that an init container left on an emptyDir on disk like an unchanged file of the image,
+      until another container changes it. Missing means Deny.
+    enum:
+      - Allow
+      - Deny
   drift:
     type: string
     description: >-
@@ -199,7 +207,8 @@ properties:
   memoryFiles:
     type: string
     description: >-
-      Deny forbids mapping a memfd file as executable. Missing means the value of libraries.
+      Deny forbids mapping a memfd file as executable. Missing means the value of libraries, except that a shared
+      mapping, as a compiler at run time makes it, is allowed.
     enum:
       - Allow
       - Deny
@@ -322,6 +331,18 @@ items:
       pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
 {{- end }}
 
+{{- define "runtime-enforcer.schema.initFile" -}}
+type: string
+description: >-
+  For a file on an emptyDir that init containers fill. Left means that an init container left it, so initFiles can
+  allow it. Changed means that another container could write the volume at its last change. Unknown means that the
+  node cannot decide.
+enum:
+  - Left
+  - Changed
+  - Unknown
+{{- end }}
+
 {{- define "runtime-enforcer.schema.fileState" -}}
 type: string
 description: >-
@@ -428,6 +449,10 @@ properties:
     type: boolean
     description: >-
       The file is on a volume that the container cannot write, which readOnlyVolumes can allow.
+  initFile: {{- include "runtime-enforcer.schema.initFile" . | nindent 4 }}
+  sharedMapping:
+    type: boolean
+    description: A memfd file is mapped with MAP_SHARED, which only a written memoryFiles forbids.
   fileState: {{- include "runtime-enforcer.schema.fileState" . | nindent 4 }}
   loadedAs:
     type: string

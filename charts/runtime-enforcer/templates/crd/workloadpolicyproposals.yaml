@@ -185,6 +185,7 @@ spec:
                       readOnlyVolume:
                         type: boolean
                         description: The file is on a volume that the container cannot write.
+                      initFile: {{- include "runtime-enforcer.schema.initFile" . | nindent 24 }}
                       loads:
                         type: object
                         description: The libraries, memory files and interpreters of the container that are not from its image.
@@ -221,6 +222,10 @@ spec:
                                 readOnlyVolume:
                                   type: boolean
                                   description: The file is on a volume that the container cannot write.
+                                initFile: {{- include "runtime-enforcer.schema.initFile" . | nindent 34 }}
+                                sharedMapping:
+                                  type: boolean
+                                  description: A memfd file is mapped with MAP_SHARED.
                       processes:
                         type: array
                         description: The files that kept running in the containers of which the executable was the first program.

@@ -87,6 +87,12 @@ export const FIELD_VERSIONS = {
     {
       kind: 'WorkloadPolicy',
       plural: 'workloadpolicies',
+      path: 'spec.rulesByContainer.*.executables.initFiles',
+      since: '0.6.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
       path: 'spec.rulesByContainer.*.executables.drift',
       since: '0.1.0+2',
     },
@@ -190,6 +196,12 @@ export const FIELD_VERSIONS = {
     {
       kind: 'WorkloadPolicy',
       plural: 'workloadpolicies',
+      path: 'spec.defaultRules.executables.initFiles',
+      since: '0.6.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
       path: 'spec.defaultRules.executables.allowedDrift',
       since: '0.3.0',
     },
@@ -199,6 +211,12 @@ export const FIELD_VERSIONS = {
       plural: 'workloadpolicies',
       path: 'spec.exceptions[].executables.allowedShellCommands',
       since: '0.4.0',
+    },
+    {
+      kind: 'WorkloadPolicy',
+      plural: 'workloadpolicies',
+      path: 'spec.exceptions[].executables.initFiles',
+      since: '0.6.0',
     },
     {
       kind: 'WorkloadPolicyProposal',
@@ -265,6 +283,12 @@ export const FIELD_VERSIONS = {
       plural: 'workloadpolicyproposals',
       path: 'spec.rulesByContainer.*.executables.readOnlyVolumes',
       since: '0.2.0',
+    },
+    {
+      kind: 'WorkloadPolicyProposal',
+      plural: 'workloadpolicyproposals',
+      path: 'spec.rulesByContainer.*.executables.initFiles',
+      since: '0.6.0',
     },
     {
       kind: 'WorkloadPolicyProposal',
@@ -336,6 +360,12 @@ export const FIELD_VERSIONS = {
     {
       kind: 'ClusterWorkloadPolicy',
       plural: 'clusterworkloadpolicies',
+      path: 'spec.executables.initFiles',
+      since: '0.6.0',
+    },
+    {
+      kind: 'ClusterWorkloadPolicy',
+      plural: 'clusterworkloadpolicies',
       path: 'spec.executables.allowedDrift',
       since: '0.3.0',
     },
@@ -378,6 +408,12 @@ export const FIELD_VERSIONS = {
     {
       kind: 'ClusterWorkloadPolicy',
       plural: 'clusterworkloadpolicies',
+      path: 'spec.exceptions[].executables.initFiles',
+      since: '0.6.0',
+    },
+    {
+      kind: 'ClusterWorkloadPolicy',
+      plural: 'clusterworkloadpolicies',
       path: 'spec.exceptions[].executables.allowedDrift',
       since: '0.3.0',
     },
@@ -391,8 +427,20 @@ export const FIELD_VERSIONS = {
     {
       kind: 'ClusterWorkloadPolicy',
       plural: 'clusterworkloadpolicies',
+      path: 'spec.trial.executables.initFiles',
+      since: '0.6.0',
+    },
+    {
+      kind: 'ClusterWorkloadPolicy',
+      plural: 'clusterworkloadpolicies',
       path: 'spec.trial.exceptions[].executables.allowedShellCommands',
       since: '0.4.0',
+    },
+    {
+      kind: 'ClusterWorkloadPolicy',
+      plural: 'clusterworkloadpolicies',
+      path: 'spec.trial.exceptions[].executables.initFiles',
+      since: '0.6.0',
     },
   ],
 };

@@ -14,6 +14,7 @@ const EFFECTS: Readonly<Record<SwitchName, string>> = {
   foreignRoot: SWITCHES.foreignRoot.opens,
   imageFiles: 'unchanged files of the image may run, unless another rule forbids them',
   readOnlyVolumes: SWITCHES.readOnlyVolumes.opens,
+  initFiles: SWITCHES.initFiles.opens,
   drift: 'running a file that was changed or created in the container is a violation',
   libraries: 'loading a library that is not from the image is a violation',
   memoryFiles: 'loading code from a memory file is a violation',

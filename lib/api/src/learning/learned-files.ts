@@ -7,9 +7,16 @@ import { toMarked } from '../policy/condition-remedy.ts';
 import { isCovered, isRestrictedPath } from '../policy/matcher.ts';
 import { listablePath } from '../policy/recorded-exec.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
-import { isChanged, type FileFacts, type FileState } from '../resources/file-state.ts';
+import {
+  isChanged,
+  toFileFacts,
+  type FileFacts,
+  type FileState,
+  type InitFile,
+} from '../resources/file-state.ts';
 import { MAX_OBSERVED_LOADS } from '../resources/limits.ts';
 import {
+  allowsSharedMappings,
   entriesOf,
   isEnabled,
   isPattern,
@@ -29,21 +36,28 @@ const MEMORY_FILE = '/memfd:';
 /** From the nearest to the image to the farthest. */
 const DISTANCES: readonly FileState[] = ['Image', 'Volume', 'Metadata', 'Modified', 'Created'];
 
-type State = Pick<FileFacts, 'fileState' | 'readOnlyVolume'>;
+/** `undefined` stands for another kind of volume. `Unknown` says nothing where another observation knows more. */
+const INIT_DISTANCES: readonly (InitFile | undefined)[] = ['Unknown', 'Left', undefined, 'Changed'];
+
+type State = Pick<FileFacts, 'fileState' | 'readOnlyVolume' | 'initFile'>;
 
 /** The state that is farthest from the image. A policy that allows this state allows the others too. */
 export function mergeStates(all: readonly State[]): State {
   const fileState = DISTANCES.findLast((state) => all.some((each) => each.fileState === state));
-  const isReadOnly = all.every((each) => each.fileState !== 'Volume' || each.readOnlyVolume === true);
-  if (fileState === undefined) return {};
-  return fileState === 'Volume' && isReadOnly ? { fileState, readOnlyVolume: true } : { fileState };
+  if (fileState !== 'Volume') return toFileFacts({ fileState });
+  const onVolume = all.filter((each) => each.fileState === 'Volume');
+  return toFileFacts({
+    fileState,
+    readOnlyVolume: onVolume.every((each) => each.readOnlyVolume === true),
+    initFile: INIT_DISTANCES.findLast((state) => onVolume.some((each) => each.initFile === state)),
+  });
 }
 
 /** Equal for the files that one entry of a policy allows. Undefined if no entry can. */
 export function loadKey(file: LoadedFile): string | undefined {
   if (file.path.length > MAX_MARKED_BYTES) return undefined;
   const entry = isMemoryFile(file) ? MEMORY_FILE : entryOf(file);
-  return entry && `${file.loadedAs} ${entry}`;
+  return entry && `${file.loadedAs} ${entry}${file.sharedMapping === true ? ' shared' : ''}`;
 }
 
 /** Keeps one file for each entry. Within the limits, the result depends neither on the order nor on repeats. */
@@ -54,9 +68,10 @@ export function mergeLoads(all: readonly ObservedLoads[]): ObservedLoads {
   const groups = Map.groupBy(sorted, loadKey);
   const hasUnlistable = groups.delete(undefined);
   const merged = [...groups.values()].flatMap((group) =>
-    group
-      .slice(0, 1)
-      .map(({ path, loadedAs, fileState }) => ({ path, loadedAs, fileState, ...mergeStates(group) })),
+    group.slice(0, 1).map(({ readOnlyVolume: _readOnly, initFile: _initFile, ...file }) => ({
+      ...file,
+      ...mergeStates(group),
+    })),
   );
   const files: LoadedFile[] = [];
   let bytes = 0;
@@ -165,7 +180,7 @@ function withPattern(
 
 function settingsFor(file: LoadedFile, rules: ExecutableRules): Settings {
   if (isMemoryFile(file))
-    return rules.memoryFiles === undefined && isEnabled(rules, 'memoryFiles') ? { memoryFiles: 'Allow' } : {};
+    return allowsSharedMappings(rules) && file.sharedMapping !== true ? { memoryFiles: 'Allow' } : {};
   const entry = entryOf(file);
   if (entry === undefined) return {};
   if (file.loadedAs === 'Library') return isEnabled(rules, 'libraries') ? { allowedLibraries: [entry] } : {};

@@ -45,6 +45,7 @@ export type ExecTraits = Pick<
   | 'processes'
   | 'fileState'
   | 'readOnlyVolume'
+  | 'initFile'
   | 'loads'
 >;
 
@@ -250,7 +251,7 @@ export function addPaths(
 
 /** Merges observations of one path in one container. Keeps the first ten pod and node names. */
 export function mergeObservation(known: Observation, repeat: Observation): Observation {
-  const { readOnlyVolume: _merged, ...others } = known;
+  const { readOnlyVolume: _readOnly, initFile: _initFile, ...others } = known;
   return {
     ...others,
     count: Math.min(known.count + repeat.count, Number.MAX_SAFE_INTEGER),

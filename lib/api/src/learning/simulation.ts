@@ -99,10 +99,10 @@ export function execsOfViolations(violations: readonly ViolationRecord[]): Count
     const exec: Writable<CountedExec> = { containerName, executablePath, occurrences };
     if (record.reason !== undefined) exec.reason = record.reason;
     if (record.foreignRoot === true) exec.foreignRoot = true;
+    // A value of a later release stays, so that the exec counts as not understood.
     if (record.fileState !== undefined) exec.fileState = record.fileState;
     if (record.loadedAs !== undefined) exec.loadedAs = record.loadedAs;
-    if (record.readOnlyVolume === true) exec.readOnlyVolume = true;
-    return { ...exec, ...toRecordedCall(record), ...toPlace(record) };
+    return { ...exec, ...toFileFacts(record), ...toRecordedCall(record), ...toPlace(record) };
   });
 }
 

@@ -155,6 +155,35 @@ describe('decide', () => {
       }
   });
 
+  it('treats only a file that an init container left like one of the image, under initFiles: Allow', () => {
+    for (const imageFiles of ['All', 'Listed'])
+      for (const loadedAs of FILE_USES) {
+        const answer = (initFiles: string, facts: Partial<ExecAttempt>) =>
+          decide(
+            policyOf(rules([], { drift: 'Deny', imageFiles, initFiles })),
+            attempt('/a', { loadedAs, fileState: 'Volume', ...facts }),
+          );
+        expect(answer('Allow', { initFile: 'Left' })).toEqual(answer('Deny', { fileState: 'Image' }));
+        expect(answer('Deny', { initFile: 'Left' })).toEqual(answer('Deny', {}));
+        expect(answer('Allow', { initFile: 'Changed' })).toEqual(answer('Deny', {}));
+        expect(answer('Allow', { initFile: 'Unknown' })).toEqual(answer('Deny', {}));
+      }
+  });
+
+  it.each<[object, Partial<ExecAttempt>, string]>([
+    [{}, { loadedAs: 'Library', sharedMapping: true }, 'allowed'],
+    [{}, { loadedAs: 'Library' }, 'violation'],
+    [{}, { sharedMapping: true }, 'violation'],
+    [{ memoryFiles: 'Deny' }, { loadedAs: 'Library', sharedMapping: true }, 'violation'],
+    [{ memoryFiles: 'Allow' }, { loadedAs: 'Library' }, 'allowed'],
+  ])(
+    'passes a shared mapping of a memory file where memoryFiles is absent: %j, %j',
+    (settings, facts, outcome) => {
+      const policy = policyOf(rules([], { drift: 'Deny', imageFiles: 'All', ...settings }));
+      expect(decide(policy, attempt('doublemapper', { kind: 'memfd', ...facts })).outcome).toBe(outcome);
+    },
+  );
+
   it('consults every setting of the table', () => {
     const strict = policyOf(rules([], { drift: 'Deny', denied: ['/b'], unlistedCommands: 'Deny' }));
     const places: Partial<ExecAttempt>[] = [
@@ -164,6 +193,7 @@ describe('decide', () => {
       { mountNamespace: 'other' },
       { foreignRoot: true },
       { readOnlyVolume: true },
+      { initFile: 'Left' },
     ];
     const steps: MatcherStep[] = [];
     for (const place of places)

@@ -9,6 +9,7 @@ import type { ExecutableRules } from '../resources/container-rules.ts';
 import { commandBytes, type AllowedCommand } from '../resources/allowed-command.ts';
 import { FIRST_PROGRAM, RUNTIME, type ExecCaller } from '../resources/exec-origin.ts';
 import {
+  allowsSharedMappings,
   entriesOf,
   isEnabled,
   isPattern,
@@ -187,6 +188,8 @@ interface Reader {
   /** Whether the setting is on or has entries. Only this method adds no step. */
   has(setting: SettingName): boolean;
   lists(setting: ListName): boolean;
+  /** If so, its step says that `memoryFiles` does not forbid the mapping. */
+  sparesSharedMappings(): boolean;
   isShell(): boolean;
   /** Whether the caller may start the programs of `allowedInScripts`, or the shells. */
   trustsCaller(setting: CallerList): boolean;
@@ -214,6 +217,8 @@ function createReader(
       if (isMatch) return take({ setting, holds: true, pattern: entry });
       return take({ setting, holds: entry !== undefined });
     },
+    sparesSharedMappings: () =>
+      allowsSharedMappings(rules) && !take({ setting: 'memoryFiles', holds: false }),
     isShell: () => take({ setting: 'shells', holds: actsAsShell(attempt) }),
     trustsCaller: (setting) =>
       take({ setting, holds: isTrustedCaller(rules, setting, attempt), isOfCaller: true }),
@@ -391,16 +396,22 @@ function isExempt(rules: Reader, attempt: ExecAttempt, isOwnPath: boolean): bool
   const { kind, mountNamespace, loadedAs = 'Program' } = attempt;
   const isOwn = mountNamespace === 'own';
   let fileState = attempt.fileState ?? defaultFileState(attempt);
-  const isOnReadOnlyVolume = fileState === 'Volume' && isOwn && attempt.readOnlyVolume === true;
-  if (isOnReadOnlyVolume && rules.isOn('readOnlyVolumes')) fileState = 'Image';
+  if (fileState === 'Volume' && isOwn && countsAsImage(rules, attempt)) fileState = 'Image';
 
   if (loadedAs === 'Program') return fileState === 'Image' && isOwn && rules.isOn('imageFiles');
   if (fileState === 'Image') return true;
   if (fileState === 'Volume' && (!isOwn || loadedAs === 'Script')) return true;
   if (loadedAs !== 'Library') return !rules.isOn('drift');
-  if (kind === 'memfd') return !rules.isOn('memoryFiles');
+  if (kind === 'memfd')
+    return (attempt.sharedMapping === true && rules.sparesSharedMappings()) || !rules.isOn('memoryFiles');
   if (!rules.isOn('libraries')) return true;
   return isOwnPath && rules.lists('allowedLibraries');
+}
+
+/** For a file on a volume of the container. */
+function countsAsImage(rules: Reader, { readOnlyVolume, initFile }: FileFacts): boolean {
+  if (readOnlyVolume === true && rules.isOn('readOnlyVolumes')) return true;
+  return initFile === 'Left' && rules.isOn('initFiles');
 }
 
 function defaultFileState({ path, kind, foreignRoot = false }: ExecAttempt): FileState {

@@ -3,6 +3,7 @@
 import { hash } from 'node:crypto';
 import type { PolicyMode } from '../resources/container-rules.ts';
 import {
+  allowsSharedMappings,
   FLAG_SETTINGS,
   isEnabled,
   SWITCHES,
@@ -35,6 +36,8 @@ export const POLICY_DIGEST_BYTES = 16;
 export interface RuleSettings {
   /** In the order of `FLAG_SETTINGS`. */
   readonly enabled: readonly FlagSetting[];
+  /** See `allowsSharedMappings`. No digest covers this, because earlier releases do not distinguish it. */
+  readonly sharedMappings?: true;
   readonly ownMode?: PolicyMode;
   /** The end of the monitor window, in milliseconds since 1970. */
   readonly monitorUntilMs?: number;
@@ -75,6 +78,7 @@ export function toNodeRules(spec: EnforcedSpec): NodeRule[] {
 export function toNodeRule(rules: EffectiveRules, monitorUntil: string | undefined): NodeRule {
   const { container, ownMode, executables = {} } = rules;
   let settings: RuleSettings = { enabled: FLAG_SETTINGS.filter((name) => isEnabled(executables, name)) };
+  if (allowsSharedMappings(executables)) settings = { ...settings, sharedMappings: true };
   if (ownMode !== undefined) settings = { ...settings, ownMode };
   if (monitorUntil !== undefined) settings = { ...settings, monitorUntilMs: Date.parse(monitorUntil) };
   return { container, ...toNodeEntries(executables), settings };

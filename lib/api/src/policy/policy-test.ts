@@ -90,7 +90,8 @@ const expectedExec = mapped(
   ),
   (exec) => {
     const complete = { ...exec, mountNamespace: exec.mountNamespace ?? 'own' };
-    return exec.readOnlyVolume === true ? { fileState: 'Volume' as const, ...complete } : complete;
+    const isOnVolume = exec.readOnlyVolume === true || exec.initFile !== undefined;
+    return isOnVolume ? { fileState: 'Volume' as const, ...complete } : complete;
   },
 );
 
@@ -166,7 +167,13 @@ function describeExpectation(
   const subject = `${exec.container}${describePodScope({ workload, image })}${inNamespace}`;
   const owner = exec.foreignRoot === true ? ' of the host' : '';
   const place = `${owner}${exec.mountNamespace === 'other' ? ' from another mount namespace' : ''}`;
-  const facts = [exec.fileState, exec.readOnlyVolume === true && 'read-only', exec.loadedAs]
+  const facts = [
+    exec.fileState,
+    exec.readOnlyVolume === true && 'read-only',
+    exec.initFile && `initFile ${exec.initFile}`,
+    exec.loadedAs,
+    exec.sharedMapping === true && 'shared',
+  ]
     .filter(Boolean)
     .join(', ');
   const call =

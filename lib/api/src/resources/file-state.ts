@@ -16,18 +16,32 @@ export const FILE_STATES = ['Image', 'Volume', 'Created', 'Modified', 'Metadata'
 export type FileUse = (typeof FILE_USES)[number];
 export const FILE_USES = ['Program', 'Interpreter', 'Library', 'Script'] as const;
 
+/**
+ * Who last changed a file on an `emptyDir` that init containers fill.
+ * - `Left`: an init container, so `initFiles: Allow` would allow the file.
+ * - `Changed`: the change was made while another container could write the volume.
+ * - `Unknown`: the node does not know when the init containers ran, or the file system does not date every change.
+ */
+export type InitFile = (typeof INIT_FILES)[number];
+export const INIT_FILES = ['Left', 'Changed', 'Unknown'] as const;
+
 /** Reported only under rules that compare files with the image. */
 export interface FileFacts {
   readonly fileState?: FileState;
   readonly loadedAs?: FileUse;
   /** The file is on a volume that the container cannot write, which `readOnlyVolumes: Allow` would allow. */
   readonly readOnlyVolume?: boolean;
+  readonly initFile?: InitFile;
+  /** A memory file is mapped with `MAP_SHARED`, as by a compiler. A loader maps it privately. */
+  readonly sharedMapping?: boolean;
 }
 
 export const FILE_FACT_FIELDS = {
   fileState: oneOf(FILE_STATES),
   loadedAs: oneOf(FILE_USES),
   readOnlyVolume: flag,
+  initFile: oneOf(INIT_FILES),
+  sharedMapping: flag,
 };
 
 export function isChanged(state: FileState | undefined): boolean {
@@ -35,16 +49,15 @@ export function isChanged(state: FileState | undefined): boolean {
 }
 
 /** Copies the fields that have a known value. */
-export function toFileFacts(source: {
-  readonly fileState?: unknown;
-  readonly loadedAs?: unknown;
-  readonly readOnlyVolume?: unknown;
-}): FileFacts {
+export function toFileFacts(source: Readonly<Partial<Record<keyof FileFacts, unknown>>>): FileFacts {
   const fileState = FILE_STATES.find((known) => known === source.fileState);
   const loadedAs = FILE_USES.find((known) => known === source.loadedAs);
+  const initFile = INIT_FILES.find((known) => known === source.initFile);
   const facts: Writable<FileFacts> = {};
   if (fileState !== undefined) facts.fileState = fileState;
   if (loadedAs !== undefined) facts.loadedAs = loadedAs;
   if (source.readOnlyVolume === true) facts.readOnlyVolume = true;
+  if (initFile !== undefined) facts.initFile = initFile;
+  if (source.sharedMapping === true) facts.sharedMapping = true;
   return facts;
 }

@@ -180,6 +180,13 @@ export const SWITCHES = {
     question: 'Is PATH a shell or a wrapper, which the application may not start?',
     opens: 'the application may start every shell',
   },
+  initFiles: {
+    ...values('Deny', 'Allow'),
+    flag: 'POLICY_ALLOWS_INIT_FILES',
+    effect: 'permits',
+    question: 'Do files that init containers left on a volume count as files of the image?',
+    opens: 'files that init containers left on a volume count as files of the image',
+  },
 } as const satisfies Record<string, SwitchSetting>;
 
 /** The lists of `executables` whose entries are commands. */
@@ -236,6 +243,14 @@ export function isEnabled(settings: Settings | undefined, name: SettingName): bo
   if (!('on' in setting)) return value !== undefined && value.length > 0;
   if (value === undefined) return 'follows' in setting && isEnabled(settings, setting.follows);
   return value === setting.on;
+}
+
+/**
+ * Whether memory files are denied except for shared mappings, in which a compiler such as .NET's keeps its output. That
+ * is so where `memoryFiles` follows `libraries`. A written `memoryFiles: Deny` denies every mapping.
+ */
+export function allowsSharedMappings(settings: Settings | undefined): boolean {
+  return settings?.memoryFiles === undefined && isEnabled(settings, 'memoryFiles');
 }
 
 /** The value of a switch, or its default. */

@@ -1,7 +1,7 @@
 import { conditions } from './condition.ts';
 import { rulesByContainer, type RulesByContainer } from './container-rules.ts';
 import { executablePath, MAX_MARKED_BYTES } from './rule-settings.ts';
-import { FILE_STATES } from './file-state.ts';
+import { FILE_STATES, INIT_FILES } from './file-state.ts';
 import { EXEC_ORIGINS } from './exec-origin.ts';
 import type { Parsed } from '../schema/field-error.ts';
 import { API_VERSION, WORKLOAD_POLICY_PROPOSAL_KIND } from './api-names.ts';
@@ -114,12 +114,13 @@ export type ObservedProcess = ValueOf<typeof observedProcess>;
 const observedProcess = object({ executablePath: programText, time: timestamp }, { exited: flag });
 
 const fileState = oneOf(FILE_STATES);
+const initFile = oneOf(INIT_FILES);
 
 /** Code that ran without an exec of its own, and is not from the image. */
 export type LoadedFile = ValueOf<typeof loadedFile>;
 const loadedFile = object(
   { path: programText, loadedAs: oneOf(['Interpreter', 'Library']), fileState },
-  { readOnlyVolume: flag },
+  { readOnlyVolume: flag, initFile, sharedMapping: flag },
 );
 
 export type ObservedLoads = ValueOf<typeof loads>;
@@ -165,6 +166,7 @@ export const observation = withDefaults(
       /** Of several states, the farthest from the image. Absent if an earlier agent reported it. */
       fileState,
       readOnlyVolume: flag,
+      initFile,
       /** Of the whole container. Usually its first program has them. */
       loads,
     },

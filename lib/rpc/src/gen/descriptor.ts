@@ -353,6 +353,16 @@ export const descriptor = {
                       "oneof": [
                         "argumentsTruncated"
                       ]
+                    },
+                    "_initFile": {
+                      "oneof": [
+                        "initFile"
+                      ]
+                    },
+                    "_sharedMapping": {
+                      "oneof": [
+                        "sharedMapping"
+                      ]
                     }
                   },
                   "fields": {
@@ -510,6 +520,22 @@ export const descriptor = {
                       "options": {
                         "proto3_optional": true
                       }
+                    },
+                    "initFile": {
+                      "type": "string",
+                      "id": 28,
+                      "protoName": "init_file",
+                      "options": {
+                        "proto3_optional": true
+                      }
+                    },
+                    "sharedMapping": {
+                      "type": "bool",
+                      "id": 29,
+                      "protoName": "shared_mapping",
+                      "options": {
+                        "proto3_optional": true
+                      }
                     }
                   }
                 },
@@ -657,6 +683,16 @@ export const descriptor = {
                       "type": "string",
                       "id": 22,
                       "protoName": "shell_starts"
+                    },
+                    "initFile": {
+                      "type": "string",
+                      "id": 23,
+                      "protoName": "init_file"
+                    },
+                    "loadFacts": {
+                      "type": "string",
+                      "id": 24,
+                      "protoName": "load_facts"
                     }
                   }
                 },

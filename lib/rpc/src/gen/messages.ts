@@ -106,6 +106,8 @@ export interface WireViolationRecord {
   readonly callerChanged?: boolean;
   readonly arguments: readonly string[];
   readonly argumentsTruncated?: boolean;
+  readonly initFile?: string;
+  readonly sharedMapping?: boolean;
 }
 
 export interface WireObservationPage {
@@ -144,6 +146,8 @@ export interface WireObservation {
   readonly readOnlyVolume: boolean;
   readonly scripts: string;
   readonly shellStarts: string;
+  readonly initFile: string;
+  readonly loadFacts: string;
 }
 
 export interface WireAcknowledgeRequest {
