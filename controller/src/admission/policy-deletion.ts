@@ -24,12 +24,17 @@ const PAGE_PODS = 250;
 const MAX_COUNTED = 1_000;
 /** Finished pods start no more containers. */
 const NOT_FINISHED = 'status.phase!=Succeeded,status.phase!=Failed';
-const ORDER_HINT = 'delete or unbind the workload first; in a manifest with both, put the policy last';
+/** Argo CD shows no warnings, so each denial ends with its remedy. */
+const ORDER_REMEDY =
+  'delete or unbind the workload first; in a manifest with both, put the policy last; with Argo CD, add the sync option PruneLast=true';
+const DEFAULT_REMEDY =
+  "it is the namespace's default; first remove its field spec.binding.namespaceDefault, in git with a commit of its own";
 
 /**
  * Denies the deletion of a policy that pods still use, because their containers could not restart. Policies in a
  * terminating namespace can be deleted. Pods that are being deleted, by themselves or with their workload, do not count:
- * agents retain a deleted policy until its last container has ended.
+ * agents retain a deleted policy until its last container has ended. Neither do the pods that a policy for all pods only
+ * covers: they run and restart without it.
  */
 export function createPolicyDeletionAdmission(
   client: ApiClient,
@@ -45,20 +50,23 @@ export function createPolicyDeletionAdmission(
     const implicit = summarizePolicies(policy ? [policy, ...others] : others);
     const isDefault = implicit.namespaceDefault?.metadata.name === name;
     const isForAll = implicit.namespaceWide?.metadata.name === name;
+    const withoutAllPods = { ...implicit, namespaceWide: undefined };
     const isBound = (pod: KubeObject): boolean =>
       pod.metadata.labels?.[POLICY_LABEL] === name ||
-      findCoveringPolicies(pod, { namespace, ownNamespace }, implicit).includes(name);
-    const selector = isDefault || isForAll ? undefined : `${POLICY_LABEL}=${name}`;
+      findCoveringPolicies(pod, { namespace, ownNamespace }, withoutAllPods).includes(name);
+    const selector = isDefault ? undefined : `${POLICY_LABEL}=${name}`;
     const isUsing = async (pod: KubeObject): Promise<boolean> => isBound(pod) && !(await isDeleted(pod));
     const using = await usingPods(client, namespace, selector, isUsing, signal);
-    if (using.count === 0 || (await isEnding(client, namespace, signal))) return ALLOWED;
-    let hint = ORDER_HINT;
-    if (isForAll)
-      hint = `it applies to all pods; run: kubectl runtime-enforcer unprotect namespace ${namespace}`;
-    else if (isDefault)
-      hint = "it is the namespace's default; first remove its field spec.binding.namespaceDefault";
-    const message = `cannot delete WorkloadPolicy ${quote(name)} while ${describeUse(using, namespace)}`;
-    return { ...refused(403, message), warnings: [hint] };
+    if (using.count === 0 && !isForAll) return ALLOWED;
+    if (await isEnding(client, namespace, signal)) return ALLOWED;
+    const title = `WorkloadPolicy ${quote(name)}`;
+    if (using.count === 0)
+      return {
+        ...ALLOWED,
+        warnings: [`${title} no longer restricts the pods of namespace ${quote(namespace)}`],
+      };
+    const remedy = isDefault ? DEFAULT_REMEDY : ORDER_REMEDY;
+    return refused(403, `cannot delete ${title} while ${describeUse(using, namespace)}; ${remedy}`);
   };
 }
 

@@ -183,7 +183,9 @@ describe('deletion of a policy', () => {
         code: 403,
         message:
           'cannot delete WorkloadPolicy "deploy-web" while 12 pod(s) in namespace "shop" still use it: ' +
-          'web-1, web-10, web-11, web-12, web-2, web-3, web-4, web-5, web-6, web-7 (and 2 more)',
+          'web-1, web-10, web-11, web-12, web-2, web-3, web-4, web-5, web-6, web-7 (and 2 more); ' +
+          'delete or unbind the workload first; in a manifest with both, put the policy last; ' +
+          'with Argo CD, add the sync option PruneLast=true',
       },
     });
   });

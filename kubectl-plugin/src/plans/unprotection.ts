@@ -84,7 +84,7 @@ async function endBinding(
     const { [binding]: _, ...others } = bindingOf(current);
     return withSpec(current, { binding: others });
   };
-  // The deletion guard refuses to delete such a policy while it has pods.
+  // The deletion guard keeps a namespace's default while it has pods. Up to 0.5.0, it also keeps a policy for all pods.
   const write = async () => await target.update(change);
   const steps = [
     { write, done: [`${target.title} ${ended}.`], would: [`${target.title} ${wouldEnd}.`] },

@@ -140,7 +140,7 @@ it('pods without a label keep the default from being deleted, but not a supersed
   expect(await remove('base')).toBe('ok');
 });
 
-it('the oldest policy for all pods satisfies require-policy, and cannot be deleted while it covers pods', async () => {
+it('the oldest policy for all pods satisfies require-policy, and can be deleted while it covers pods', async () => {
   await expect.poll(() => createPod(), WITHIN).toContain(REQUIRED);
   for (const name of ['all', 'later']) expect(await createDefault(name, undefined, 'allPods')).toBe('ok');
   await expect.poll(() => createPod(), WITHIN).toBe('ok');
@@ -152,8 +152,6 @@ it('the oldest policy for all pods satisfies require-policy, and cannot be delet
     .poll(() => Promise.all(['all', 'later'].map(conditionOf)), WITHIN)
     .toEqual(['Selected', 'Superseded']);
   expect(await send({ method: 'DELETE', path: `${POLICIES}/later` })).toBe('ok');
-  expect(await send({ method: 'DELETE', path: `${POLICIES}/all` })).toContain('1 pod(s)');
-  await send({ ...MERGE, path: `${POLICIES}/all`, body: { spec: { binding: { allPods: null } } } });
   expect(await send({ method: 'DELETE', path: `${POLICIES}/all` })).toBe('ok');
 });
 
