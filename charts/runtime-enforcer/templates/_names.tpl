@@ -3,12 +3,13 @@
 {{- default .Chart.Name .Values.nameOverride | trunc 63 | trimSuffix "-" }}
 {{- end }}
 
-{{/* The prefix of all object names. 40 characters leave room for the longest suffix within the limit of 63. */}}
+{{/* The prefix of all object names. 40 characters leave room for the longest suffix within the limit of 63. An alias
+replaces the chart's name, and may have capitals and underscores. */}}
 {{- define "runtime-enforcer.fullname" -}}
 {{- if .Values.fullnameOverride }}
 {{- .Values.fullnameOverride | trunc 40 | trimSuffix "-" }}
 {{- else }}
-{{- $name := default .Chart.Name .Values.nameOverride }}
+{{- $name := default .Chart.Name .Values.nameOverride | lower | replace "_" "-" }}
 {{- if contains $name .Release.Name }}
 {{- .Release.Name | trunc 40 | trimSuffix "-" }}
 {{- else }}
@@ -44,7 +45,9 @@ the component may be empty, and `more` has further `labels` and `annotations`. *
 {{- with index . 1 }}{{ $_ := set $labels "app.kubernetes.io/component" . }}{{ end -}}
 labels:
   {{- merge $labels ($more.labels | default dict) ($values.labels | default dict) | toYaml | nindent 2 }}
-{{- with merge dict ($more.annotations | default dict) ($values.annotations | default dict) }}
+{{- /* `doctor` prints a Helm command only with this annotation: an upgrade to this chart deletes a parent's objects. */}}
+{{- $own := ternary (dict "runtimeenforcer.kubewarden.io/root-chart" "true") dict (index . 0).Chart.IsRoot }}
+{{- with merge $own ($more.annotations | default dict) ($values.annotations | default dict) }}
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -25,9 +25,11 @@ beforeAll(async () => {
 });
 afterAll(async () => await plane.stop());
 
+/** A chart's default and the value that overrides it. A mutation of the type ApplyConfiguration fails for them. */
+const env = ['info', 'debug'].map((value) => ({ name: 'LEVEL', value }));
 const template = (restartPolicy: string) => ({
   metadata: { labels: { app: 'x' } },
-  spec: { containers: [{ name: 'app', image: 'app' }], restartPolicy },
+  spec: { containers: [{ name: 'app', image: 'app', env }], restartPolicy },
 });
 const selector = { matchLabels: { app: 'x' } };
 const always = template('Always');
@@ -140,5 +142,21 @@ describe('auto-bind with the real controllers', () => {
       const wanted = Object.entries(expected).find(([prefix]) => name.startsWith(prefix))?.[1];
       expect([name, label]).toEqual([name, before.has(name) ? undefined : wanted]);
     }
+  });
+
+  it('binds a Job whose template has no labels', async () => {
+    const owner = { apiVersion: 'batch/v1', kind: 'CronJob', name: 'nightly', uid: 'u', controller: true };
+    const job = await client.request({
+      method: 'POST',
+      path: `/apis/batch/v1/namespaces/${NAMESPACE}/jobs`,
+      query: { dryRun: 'All' },
+      body: {
+        metadata: { name: 'bare', ownerReferences: [owner] },
+        spec: { template: { spec: template('Never').spec } },
+      },
+    });
+    expect(job).toMatchObject({
+      spec: { template: { metadata: { labels: { [POLICY_LABEL]: 'cronjob-nightly' } } } },
+    });
   });
 });

@@ -1,4 +1,5 @@
 {{- $custom := include "runtime-enforcer.customPrefixes" . | fromJson }}
+{{- $label := "runtimeenforcer.kubewarden.io/policy" }}
 {{- $version := include "runtime-enforcer.mutatingPolicyVersion" . }}
 {{- if eq .Values.admission.autoBind "required" }}
 {{- $version = include "runtime-enforcer.requiredMutatingPolicyVersion" (list . "admission.autoBind") }}
@@ -49,14 +50,15 @@ spec:
         + variables.name.substring(0, size(variables.name) - size(variables.labels[each.label]) - 1))
     - name: workload
       expression: 'size(variables.parents) > 0 ? variables.parents[0] : variables.owner'
+  # ApplyConfiguration would fail for a pod that has a key twice in a list, such as a variable.
   mutations:
-    - patchType: ApplyConfiguration
-      applyConfiguration:
+    - patchType: JSONPatch
+      jsonPatch:
         expression: >-
-          variables.asked && variables.target == variables.workload
-          && !('runtimeenforcer.kubewarden.io/policy' in variables.labels)
-          ? Object{metadata: Object.metadata{labels: {'runtimeenforcer.kubewarden.io/policy': params.metadata.name}}}
-          : Object{}
+          !variables.asked || variables.target != variables.workload || '{{ $label }}' in variables.labels ? []
+          : has(object.metadata.labels)
+          ? [JSONPatch{op: 'add', path: '/metadata/labels/{{ $label | replace "/" "~1" }}', value: params.metadata.name}]
+          : [JSONPatch{op: 'add', path: '/metadata/labels', value: {'{{ $label }}': params.metadata.name}}]
 ---
 # A pod does not name the owner of its Job or ReplicaSet, so these get the label in their pod template when a CronJob
 # or a custom workload creates them.
@@ -97,13 +99,13 @@ spec:
         && !object.spec.template.?metadata.?labels.orValue({}).exists(key,
         key in ['runtimeenforcer.kubewarden.io/policy', 'rollouts-pod-template-hash'])
   mutations:
-    - patchType: ApplyConfiguration
-      applyConfiguration:
+    - patchType: JSONPatch
+      jsonPatch:
         expression: >-
-          variables.asked && variables.target == variables.owner && variables.mayChange
-          ? Object{spec: Object.spec{template: Object.spec.template{metadata: Object.spec.template.metadata{
-          labels: {'runtimeenforcer.kubewarden.io/policy': params.metadata.name}}}}}
-          : Object{}
+          !variables.asked || variables.target != variables.owner || !variables.mayChange ? []
+          : object.spec.template.?metadata.?labels.hasValue()
+          ? [JSONPatch{op: 'add', path: '/spec/template/metadata/labels/{{ $label | replace "/" "~1" }}', value: params.metadata.name}]
+          : [JSONPatch{op: 'add', path: '/spec/template/metadata/labels', value: {'{{ $label }}': params.metadata.name}}]
 {{- range list "auto-bind" "auto-bind-template" }}
 ---
 apiVersion: {{ $version }}

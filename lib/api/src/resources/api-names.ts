@@ -48,6 +48,8 @@ export const TEMPORARY_EXCEPTIONS_KEY = `${GROUP}/temporary-exceptions`;
 export const PLUGIN_MANAGER = 'kubectl-runtime_enforcer';
 /** Writes that label and annotation. Flux removes what a field manager named `kubectl…` has written. */
 export const TEMPORARY_EXCEPTIONS_MANAGER = 'runtime-enforcer-exceptions';
+/** On the chart's objects, unless the chart is a dependency of another. */
+export const ROOT_CHART_ANNOTATION = `${GROUP}/root-chart`;
 
 export const DEFAULT_NAMESPACE = 'default';
 
