@@ -196,7 +196,8 @@ export const ROOT: CommandSpec = {
     {
       name: 'workloads',
       summary: 'List every workload with its state, policies, violations and next step',
-      details: 'The least protected workloads come first. The next step is a command of this plugin.',
+      details:
+        'The least protected workloads come first. The next step is a command of this plugin, unless it begins with kubectl.',
       options: [
         {
           flags: '--state <state>',

@@ -54,6 +54,12 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const rows = states.flatMap((state) => found.filter((row) => row.state === state));
   for (const row of rows.filter(({ note }) => note.includes(UNLISTABLE_NOTE)))
     terminal.note(escapeUnprintable(`warning: ${row.kind} ${row.namespace}/${row.name}: ${UNLISTABLE_NOTE}`));
+  for (const row of rows.filter(({ pods, state }) => pods === 0 && state === 'notEnforceable'))
+    terminal.note(
+      escapeUnprintable(
+        `warning: ${row.kind} ${row.namespace}/${row.name}, which has no pod now: ${row.note}`,
+      ),
+    );
   const headers = !options.flag('no-headers');
   if (format === undefined) terminal.write(formatCsv(rows, CSV_COLUMNS, { headers }));
   else {

@@ -10,10 +10,11 @@ import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { isReady, nodeOf } from '../cluster/components.ts';
 import type { Node, Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
-import { filterLines, shellWord } from '../output/shell-word.ts';
+import { filterLines } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type Known, type Problem } from './facts.ts';
 import { findPullFailures } from './image-checks.ts';
-import { checkExpiry, installCommand, logsOf } from './installation-checks.ts';
+import { checkExpiry, logsOf } from './installation-checks.ts';
+import { withChartRepair } from './chart-repair.ts';
 import { checkRefusedAgents, missingDriverCause } from './platform-checks.ts';
 import { hasWorkingAgent, isInRollout, isJoining, isLeaving } from './progress.ts';
 
@@ -22,10 +23,9 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
   const { agents, nodes, agentMetrics } = facts;
   if (!agents.ok) return [];
   const base = { check: 'agents', severity: 'error' } as const;
-  const install = installCommand(facts);
   const refusals = checkRefusedAgents(facts);
   if (agents.value.length === 0 && refusals.length === 0)
-    return [{ ...base, subject: 'agent', message: 'no agent pods found', repair: install }];
+    return [{ ...base, subject: 'agent', ...withChartRepair(facts, 'no agent pods found') }];
   const findings: Finding[] = [...refusals];
   // `checkImages` reports pending pods without an image.
   const lacksImage = (pod: Pod): boolean =>
@@ -54,8 +54,10 @@ export function checkAgents(facts: ClusterFacts): readonly Finding[] {
     findings.push({
       ...base,
       subject: `node ${name}`,
-      message: 'the node has no agent, so no policy is enforced on it',
-      repair: `${install} --reset-then-reuse-values --set-json ${shellWord('agent.tolerations=[{"operator":"Exists"}]')}`,
+      ...withChartRepair(facts, 'the node has no agent, so no policy is enforced on it', {
+        option: '--set-json',
+        text: 'agent.tolerations=[{"operator":"Exists"}]',
+      }),
     });
   }
   return findings;

@@ -17,7 +17,7 @@ import {
   webhook,
 } from '../testing/doctor-facts.ts';
 import { runtimeLines } from './agent-checks.ts';
-import { type ClusterFacts, itemsOf, type Known } from './facts.ts';
+import type { ClusterFacts, Known } from './facts.ts';
 
 describe('diagnose', () => {
   it('gives a tenant one warning for all that RBAC hides', async () => {
@@ -445,7 +445,8 @@ describe('diagnose', () => {
     ['job-web', 'Job', {}, undefined],
   ])('advises on the unused policy %s beside a %s %j', async (name, kind, template, repair) => {
     const workloads = known([workload(kind, { spec: { template } })]);
-    const found = await findings({ policies: known([unused(name)]), workloads });
+    const all = await findings({ policies: known([unused(name)]), workloads });
+    const found = all.filter(({ check }) => check !== 'missing-policies');
     expect(found.map((finding) => finding.repair)).toEqual([repair]);
   });
 
@@ -490,26 +491,6 @@ describe('diagnose', () => {
       ]),
     });
     expect(found.map(({ repair }) => repair)).toEqual(['kubectl delete job web -n shop']);
-  });
-
-  it('uses the installed Helm release in repair commands', async () => {
-    const { webhooks } = await healthy();
-    const annotations = {
-      'meta.helm.sh/release-name': 'guard',
-      'meta.helm.sh/release-namespace': 'security',
-    };
-    const found = await findings({
-      webhooks: known(
-        itemsOf(webhooks).map((each) => ({
-          ...each,
-          metadata: { name: 'w', annotations },
-        })),
-      ),
-      controllers: known([]),
-      customResources: known([]),
-    });
-    const command = 'helm upgrade --install guard charts/runtime-enforcer -n security --create-namespace';
-    expect(found.map(({ repair }) => repair)).toEqual([command, command, command]);
   });
 
   describe('annotations that require the agent', () => {

@@ -53,6 +53,8 @@ export interface ClusterFacts {
   readonly owners?: PodOwners | undefined;
   /** The unfinished pods that name a policy, or that one applies to. */
   readonly boundPods: Known<readonly Pod[]>;
+  /** The pods without a policy label, in the namespaces that have a policy with `autoBind`. */
+  readonly unlabelledPods: Known<readonly Pod[]>;
   readonly workloads: Known<readonly KnownWorkload[]>;
 }
 

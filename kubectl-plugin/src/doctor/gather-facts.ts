@@ -7,6 +7,7 @@ import {
   POLICY_LABEL,
 } from '@runtime-enforcer/api/resources/api-names';
 import { CLUSTER_WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -68,6 +69,7 @@ const METRICS_TIMEOUT_MS = 5_000;
 /** About 100 times the usual size. */
 const MAX_METRICS_BYTES = 4 * 1024 * 1024;
 export const PARALLEL_NODES = 16;
+const PARALLEL_NAMESPACES = 8;
 /** Longer than the API server waits for any webhook. */
 const WEBHOOK_TIMEOUT_MS = 40_000;
 
@@ -105,7 +107,8 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
   const { policies, errors } = parsePolicies(itemsOf(policyObjects));
   const podObjects = await list(PODS, boundPodSelector(policies.values()));
   const { agentNodes, productNamespaces } = toAgentFacts(components.ok ? components.value : undefined);
-  const podOwners = await known(readPodOwners(client, itemsOf(podObjects)));
+  const unlabelledPods = await known(listUnlabelledPods(client, [...policies.values()]));
+  const podOwners = await known(readPodOwners(client, [...itemsOf(podObjects), ...itemsOf(unlabelledPods)]));
   const owners = podOwners.ok ? podOwners.value : undefined;
   const judged = mapKnown(podObjects, (pods) =>
     podProtections({ pods, owners, policies, agentNodes, productNamespaces, containerEvents }),
@@ -142,8 +145,16 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     podObjects: mapKnown(podObjects, (pods) =>
       pods.filter(({ metadata }) => metadata.labels?.[POLICY_LABEL] !== undefined),
     ),
+    unlabelledPods,
     workloads,
   });
+}
+
+async function listUnlabelledPods(client: ApiClient, policies: readonly WorkloadPolicy[]): Promise<Pod[]> {
+  const binders = policies.filter(({ spec }) => spec.binding.autoBind);
+  const namespaces = [...new Set(binders.map(({ metadata }) => metadata.namespace))];
+  const list = async (namespace: string) => await listObjects(client, PODS, namespace, `!${POLICY_LABEL}`);
+  return (await mapInParallel(namespaces, PARALLEL_NAMESPACES, list)).flat();
 }
 
 async function listWorkloads(client: ApiClient) {

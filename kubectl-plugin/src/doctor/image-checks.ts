@@ -2,7 +2,7 @@ import type { Pod } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
 import { chainCommands } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
-import { installCommand } from './installation-checks.ts';
+import { withChartRepair } from './chart-repair.ts';
 import { groupsOf } from '../base/groups.ts';
 
 export const PUSH_COMMAND = 'npm run images -- --push REGISTRY/PATH';
@@ -42,8 +42,9 @@ export function checkImages(facts: ClusterFacts): readonly Finding[] {
     const base = { check: 'images', severity: 'error', subject } as const;
     const message = describePullFailure(failure);
     if (isLocal(failure.image)) {
-      const upgrade = `${installCommand(facts)} --reset-then-reuse-values -f ${PUSHED_VALUES}`;
-      return { ...base, message, repair: chainCommands(PUSH_COMMAND, upgrade) };
+      const cause = withChartRepair(facts, message, { option: '-f', text: PUSHED_VALUES });
+      const repair = cause.repair === undefined ? PUSH_COMMAND : chainCommands(PUSH_COMMAND, cause.repair);
+      return { ...base, ...cause, repair };
     }
     return {
       ...base,

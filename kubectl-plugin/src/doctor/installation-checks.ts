@@ -7,14 +7,15 @@ import {
 } from '@runtime-enforcer/api/resources/api-names';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { componentSelector, isReady } from '../cluster/components.ts';
-import { activeCondition, type Stored, textsOf, recordOf } from '../base/kube-types.ts';
+import { activeCondition, recordOf } from '../base/kube-types.ts';
 import { counted } from '../output/named.ts';
-import { shellWord } from '../output/shell-word.ts';
+import { withChartRepair } from './chart-repair.ts';
 import {
   type ClusterFacts,
   type Finding,
   itemsOf,
   type Problem,
+  type Severity,
   targetOf,
   type WebhookConfiguration,
 } from './facts.ts';
@@ -34,11 +35,11 @@ export function checkCustomResources(facts: ClusterFacts): readonly Finding[] {
   if (hasAllPods) plurals.push(CLUSTER_WORKLOAD_POLICY_PLURAL);
   return plurals.flatMap((plural): readonly Finding[] => {
     const crd = customResources.value.find((each) => each.spec?.names.plural === plural);
-    const repair = installCommand(facts);
-    const base = { check: 'custom-resources', severity: 'error', subject: plural, repair } as const;
-    if (crd === undefined) return [{ ...base, message: 'the custom resource is not installed' }];
+    const base = { check: 'custom-resources', severity: 'error', subject: plural } as const;
+    if (crd === undefined)
+      return [{ ...base, ...withChartRepair(facts, 'the custom resource is not installed') }];
     const isServed = crd.spec?.versions.some(({ name, served }) => name === VERSION && served);
-    if (!isServed) return [{ ...base, message: `version ${VERSION} is not served` }];
+    if (!isServed) return [{ ...base, ...withChartRepair(facts, `version ${VERSION} is not served`) }];
     if (activeCondition(crd, 'Established') !== undefined) return [];
     const message = 'the CustomResourceDefinition is not established';
     return [{ ...base, message, repair: `kubectl describe crd ${crd.metadata.name}` }];
@@ -50,8 +51,7 @@ export function checkControllers(facts: ClusterFacts): readonly Finding[] {
   if (!controllers.ok) return [];
   const [pod] = controllers.value;
   const base = { check: 'controller', severity: 'error', subject: 'controller' } as const;
-  if (pod === undefined)
-    return [{ ...base, message: 'no controller pods found', repair: installCommand(facts) }];
+  if (pod === undefined) return [{ ...base, ...withChartRepair(facts, 'no controller pods found') }];
   if (controllers.value.some(isReady)) return [];
   // A pod that has not started has no log.
   const repair = pod.status?.phase === 'Pending' ? `kubectl describe pod ${targetOf(pod)}` : logsOf(pod);
@@ -61,33 +61,27 @@ export function checkControllers(facts: ClusterFacts): readonly Finding[] {
 export function checkAdmission(facts: ClusterFacts): readonly Finding[] {
   const { webhooks, admissionPolicies, admissionBindings } = facts;
   const findings: Finding[] = [];
-  const base = { severity: 'warning', repair: installCommand(facts) } as const;
+  const report = (check: string, severity: Severity, subject: string, problem: string): void => {
+    findings.push({ check, severity, subject, ...withChartRepair(facts, problem) });
+  };
   for (const kind of webhooks.ok ? WEBHOOK_KINDS : []) {
     const configurations = itemsOf(webhooks).filter((each) => kindOf(each) === kind);
-    if (configurations.length === 0)
-      findings.push({ ...base, check: 'webhooks', subject: kind, message: 'not installed' });
+    if (configurations.length === 0) report('webhooks', 'warning', kind, 'not installed');
     for (const { metadata, webhooks: hooks = [] } of configurations) {
       const subject = `${kind} ${metadata.name}`;
-      for (const { name } of hooks.filter(({ clientConfig }) => !clientConfig.caBundle)) {
-        const message = `${name} has no CA: the API server cannot call it`;
-        findings.push({ ...base, severity: 'error', check: 'webhooks', subject, message });
-      }
+      for (const { name } of hooks.filter(({ clientConfig }) => !clientConfig.caBundle))
+        report('webhooks', 'error', subject, `${name} has no CA: the API server cannot call it`);
     }
   }
   if (admissionPolicies.ok && admissionPolicies.value.length === 0) {
-    const message = 'not installed, so the policy label of running pods can be changed';
-    findings.push({ ...base, check: 'admission-policy', subject: 'ValidatingAdmissionPolicy', message });
+    const problem = 'not installed, so the policy label of running pods can be changed';
+    report('admission-policy', 'warning', 'ValidatingAdmissionPolicy', problem);
   }
   const bound = new Set(itemsOf(admissionBindings).map((each) => recordOf(each['spec'])['policyName']));
   for (const { metadata } of admissionBindings.ok ? itemsOf(admissionPolicies) : []) {
     if (bound.has(metadata.name)) continue;
     const subject = `ValidatingAdmissionPolicy ${metadata.name}`;
-    findings.push({
-      ...base,
-      check: 'admission-policy',
-      subject,
-      message: 'it has no binding, so it guards nothing',
-    });
+    report('admission-policy', 'warning', subject, 'it has no binding, so it guards nothing');
   }
   return findings;
 }
@@ -98,7 +92,10 @@ export function checkCertificates(facts: ClusterFacts): readonly Finding[] {
   const authorities = itemsOf(webhooks).flatMap((configuration) => {
     const subject = `CA of ${kindOf(configuration)} ${configuration.metadata.name}`;
     const bundles = configuration.webhooks?.map(({ clientConfig }) => clientConfig.caBundle);
-    return checkCertificate(bundles?.find(Boolean), nowMs, { subject, repair: installCommand(facts) });
+    return checkCertificate(bundles?.find(Boolean), nowMs, { subject }).map((finding) => ({
+      ...finding,
+      ...withChartRepair(facts, finding.message),
+    }));
   });
   const ofSecrets = itemsOf(secrets).flatMap((secret) => {
     // The controller reconciles these Secrets every 30 seconds. If it does not, it needs a restart.
@@ -148,20 +145,4 @@ export function checkExpiry(endsAtMs: number, nowMs: number): Problem | undefine
   const days = Math.floor(leftMs / DAY_MS);
   const when = days === 0 ? 'within a day' : `in ${counted(days, 'day')}`;
   return { severity: 'warning', message: `the certificate expires ${when}` };
-}
-
-/** Helm sets these annotations on every object of a release. */
-const RELEASE_NAME = 'meta.helm.sh/release-name';
-const RELEASE_NAMESPACE = 'meta.helm.sh/release-namespace';
-const DEFAULT_RELEASE = 'runtime-enforcer';
-
-/** The helm command that restores missing objects, using the existing release if there is one. */
-export function installCommand({ customResources, webhooks, admissionPolicies }: ClusterFacts): string {
-  const annotations = [customResources, webhooks, admissionPolicies]
-    .flatMap((fact) => itemsOf<Stored>(fact))
-    .map(({ metadata }) => textsOf(metadata.annotations))
-    .find((each) => each.has(RELEASE_NAME));
-  const release = shellWord(annotations?.get(RELEASE_NAME) ?? DEFAULT_RELEASE);
-  const namespace = shellWord(annotations?.get(RELEASE_NAMESPACE) ?? DEFAULT_RELEASE);
-  return `helm upgrade --install ${release} charts/runtime-enforcer -n ${namespace} --create-namespace`;
 }

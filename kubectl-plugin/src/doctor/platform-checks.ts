@@ -5,7 +5,8 @@ import { isReady, nodeOf } from '../cluster/components.ts';
 import { labelsOf, numberOf, type Pod, type Workload } from '../base/kube-types.ts';
 import { chainCommands, shellWord } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
-import { installCommand, logsOf } from './installation-checks.ts';
+import { withChartRepair } from './chart-repair.ts';
+import { logsOf } from './installation-checks.ts';
 
 export const PRIVILEGED_LABEL = 'pod-security.kubernetes.io/enforce=privileged';
 
@@ -26,8 +27,14 @@ export function checkWebhookCall(facts: ClusterFacts): readonly Finding[] {
   const cause =
     `the likely cause is a firewall: allow TCP port ${portOf(controller, 'webhook') ?? ''} from the ` +
     "control plane to the controller's pods, or use the host network if it has no route to pods";
-  const repair = `${installCommand(facts)} --reset-then-reuse-values --set ${shellWord('controller.hostNetwork=true,controller.webhook.port=9443')}`;
-  return [{ ...base, severity: 'error', message: `${message}; ${cause}`, repair }];
+  const text = 'controller.hostNetwork=true,controller.webhook.port=9443';
+  return [
+    {
+      ...base,
+      severity: 'error',
+      ...withChartRepair(facts, `${message}; ${cause}`, { option: '--set', text }),
+    },
+  ];
 }
 
 /** Finds agent DaemonSets whose pods admission refuses. Helm reports success for them. */

@@ -2,9 +2,8 @@
 import type { Requirement } from '@runtime-enforcer/api/policy/label-requirement';
 import { isJsonObject, type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { LabelSelectorError, matchesLabels, toLabelSelector } from '@runtime-enforcer/kube/label-selector';
-import { shellWord } from '../output/shell-word.ts';
+import { withChartRepair } from './chart-repair.ts';
 import { type ClusterFacts, type Finding, type Monitoring, targetOf } from './facts.ts';
-import { installCommand } from './installation-checks.ts';
 
 interface SelectedKind {
   readonly kind: string;
@@ -54,16 +53,12 @@ export function checkPrometheusSelectors(facts: ClusterFacts): readonly Finding[
     for (const [text, same] of Map.groupBy(own, ({ obstacle }) => obstacle.text)) {
       const kinds = [...new Set(same.map(({ object }) => object.kind))].join(', ');
       const values = [...new Set(same.flatMap(({ obstacle }) => obstacle.values))].join(',');
-      findings.push({
-        check,
-        severity: 'warning',
-        subject: `${kind} ${objectKey(server)}`,
-        message: `alerts cannot fire, because it does not select the chart's ${kinds}: ${text}`,
-        repair:
-          values === ''
-            ? `kubectl get ${kind.toLowerCase()} ${targetOf(server)} -o yaml`
-            : `${installCommand(facts)} --reset-then-reuse-values --set-string ${shellWord(values)}`,
-      });
+      const message = `alerts cannot fire, because it does not select the chart's ${kinds}: ${text}`;
+      const cause =
+        values === ''
+          ? { message, repair: `kubectl get ${kind.toLowerCase()} ${targetOf(server)} -o yaml` }
+          : withChartRepair(facts, message, { option: '--set-string', text: values });
+      findings.push({ check, severity: 'warning', subject: `${kind} ${objectKey(server)}`, ...cause });
     }
   }
   return findings;

@@ -6,9 +6,9 @@ import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { templateOf, templatePolicy } from '../cluster/workloads.ts';
-import { activeCondition, labelsOf, ownerOf } from '../base/kube-types.ts';
+import { activeCondition, labelsOf } from '../base/kube-types.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { findBindingStep } from '../views/binding-step.ts';
 import { describeCoverage } from '../views/proposal-findings.ts';
@@ -23,11 +23,18 @@ import {
 import type { JudgedPod } from '../views/pod-protection.ts';
 import { aboutPolicy, checkClusterPolicies } from './rollout-checks.ts';
 import { checkPods, checkRequiredPlugins } from './pod-checks.ts';
+import { checkAutoBinding, checkTemplatePolicies, isActiveAndUnowned } from './template-checks.ts';
 import { checkExceptions } from './exception-checks.ts';
 
 /** Checks the policies and proposals, and the pods and workloads that use them. */
 export function checkResources(facts: ClusterFacts): readonly Finding[] {
-  const ofPods = [checkWorkloadLabels, checkPods, checkRequiredPlugins];
+  const ofPods = [
+    checkWorkloadLabels,
+    checkPods,
+    checkTemplatePolicies,
+    checkAutoBinding,
+    checkRequiredPlugins,
+  ];
   const ofPolicies = [
     checkReadable,
     checkClusterPolicies,
@@ -69,11 +76,6 @@ function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
       : adviseOnBinding(message, { resource, object }, label);
     return [{ check: 'misplaced-labels', severity: 'error', subject, ...cause }];
   });
-}
-
-function isActiveAndUnowned(job: KubeObject): boolean {
-  const isOver = ['Complete', 'Failed'].some((type) => activeCondition(job, type) !== undefined);
-  return !isOver && ownerOf(job) === '';
 }
 
 /** Finds superseded and unused policies. */

@@ -5,6 +5,7 @@ import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { ListedWorkload } from '../output/workload-row.ts';
+import { findReplacement } from '../views/binding-step.ts';
 import {
   describeWorkloads,
   distinctViolations,
@@ -15,7 +16,9 @@ import {
 import {
   commandFor,
   findBinding,
+  findCauseCommand,
   findGitCommand,
+  findMissedPods,
   findStep,
   isSelected,
   reviewCommand,
@@ -45,7 +48,9 @@ function findNextCommand(workload: WorkloadDetails, violations: number | null): 
   const { row, own, intended } = workload;
   const { namespace, state } = row;
   if (state === 'exempt') return [];
-  if (state === 'notEnforceable' || state === 'unknown') return ['status', '--pods', '-n', namespace];
+  if (state === 'notEnforceable' || state === 'unknown') return findCauseCommand(workload);
+  const missed = findMissedPods(workload);
+  if (missed !== undefined && missed.length > 0) return findReplacement(row, workload.object, missed) ?? [];
   if (violations !== 0) return violationsCommand(row);
   // A workload under a policy that only monitors should switch that policy before it gets an allow-list.
   const shouldPromote = state === 'learning' || (state === 'protected' && row.allowList === 'learning');
@@ -62,6 +67,8 @@ function findProtectCommand(workload: WorkloadDetails, mode: PolicyMode): readon
   const { row } = workload;
   const step = findStep(workload, mode);
   if (step === undefined) return undefined;
+  // With `autoBind`, the next pods get the label by themselves.
+  if (workload.own === undefined && findMissedPods(workload) !== undefined) return [];
   if (step.kind === 'manual') return step.command.length > 0 ? step.command : undefined;
   const [first] = step.actions;
   if (first === 'bind') return findBinding(workload)?.command;

@@ -109,6 +109,21 @@ export function findBinding({ row, object, intended }: WorkloadDetails): Binding
   return intended && findBindingStep({ operand: operandOf(row), tool: object?.tool }, intended.metadata);
 }
 
+/** The command that shows why a workload is not enforced. `status --pods` has no line for a pod template. */
+export function findCauseCommand({ row, missingPolicy }: WorkloadDetails): readonly string[] {
+  return missingPolicy !== undefined && row.pods === 0
+    ? ['doctor']
+    : ['status', '--pods', '-n', row.namespace];
+}
+
+/** The pods that `autoBind` of the workload's policy has missed. Undefined if the workload is not bound in this way. */
+export function findMissedPods({ object, pods, intended }: WorkloadDetails): readonly Pod[] | undefined {
+  const hasLabel = (pod: Pod): boolean => pod.metadata.labels?.[POLICY_LABEL] !== undefined;
+  if (intended?.spec.binding.autoBind !== true || (object !== undefined && hasLabel(object.template)))
+    return undefined;
+  return pods.filter((pod) => !hasLabel(pod) && pod.metadata.deletionTimestamp === undefined);
+}
+
 /** The pod spec in which the probes and hooks of a workload are found. */
 export function podSpecOf({ object, pods }: WorkloadDetails): Pod['spec'] {
   return (object?.template ?? pods[0])?.spec;
@@ -176,12 +191,12 @@ export function findActiveDenials({ metadata, spec, status }: WorkloadPolicy): r
 }
 
 function findMonitorStep(workload: WorkloadDetails, options: StepOptions): WorkloadStep {
-  const { row, object, own, intended, proposal } = workload;
+  const { object, own, intended, proposal } = workload;
   const label = object && labelOf(object.template);
   if (label !== undefined && own === undefined) {
-    const isMissing = workload.namesMissingPolicy;
+    const isMissing = workload.missingPolicy !== undefined;
     const reason = isMissing ? 'the policy that it names is missing' : 'it names a policy for many pods';
-    return manual(reason, isMissing ? ['status', '--pods', '-n', row.namespace] : []);
+    return manual(reason, isMissing ? findCauseCommand(workload) : []);
   }
   // Without a label in the template, `own` is that of the pods: they are bound at admission, or about to be replaced.
   const isBeingUnbound = object !== undefined && label === undefined && own === intended;

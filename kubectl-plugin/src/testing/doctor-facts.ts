@@ -1,3 +1,4 @@
+import { ROOT_CHART_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { createAuthority } from '@runtime-enforcer/certs/authority';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { diagnose } from '../doctor/diagnose.ts';
@@ -28,8 +29,14 @@ export async function caBundle(daysLeft: number): Promise<string> {
   const { certificate } = await createAuthority({ commonName: 'ca', ...life });
   return Buffer.from(certificate).toString('base64');
 }
+/** The annotations of a Helm release of the chart itself. */
+export const OF_RELEASE = {
+  'meta.helm.sh/release-name': 'runtime-enforcer',
+  'meta.helm.sh/release-namespace': 'runtime-enforcer',
+  [ROOT_CHART_ANNOTATION]: 'true',
+};
 export const webhook = (ca: string, more: object = {}): KubeObject => ({
-  metadata: { name: 'hooks' },
+  metadata: { name: 'hooks', annotations: OF_RELEASE },
   webhooks: [{ name: 'a.b.c', clientConfig: { caBundle: ca }, ...more }],
 });
 
@@ -53,7 +60,7 @@ export async function healthy(): Promise<ClusterFacts> {
     nowMs: NOW.getTime(),
     customResources: known([crd('workloadpolicies'), crd('workloadpolicyproposals')]),
     webhooks: known([webhook(ca, { reinvocationPolicy: 'Never' }), webhook(ca)]),
-    admissionPolicies: known([{ metadata: { name: 'pod-policy' } }]),
+    admissionPolicies: known([{ metadata: { name: 'pod-policy', annotations: OF_RELEASE } }]),
     admissionBindings: known([{ metadata: { name: 'pod-policy' }, spec: { policyName: 'pod-policy' } }]),
     agents: known([pod('agent-1', 'n1')]),
     controllers: known([pod('controller-1', 'n1')]),
@@ -73,6 +80,7 @@ export async function healthy(): Promise<ClusterFacts> {
     pods: known([]),
     podObjects: known([]),
     boundPods: known([]),
+    unlabelledPods: known([]),
     workloads: known([]),
   };
 }

@@ -1,5 +1,7 @@
 // The next step for a workload whose policy exists, and whose pods do not name it yet. `promote`, `workloads` and `doctor` share it.
+import type { Pod } from '../base/kube-types.ts';
 import { describeCommittedLabel } from '../cluster/git-managers.ts';
+import type { WorkloadObject } from './workload-pods.ts';
 
 interface UnboundWorkload {
   /** Such as `deployment/web`. */
@@ -24,4 +26,21 @@ export function findBindingStep(
     command: ['export', name, '-n', namespace],
     inGit: `${tool} manages the workload, so commit the policy, and ${describeCommittedLabel(name)}`,
   };
+}
+
+/**
+ * The words of the kubectl command that replaces the pods which `autoBind` has missed. Undefined for the pods of a Job:
+ * the command would interrupt a run.
+ */
+export function findReplacement(
+  { kind, name, namespace }: Readonly<Record<'kind' | 'name' | 'namespace', string>>,
+  object: WorkloadObject | undefined,
+  missed: readonly Pod[],
+): readonly string[] | undefined {
+  if (kind === 'Job' || kind === 'CronJob') return undefined;
+  if (object?.progress !== undefined && object.blocker === undefined)
+    return ['kubectl', 'rollout', 'restart', `${kind.toLowerCase()}/${name}`, '-n', namespace];
+  // One at a time, so that the workload stays available.
+  const [pod] = missed;
+  return pod && ['kubectl', 'delete', 'pod', pod.metadata.name, '-n', namespace];
 }

@@ -72,7 +72,8 @@ export interface WorkloadDetails extends Pick<WorkloadPods, 'pods' | 'object'> {
   readonly intended: WorkloadPolicy | undefined;
   /** The workloads whose templates or pods name `own`, including this one. */
   readonly ownUsers: readonly WorkloadKey[];
-  readonly namesMissingPolicy: boolean;
+  /** A policy that its pod template or a pod names, and that does not exist. */
+  readonly missingPolicy: string | undefined;
   /** The policies of its namespace that apply without being named. */
   readonly implicit: readonly WorkloadPolicy[];
 }
@@ -146,7 +147,7 @@ class NamespaceIndex {
       own,
       intended: this.#findExplicit(this.#intendedNames.get(key)),
       ownUsers: this.#users.get(own?.metadata.name ?? '') ?? [],
-      namesMissingPolicy: named.some((name) => !this.#policiesByName.has(name)),
+      missingPolicy: named.find((name) => !this.#policiesByName.has(name)),
       implicit: this.#implicitPolicies,
     };
   }

@@ -1,0 +1,47 @@
+// The repairs that apply the chart again. Helm upgrades a release to any chart, and deletes the objects that the new chart
+// lacks. So a command is printed only for a release of this chart itself, and only if no other tool controls that release.
+import { ROOT_CHART_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
+import { type Stored, textsOf } from '../base/kube-types.ts';
+import { findTool } from '../cluster/git-managers.ts';
+import { shellWord } from '../output/shell-word.ts';
+import { type Cause, type ClusterFacts, itemsOf } from './facts.ts';
+
+/** Helm sets these annotations on every object of a release. */
+const RELEASE_NAME = 'meta.helm.sh/release-name';
+const RELEASE_NAMESPACE = 'meta.helm.sh/release-namespace';
+
+/** Values of the chart, as an option of Helm. */
+interface ChartValues {
+  readonly option: '--set' | '--set-string' | '--set-json' | '-f';
+  readonly text: string;
+}
+
+/** The problem with a Helm command that repairs it, or else with the values to set. */
+export function withChartRepair(facts: ClusterFacts, problem: string, values?: ChartValues): Cause {
+  const upgrade = findUpgradeCommand(facts);
+  if (values === undefined) {
+    if (upgrade !== undefined) return { message: problem, repair: upgrade };
+    return { message: `${problem}; apply the chart again, with the tool that installed it` };
+  }
+  const { option, text } = values;
+  if (upgrade !== undefined)
+    return { message: problem, repair: `${upgrade} --reset-then-reuse-values ${option} ${shellWord(text)}` };
+  const named = option === '-f' ? `of ${text}` : text;
+  return { message: `${problem}; set the chart's values ${named}, with the tool that installed it` };
+}
+
+/** CRDs outlast their release, and tenants can forge objects in namespaces. So neither kind counts. */
+function findUpgradeCommand({ webhooks, admissionPolicies }: ClusterFacts): string | undefined {
+  const objects = [...itemsOf<Stored>(webhooks), ...itemsOf<Stored>(admissionPolicies)];
+  const commands = new Set(objects.map(toUpgradeCommand));
+  return commands.size === 1 ? [...commands][0] : undefined;
+}
+
+function toUpgradeCommand(object: Stored): string | undefined {
+  const annotations = textsOf(object.metadata.annotations);
+  const release = annotations.get(RELEASE_NAME);
+  const namespace = annotations.get(RELEASE_NAMESPACE);
+  const isOwn = annotations.has(ROOT_CHART_ANNOTATION) && findTool(object) === 'Helm';
+  if (!isOwn || release === undefined || namespace === undefined) return undefined;
+  return `helm upgrade --install ${shellWord(release)} charts/runtime-enforcer -n ${shellWord(namespace)} --create-namespace`;
+}

@@ -1,0 +1,101 @@
+// Compares what pod templates and policies ask for with what exists. The pods of this moment do not show either problem.
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { activeCondition, isFinished, ownerOf } from '../base/kube-types.ts';
+import { findTool } from '../cluster/git-managers.ts';
+import { findWorkloadOf } from '../cluster/pod-owners.ts';
+import { templatePolicy } from '../cluster/workloads.ts';
+import { counted } from '../output/named.ts';
+import { shellWord } from '../output/shell-word.ts';
+import { findReplacement } from '../views/binding-step.ts';
+import { toWorkloadObject } from '../views/workload-pods.ts';
+import { type Cause, type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
+
+/** The chart installs this admission policy where it cannot bind pods. */
+const NO_AUTO_BIND = '-no-auto-bind';
+
+/** Finds the pod templates that name a missing policy. `checkPods` reports a workload that has such pods already. */
+export function checkTemplatePolicies(facts: ClusterFacts): readonly Finding[] {
+  if (!facts.policies.ok) return [];
+  const existing = new Set<string>([
+    ...facts.policies.value.map(({ metadata }) => toPolicyKey(metadata)),
+    ...facts.unreadablePolicies.keys(),
+  ]);
+  const reported = new Set(
+    itemsOf(facts.pods)
+      .filter(({ enforcement }) => enforcement.state === 'notEnforced')
+      .map((pod) => `${pod.workloadKind} ${pod.namespace}/${pod.workloadName} ${pod.policyName}`),
+  );
+  return itemsOf(facts.workloads).flatMap((workload): readonly Finding[] => {
+    const { resource, object } = workload;
+    const policy = templatePolicy(object, resource);
+    const subject = `${resource.kind} ${objectKey(object)}`;
+    if (!policy || existing.has(`${object.metadata.namespace ?? ''}/${policy}`)) return [];
+    if (reported.has(`${subject} ${policy}`) || object.metadata.deletionTimestamp !== undefined) return [];
+    if (resource.kind === 'Job' && !isActiveAndUnowned(object)) return [];
+    return [{ check: 'missing-policies', severity: 'error', subject, ...adviseOnMissing(workload, policy) }];
+  });
+}
+
+function adviseOnMissing({ resource, object }: KnownWorkload, policy: string): Cause {
+  const { name, namespace = '' } = object.metadata;
+  const problem = `its pod template names the missing policy ${quote(policy)}, so its next pods will not start`;
+  const tool = findTool(object);
+  if (tool !== undefined)
+    return {
+      message: `${problem}; ${tool} manages the workload, so commit the policy, or the removal of the label`,
+    };
+  // The template of a Job cannot be changed.
+  if (resource.kind === 'Job') return { message: `${problem}; create the policy` };
+  const repair = `kubectl runtime-enforcer unbind ${resource.singular}/${name} -n ${namespace}`;
+  return { message: `${problem}; create the policy, or else remove the label`, repair };
+}
+
+export function isActiveAndUnowned(job: KubeObject): boolean {
+  const isOver = ['Complete', 'Failed'].some((type) => activeCondition(job, type) !== undefined);
+  return !isOver && ownerOf(job) === '';
+}
+
+/** Finds the policies with `autoBind` whose workload has pods without the label, such as those that are older. */
+export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
+  const running = itemsOf(facts.unlabelledPods).filter(
+    (pod) => !isFinished(pod) && pod.metadata.deletionTimestamp === undefined,
+  );
+  const podsBySubject = Map.groupBy(running, (pod) => {
+    const { kind, name } = findWorkloadOf(pod, facts.owners);
+    return `${kind} ${pod.metadata.namespace ?? ''}/${name}`;
+  });
+  const isUnavailable = itemsOf(facts.admissionPolicies).some(({ metadata }) =>
+    metadata.name.endsWith(NO_AUTO_BIND),
+  );
+  return itemsOf(facts.policies).flatMap(({ metadata: { name, namespace }, spec }): readonly Finding[] => {
+    const target = spec.binding.workload ?? workloadOfProposal(name);
+    if (!spec.binding.autoBind || target === undefined) return [];
+    // A pod names its owner's kind without the group.
+    const subject = `${target.kind.replace(/\..*/, '')} ${namespace}/${target.name}`;
+    const pods = podsBySubject.get(subject);
+    if (pods === undefined) return [];
+    const base = { check: 'auto-bind', severity: 'error', subject } as const;
+    const problem = `autoBind has missed ${counted(pods.length, 'pod')}, so policy ${quote(name)} does not apply there`;
+    if (isUnavailable) {
+      const remedy = `the chart is installed without automatic binding, so set the label ${POLICY_LABEL}=${name} in the pod template`;
+      return [{ ...base, message: `${problem}; ${remedy}` }];
+    }
+    const found = itemsOf(facts.workloads).find(
+      ({ resource, object }) => `${resource.kind} ${objectKey(object)}` === subject,
+    );
+    const object = found && toWorkloadObject(found.object, found.resource);
+    const command = findReplacement({ ...target, namespace }, object, pods);
+    if (command === undefined) return [{ ...base, message: `${problem}; its next run is bound` }];
+    return [
+      {
+        ...base,
+        message: `${problem}; only new pods get the label`,
+        repair: command.map(shellWord).join(' '),
+      },
+    ];
+  });
+}
