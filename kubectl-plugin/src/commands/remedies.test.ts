@@ -124,6 +124,37 @@ describe('programs on a volume that differ only in their directories', () => {
   });
 });
 
+describe('a library that Kafka unpacks to a volume, and deletes', () => {
+  const SNAPPY = '/tmp/snappy-1.1.10-123e4567-e89b-12d3-a456-426614174000-libsnappyjava.so';
+  const ZSTD = '/tmp/libzstd-jni-1.5.6-1012345678901234567.so';
+  const unpacked = (path: string) =>
+    record(`${path} (deleted)`, { loadedAs: 'Library', fileState: 'Volume', reason: 'Unlinked' });
+
+  it.each([`explain web-0 ${SNAPPY}`, 'policy allow images --from-violations --dry-run'])(
+    'gets one command for all codecs from "%s"',
+    async (line) => {
+      const { cluster } = clusterWith([unpacked(SNAPPY)]);
+      const { stderr } = await cluster.run(line);
+      await follow(
+        cluster,
+        stderr.slice(stderr.indexOf('a process that can write there can run any native code')),
+      );
+      expect((await cluster.run(`explain web-0 ${ZSTD} --library --changed`)).code).toBe(0);
+      expect((await cluster.run('explain web-0 /tmp/miner.so --changed')).code).toBe(3);
+    },
+  );
+
+  it('gets an entry for its next version from --from-violations, and never its directory', async () => {
+    const { cluster, spec } = clusterWith([SNAPPY, '/tmp/8812345678901234567.so'].map(unpacked));
+    expect((await cluster.run('policy allow images --from-violations')).stderr).toContain(
+      "'/tmp/*.so' --library",
+    );
+    expect(spec()).toHaveProperty('rulesByContainer.app.executables.allowedLibraries', [
+      '/tmp/snappy-*-libsnappyjava.so',
+    ]);
+  });
+});
+
 describe('an entry that cannot help', () => {
   const NO_SHELLS = { defaultRules: { executables: { ...IMAGE_ONLY, shells: 'Deny' } } };
   const OF_BUSYBOX = { image: 'docker.io/library/busybox:1', fileState: 'Image' };

@@ -29,7 +29,7 @@ import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { indentLine } from '../base/line.ts';
-import { formatCompactAdvice } from '../output/advice.ts';
+import { formatAdvice, formatCompactAdvice } from '../output/advice.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { ignoreForbidden, listObjects, POLICIES, policyOf, policyStatusOf } from '../cluster/objects.ts';
 import { isOnTrial, listManagedPolicies } from '../cluster/policy-lookup.ts';
@@ -45,6 +45,7 @@ import {
   withoutEarlyLastResorts,
 } from '../views/shell-offer.ts';
 import {
+  adviseOnDirectories,
   planRemedies,
   describeRemedyFor,
   remedyCommand,
@@ -175,6 +176,7 @@ async function resolveViolations(
     notes: [
       ...offers.flatMap(describeShellOffer),
       ...describeRecording(policy, execs),
+      ...formatAdvice(adviseOnDirectories(notOffered.map((exec) => ({ policy, exec })))),
       ...offers.flatMap(describeLastResort),
     ],
     unresolved: [

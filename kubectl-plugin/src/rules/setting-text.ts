@@ -5,6 +5,7 @@ import {
   type Settings,
   ALL_LIST_NAMES,
 } from '@runtime-enforcer/api/resources/rule-settings';
+import { parseOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isObject, parseWith } from '@runtime-enforcer/api/schema/validators';
 import { readYaml } from '@runtime-enforcer/api/schema/yaml-document';
@@ -32,7 +33,7 @@ export function parseChange(container: string, text: string): RuleChange {
 }
 
 function parseEntry(list: string, text: string): unknown {
-  if (list === 'allowedShellCommands') return text;
+  if (list === 'allowedShellCommands') return parseOperand(text);
   return list === 'allowedCommands' ? parseCommand(text) : parseExecutableArgument(text);
 }
 

@@ -23,6 +23,7 @@ import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { PlacedContainer } from '../rules/policy-exceptions.ts';
 import {
+  adviseOnDirectories,
   allowCommand,
   consentFor,
   fromViolationsCommand,
@@ -142,7 +143,7 @@ export function adviseOnNeed(steps: readonly PolicyStep[], commands: readonly st
     const where = policy === undefined ? '' : ` in ${namePolicy(policy)}`;
     return { text: `To allow it${where}:`, commands: [command] };
   });
-  return [...causes, ...adviseOnRecording(steps), ...allowing];
+  return [...causes, ...adviseOnRecording(steps), ...allowing, ...adviseOnDirectories(steps)];
 }
 
 /** As in every sentence, a managed policy goes by the name of its cluster policy. */

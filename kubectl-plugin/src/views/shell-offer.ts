@@ -12,6 +12,7 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
 import { describeCosts } from '@runtime-enforcer/api/policy/remedy';
 import { isEnabled, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isFull } from '@runtime-enforcer/api/status/violation-status';
@@ -128,7 +129,7 @@ function describeEntry(entry: OfferedEntry): Line[] {
   const missing = entry.kind === 'unrecorded' ? 'the text was not recorded' : 'further starts';
   return [
     // Without the label, a tenant's text could pass for a command that this program advises.
-    { verbatim: text === undefined ? `  (${missing})` : `  text: ${text}` },
+    { verbatim: text === undefined ? `  (${missing})` : `  text: ${toOperand(text)}` },
     `    seen ${times}${programs.length > 0 ? `; it ${verb} ${shortList(programs)}` : ''}`,
     ...remarksOn(entry).map((remark) => `    ${remark}`),
   ];

@@ -8,6 +8,7 @@ import {
   describeRemedy,
   describeWritable,
   findAdvice,
+  findDirectoryRemedy,
   findRemedy,
   type Remedy,
 } from '@runtime-enforcer/api/policy/remedy';
@@ -24,6 +25,7 @@ import {
   joinSettings,
   LIST_NAMES,
 } from '@runtime-enforcer/api/resources/rule-settings';
+import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isStartedByApplicationShell } from '@runtime-enforcer/api/status/suspicion';
@@ -36,6 +38,7 @@ import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/polic
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import type { Sentence } from '../base/line.ts';
+import type { Advice } from '../output/advice.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { narrowestScope, type PlacedContainer, workloadOperand } from '../rules/policy-exceptions.ts';
 import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
@@ -226,7 +229,7 @@ export function remedyCommand(
   const options = LISTING_OPTIONS.get(Object.keys(settings).join());
   const operands = entries.flatMap(([name, value]): readonly string[] => {
     if (typeof value === 'string') return [`${name}=${value}`];
-    const texts = value.map((entry) => (typeof entry === 'string' ? entry : formatCommand(entry)));
+    const texts = value.map((entry) => (typeof entry === 'string' ? toOperand(entry) : formatCommand(entry)));
     return options === undefined ? texts.map((entry) => `${name}+=${entry}`) : texts;
   });
   const verb = options === undefined ? 'set' : 'allow';
@@ -237,6 +240,19 @@ export function remedyCommand(
   else words.push('-n', metadata.namespace);
   if (rulesOf(spec, container) === undefined) words.push('--add-container');
   return `kubectl runtime-enforcer ${words.map(shellWord).join(' ')}`;
+}
+
+/** The second option for libraries that a container wrote: one command for each directory. */
+export function adviseOnDirectories(
+  execs: readonly { readonly policy: WorkloadPolicy; readonly exec: PlacedExec }[],
+): Advice[] {
+  const commands = execs.flatMap(({ policy, exec }) => {
+    const settings = findDirectoryRemedy(rulesFor(policy, exec), exec);
+    return settings ? remedyCommand(policy, exec.containerName, settings, scopeFor(policy, exec)) : [];
+  });
+  const text =
+    'Java and compilers load further libraries later, under other names. For those, allow the directory, at the cost that a process that can write there can run any native code:';
+  return commands.length === 0 ? [] : [{ text, commands: [...new Set(commands)] }];
 }
 
 /** The command that makes the violations of a container record their arguments for a limited time. */

@@ -2,6 +2,7 @@
 import { compareText } from '../base/text-order.ts';
 import { parseExecutablePath } from '../paths/executable-path.ts';
 import { generatedPattern } from '../paths/generated-name.ts';
+import { findLibraryEntries } from '../policy/library-pattern.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
 import { toMarked } from '../policy/condition-remedy.ts';
 import { isCovered, isRestrictedPath } from '../policy/matcher.ts';
@@ -182,7 +183,7 @@ function settingsFor(file: LoadedFile, rules: ExecutableRules): Settings {
   if (isMemoryFile(file))
     return allowsSharedMappings(rules) && file.sharedMapping !== true ? { memoryFiles: 'Allow' } : {};
   const entry = entryOf(file);
-  if (entry === undefined) return {};
+  if (entry === undefined || needsDirectory(file)) return {};
   if (file.loadedAs === 'Library') return isEnabled(rules, 'libraries') ? { allowedLibraries: [entry] } : {};
   if (!isEnabled(rules, 'drift')) return {};
   const settings: Writable<Settings> = {};
@@ -194,18 +195,28 @@ function settingsFor(file: LoadedFile, rules: ExecutableRules): Settings {
   return settings;
 }
 
+/** Only a person allows the directory of a library. The replay of the promotion names the file as denied. */
+function needsDirectory(file: LoadedFile): boolean {
+  const path = listablePath({ executablePath: file.path });
+  const library = path && findLibraryEntries(path, file);
+  return library !== undefined && library.own === undefined;
+}
+
 export function isMemoryFile({ path, loadedAs }: LoadedFile): boolean {
   return loadedAs === 'Library' && path.startsWith(MEMORY_FILE);
 }
 
 /** The path, or a pattern if it is generated. A tenant's file name must not become a wildcard. */
-function entryOf({ path: text, fileState, readOnlyVolume, loadedAs }: FileFacts & { readonly path: string }) {
+function entryOf(file: FileFacts & { readonly path: string }) {
+  const { path: text, fileState, readOnlyVolume, loadedAs } = file;
   const isLibrary = loadedAs === 'Library';
   const parsed = parseExecutablePath(text);
   const exact = parsed.ok ? parsed.value : undefined;
   // Only a library can be loaded after it was deleted.
   const path = isLibrary ? listablePath({ executablePath: text }) : exact;
   if (path === undefined || path.includes('*')) return undefined;
+  const library = findLibraryEntries(path, file);
+  if (library !== undefined) return toMarked(library.own ?? library.directory ?? path).at(0);
   const pattern = generatedPattern(path, {
     isCreated: fileState === 'Created',
     hasSiblings: isLibrary,

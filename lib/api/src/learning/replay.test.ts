@@ -82,6 +82,16 @@ describe.each([false, true])('a promoted policy, with conditions: %s', (restrict
     expect(passes({ ...next, caller: '/bin/server' })).toBe(!restricts);
   });
 
+  it("lists a library without its version, and never a library's directory", () => {
+    const loads = [
+      library('/tmp/libzstd-jni-1.5.6-1012345678901234567.so'),
+      library('/tmp/8812345678901234567.so'),
+    ];
+    const { rules, denials } = promoteChain({ ...S6, files: { loads } }, restricts);
+    expect(rules?.allowedLibraries).toEqual(['/tmp/libzstd-jni-*.so']);
+    expect(denials).toEqual([expect.stringContaining('the library /tmp/8812345678901234567.so')]);
+  });
+
   it('names a container with more libraries than learning keeps', () => {
     const loads = Array.from({ length: MAX_OBSERVED_LOADS + 1 }, (_, at) =>
       library(`/venv/m${at}.so`, 'Volume'),

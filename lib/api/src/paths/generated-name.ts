@@ -44,8 +44,8 @@ export function generatedPattern(
       index === all.length - 1 ? file.isCreated : file.isOnWritableVolume === true && index > 1;
     const isTemporary = isWritten || TEMPORARY_DIRECTORY.test(directory);
     directory += `${name}/`;
-    const isTemplate = isTemporary && index < all.length - 1;
-    return withWildcard(isTemplate ? name.replace(TEMPLATE_SUFFIX, '*') : name, isTemporary);
+    if (!isTemporary) return withWildcard(name, false);
+    return withTemporaryWildcard(name, index < all.length - 1 ? 'directory' : 'file');
   });
   const first = names.findIndex((name) => name.includes('*'));
   if (first < 0) return undefined;
@@ -73,6 +73,11 @@ export function withoutGeneratedNames(path: string, replacement: string): string
     return withWildcard(name, isTemporary).replace('*', replacement);
   });
   return names.join('/');
+}
+
+/** The name of a file or directory that a container has made, with a star for its generated parts. */
+export function withTemporaryWildcard(name: string, kind: 'file' | 'directory'): string {
+  return withWildcard(kind === 'directory' ? name.replace(TEMPLATE_SUFFIX, '*') : name, true);
 }
 
 /** Replaces everything from the first generated part to the last. */

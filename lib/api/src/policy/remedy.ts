@@ -2,16 +2,19 @@
 // matcher.
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { generatedPattern } from '../paths/generated-name.ts';
+import { findLibraryEntries } from './library-pattern.ts';
 import { findPattern, type PathPattern } from '../paths/path-pattern.ts';
 import { directoryPattern, fileNamePattern } from '../paths/sibling-pattern.ts';
 import { formatCommand } from '../resources/allowed-command.ts';
 import { withExecutables, type ExecutableRules } from '../resources/container-rules.ts';
 import { isChanged } from '../resources/file-state.ts';
+import { toOperand } from '../resources/shell-commands.ts';
 import { isConditionReason } from '../resources/violation.ts';
 import {
   entriesOf,
   hasConditions,
   isEnabled,
+  isPattern,
   parseMarkedEntry,
   SWITCH_NAMES,
   SWITCHES,
@@ -110,6 +113,8 @@ export function findRemedy(
     const entry = findDenied(executables, exec) ?? exec.executablePath;
     return none(`the entry ${entry} of denied forbids it, whatever else allows it`);
   }
+  if (libraryEntriesOf(violation)?.own === undefined && findDirectoryRemedy(rules, violation) !== undefined)
+    return none('its whole name is generated, so only an entry for its directory can allow it');
   const similar = others.filter((other) => isOfSameContainer(other, violation));
   const settings = candidates(exec, executables, listingsOf(violation, executables, others), similar).find(
     (added) => decideRecorded(withSettings(rules, added), exec).outcome !== 'violation',
@@ -161,6 +166,18 @@ function candidates(
   ];
 }
 
+/** What allows every library in the directory of one that the container wrote, if that helps. Only a person chooses it. */
+export function findDirectoryRemedy(rules: EffectiveRules, exec: RecordedExec): Settings | undefined {
+  return toMarked(libraryEntriesOf(exec)?.directory ?? '')
+    .map((entry) => ({ allowedLibraries: [entry] }))
+    .find((added) => decideRecorded(withSettings(rules, added), exec).outcome !== 'violation');
+}
+
+function libraryEntriesOf(exec: RecordedExec) {
+  const path = listablePath(exec);
+  return path && findLibraryEntries(path, exec);
+}
+
 /**
  * Whether the container may have written the file of an exec, as an attacker does with a payload. With a read-only root, a
  * writable volume is the only place for one. Of a file whose state was not recorded, only the path is known.
@@ -210,7 +227,8 @@ function findFilePattern(
     hasSiblings: isLibrary,
     isOnWritableVolume: isOnWritableVolume(exec),
   };
-  const generated = generatedPattern(path, file);
+  const own = findLibraryEntries(path, exec)?.own;
+  const generated = own !== undefined && isPattern(own) ? own : generatedPattern(path, file);
   if (!file.isCreated && !file.isOnWritableVolume) return generated;
   const lists = isLibrary ? (['allowedLibraries'] as const) : PROGRAM_LISTS;
   const listed = lists.flatMap((name) => entriesOf(current, name));
@@ -255,7 +273,7 @@ export function formatSettings(settings: Settings): string {
       ([name, value]) =>
         `${name}: ${[value]
           .flat()
-          .map((each) => (typeof each === 'string' ? each : formatCommand(each)))
+          .map((each) => (typeof each === 'string' ? toOperand(each) : formatCommand(each)))
           .join(', ')}`,
     )
     .join(', ');

@@ -1,7 +1,9 @@
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { API_VERSION } from '../resources/api-names.ts';
 import { workloadPolicyObject } from '../resources/plain-object.ts';
+import { parseOperand, toOperand } from '../resources/shell-commands.ts';
 import { parseWorkloadPolicy } from '../resources/workload-policy.ts';
 import { formatFieldError } from '../schema/field-error.ts';
 import { readYaml } from '../schema/yaml-document.ts';
@@ -261,4 +263,18 @@ it.each<[string[], string | undefined]>([
 ])('says why %j fits no entry', (command, clause) => {
   const exec = { containerName: 'app', executablePath: SHELL, caller: '/app/server', arguments: command };
   expect(describeShellMismatch(RULES, exec)).toBe(clause);
+});
+
+it('prints any entry on one line, in a form that policy set reads as the same entry', () => {
+  const text = fc
+    .array(fc.constantFrom('"', '\\', 'n', '\n', '\t', 'a', '\u202e'))
+    .map((all) => all.join(''));
+  fc.assert(
+    fc.property(
+      text,
+      (entry) => parseOperand(toOperand(entry)) === entry && !toOperand(entry).includes('\n'),
+    ),
+    { examples: [[String.raw`"a\nb"`]] },
+  );
+  expect(parseOperand('"/opt/my app/run"')).toBe('"/opt/my app/run"');
 });

@@ -1,6 +1,6 @@
 // The field allowedShellCommands, and the limits of the tables that its lists compile to.
 import type { PathSegment } from '../schema/field-error.ts';
-import { escapeInQuotes } from '../schema/printable-text.ts';
+import { escapeInQuotes, escapeUnprintable } from '../schema/printable-text.ts';
 import { list, report, type Check, type Findings } from '../schema/validators.ts';
 import { findEntryProblem, MAX_SHELL_ENTRY_BYTES } from '../shell/shell-entry.ts';
 import { MAX_TRANSITIONS } from '../shell/shell-table.ts';
@@ -14,6 +14,8 @@ const LOOKUP_COST = 20;
 
 /** The different entries of one object, which are counted before the parser reads them. */
 const MAX_OBJECT_CHARACTERS = 128 * 1024;
+
+const JSON_STRING = /^"(?:[^"\\\p{Cc}]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/u;
 
 const entriesSeen = new WeakMap<Findings, { readonly texts: Set<string>; characters: number }>();
 
@@ -55,6 +57,18 @@ export const shellCommands: Check<string[]> = list(entry, {
 /** An entry or a text on one line, as JSON and YAML read it. */
 export function formatShellCommand(text: string): string {
   return escapeInQuotes(JSON.stringify(text));
+}
+
+/** An entry as `policy set` reads it: as it is, or as a string of JSON if it has a line break or an invisible character. */
+export function toOperand(text: string): string {
+  return escapeUnprintable(text) === text && parseOperand(text) === text ? text : formatShellCommand(text);
+}
+
+/** The inverse of {@link toOperand}. Any other text in quotation marks keeps them, as `"/opt/my app/run"` must. */
+export function parseOperand(operand: string): string {
+  if (!JSON_STRING.test(operand)) return operand;
+  const text = JSON.parse(operand) as string;
+  return toOperand(text) === text ? operand : text;
 }
 
 /** The entries that one container can get, and the field to report if they are too many. */

@@ -13,9 +13,12 @@ const TAKES_BRACES = /\b(?:g?awk|docker|e?grep|jq|kubectl|sed)\b/;
 
 /** Why an entry probably fits no text of its application, and what to write instead. As a clause about the entry. */
 export function findEntryMistake(entry: string): string | undefined {
-  if (entry.endsWith('\n'))
-    return 'ends with a newline, which the text must have too; in YAML, write |- for |';
-  if (entry !== entry.trim()) return 'begins or ends with a space, which the text must have too; remove it';
+  // An application takes a text of several lines from a block of YAML or Python, with the white space around it.
+  const isBlock = entry.trim().includes('\n');
+  if (!isBlock && entry.endsWith('\n'))
+    return 'fits only a text that ends with a line break too; if the text has none, write |- for | in YAML';
+  if (!isBlock && entry !== entry.trim())
+    return 'begins or ends with a space, which the text must have too; remove it';
   if (/^\[\s*["']?[\w/]*sh["']?\s*,/.test(entry))
     return 'is a list of arguments; write only the text after -c';
   if (/^(?:\/usr)?(?:\/bin\/)?(?:ba|da|a)?sh +-c /.test(entry))

@@ -294,3 +294,16 @@ describe('for any texts', () => {
     );
   });
 });
+
+it.each([
+  'set -e\ncd /data\ngzip DAY.csv',
+  'set -e\ncd /data\ngzip DAY.csv\n',
+  '\n    # compress\n\tgzip DAY.csv\n    ',
+  'gzip DAY.csv\n',
+])('the text %j gets its entry, which denies an added line', (form) => {
+  const textOf = (day: string) => form.replace('DAY', day);
+  const { settings } = offer(['2026-12-24', '2026-12-25'].map(textOf));
+  expect(settings).toEqual({ allowedShellCommands: [form.replace('DAY.csv', '{}{}')] });
+  const days = ['2027-01-01', 'a\nid #', 'a; id #', '$(id)'];
+  expect(days.filter((day) => runs(settings, ['sh', '-c', textOf(day)]))).toEqual(['2027-01-01']);
+});

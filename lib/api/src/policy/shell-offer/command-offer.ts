@@ -2,6 +2,7 @@
 // and the browser page all get their answer here.
 import { findCommandProblem, uniqueCommands, type AllowedCommand } from '../../resources/allowed-command.ts';
 import type { Settings } from '../../resources/rule-settings.ts';
+import { toOperand } from '../../resources/shell-commands.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
 import { HOLE } from '../../shell/holes.ts';
 import { toUsualName } from '../../shell/operand-use.ts';
@@ -164,7 +165,7 @@ function offerHoles<Seen extends SeenCommand>(
   if (others === undefined) return offers;
   const needsWider = widerEntry !== undefined && others.every((each) => fits(widerEntry, each));
   const why = needsWider
-    ? `a value is quoted, and its program can run it. You can add \`${widerEntry}\` yourself: it denies an added command, but SHELL then says allowed`
+    ? `a value is quoted, and its program can run it. You can add \`${toOperand(widerEntry)}\` yourself: it denies an added command, but SHELL then says allowed`
     : `a value does not fit \`${entry}\``;
   return [...offers, { ...toVarying(why), seen: others }];
 }

@@ -35,8 +35,8 @@ export function toShellEntry(
   const pieces = similar[0]?.pieces ?? [];
   const constant = pieces.map(({ raw }, index) => (patterns[index] === undefined ? raw : '')).join('');
   if (constant.includes(HOLE)) return refuse(`they have a literal ${HOLE}, which an entry reads as a hole`);
-  if (escapeUnprintable(constant) !== constant)
-    return refuse('they have a line break or an unprintable character');
+  const oneLine = constant.replaceAll(/[\n\t]/g, ' ');
+  if (escapeUnprintable(oneLine) !== oneLine) return refuse('they have an unprintable character');
 
   const neutral = pieces.map(({ raw }, index) => (patterns[index] === undefined ? raw : 'x'));
   const words = pieces.map(({ raw }) => raw);
