@@ -2,7 +2,7 @@
 // and backs off if something else does.
 
 import { type ExclusionReason, isPlatformExclusion } from '@runtime-enforcer/api/status/agent-placement';
-import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
 import { backOffMs, type BackOffSettings } from '@runtime-enforcer/kube/back-off';
@@ -126,6 +126,7 @@ export function createStartupTaintRemover(options: StartupTaintOptions): Startup
         });
         const { uid, resourceVersion } = node;
         const removal = { uid, resourceVersion, atMs: performance.now(), returns: previous?.returns ?? 0 };
+        deleteExpired(removals, ({ atMs }) => removal.atMs - atMs >= FORGET_MS);
         setNewest(removals, name, removal, MAX_REMOVALS);
         log.info({ node: name, taint: key }, 'removed the startup taint');
       } catch (error) {

@@ -2,7 +2,6 @@
 // each node, and since when a node has had no ready agent.
 
 import { isDeepStrictEqual } from 'node:util';
-import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
@@ -22,8 +21,6 @@ const FIRST_REPORT_MS = 2_000;
 const MAX_ACKNOWLEDGING = 64;
 /** A node may be without a ready agent for this long: while it joins or leaves, and while its agent restarts. */
 export const AGENT_GRACE_MS = 300_000;
-/** Bounds the entries of nodes that have left the cluster. */
-const MAX_UNREADY_NODES = 10_000;
 
 export interface AgentFleet {
   start(): void;
@@ -35,6 +32,8 @@ export interface AgentFleet {
   notReadyReason(nodeName: string, stored?: string): string;
   /** Whether a restart no longer explains why a node has no ready agent. Calls `onChange` when the grace period ends. */
   isOverdue(nodeName: string): boolean;
+  /** Ends the grace periods of nodes without pods. `selectWithPods` returns those of the given nodes that have some. */
+  forgetDeparted(selectWithPods: (nodeNames: ReadonlySet<string>) => readonly string[]): void;
   /** Whether the agent's pod is new or is being deleted, as on a node that joins or leaves the cluster. */
   isPassing(nodeName: string): boolean;
   /** Whether the first report of an agent is still expected. */
@@ -194,7 +193,7 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     const sinceMs = unreadySinceMs.get(nodeName);
     if (sinceMs !== undefined) return performance.now() - sinceMs >= AGENT_GRACE_MS;
     const nowMs = performance.now();
-    setNewest(unreadySinceMs, nodeName, nowMs, MAX_UNREADY_NODES);
+    unreadySinceMs.set(nodeName, nowMs);
     // Node's timers can fire a millisecond early.
     const timer = setTimeout(() => {
       graceTimers.delete(timer);
@@ -226,6 +225,12 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     nodes,
     notReadyReason,
     isOverdue,
+    forgetDeparted(selectWithPods) {
+      const withoutAgent = new Set(unreadySinceMs.keys().filter((nodeName) => !nodes().pods.has(nodeName)));
+      if (withoutAgent.size === 0) return;
+      for (const nodeName of withoutAgent.difference(new Set(selectWithPods(withoutAgent))))
+        unreadySinceMs.delete(nodeName);
+    },
     isPassing(nodeName) {
       const pod = nodes().pods.get(nodeName);
       return pod !== undefined && (pod.isDeleting || Date.now() - pod.createdAt < AGENT_GRACE_MS);

@@ -46,6 +46,8 @@ function context(
     synced: Promise.resolve(),
     quietMs: () => 0,
     wasOn: () => answer,
+    mayHaveMissed: () => false,
+    expire: () => undefined,
     createdAt: () => createdAt,
     uidOf: () => undefined,
     imageOf: () => undefined,

@@ -29,7 +29,7 @@ export interface ViolationContext {
 
 /**
  * Whether a node may report this violation. A node may report a pod that no longer exists only if it runs, or has run,
- * pods of the policy.
+ * pods of the policy, or if the pod may have ended before this controller began to lead.
  */
 export function validateViolation(
   { value, readAtMs, nodeName }: PendingEntry<ReportedViolation>,
@@ -44,7 +44,8 @@ export function validateViolation(
   const answer = pods.wasOn(pod, nodeName, value.lastObservedTimestamp, mayBeImplicit ? undefined : policy);
   if (answer === 'yes') return 'accepted';
   if (answer === 'no') return 'OtherPod';
-  if (knownNodes.has(nodeName)) return 'accepted';
+  if (knownNodes.has(nodeName) || pods.mayHaveMissed(value.lastObservedTimestamp, readAtMs))
+    return 'accepted';
   const others = mayBeImplicit ? pods.podsIn(value.namespace) : pods.podsOf(policy);
   if (others.some((each) => each.nodeName === nodeName)) return 'accepted';
   return completeUntilMs - readAtMs < CACHE_DELAY_MS ? 'undecided' : 'UnknownPod';
@@ -58,6 +59,7 @@ export function validateObservation(
   const answers = value.pods.map((pod) => pods.wasOn(`${value.namespace}/${pod}`, nodeName, value.lastSeen));
   if (knownNodes.has(nodeName) || answers.includes('yes')) return 'accepted';
   if (answers.length > 0 && answers.every((answer) => answer === 'no')) return 'OtherPod';
+  if (pods.mayHaveMissed(value.lastSeen, readAtMs)) return 'accepted';
   return completeUntilMs - readAtMs < CACHE_DELAY_MS ? 'undecided' : 'UnknownPod';
 }
 

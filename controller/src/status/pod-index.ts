@@ -1,5 +1,5 @@
 // A cache of the pods of the cluster, with only what statuses need: the node, policy, workload and images of each.
-// Deleted pods are remembered for a while.
+// Deleted pods and their owners are remembered until their last reports have arrived.
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
@@ -22,10 +22,9 @@ import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-objec
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector, type Reflector, type ReflectorTimings } from '@runtime-enforcer/kube/reflector';
 import { PODS } from '@runtime-enforcer/kube/resource-path';
-import { PodOwners } from './pod-owners.ts';
+import { DeletedPods, LATE_REPORT_MS, type OutstandingReports } from './deleted-pods.ts';
+import { PodOwners, type WantedOwner } from './pod-owners.ts';
 
-/** Deleted pods that are remembered: agents report their last violations later. */
-const MAX_DELETED = 20_000;
 /** Distinct traits that new pods can share. */
 const MAX_SHARED_TRAITS = 4_096;
 
@@ -68,6 +67,13 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
    * @param policy that the pod must name, `namespace/name`; any policy if it is left out
    */
   wasOn(key: string, nodeName: string, seenAt: string, policy?: string): 'yes' | 'no' | 'unknown';
+  /**
+   * Whether a report can be about a pod that was deleted before this cache was first filled. As for any deleted pod, such
+   * a report must arrive in time.
+   * @param seenAt time at which the pod ran, RFC 3339
+   * @param readAtMs time of the report, on the monotonic clock
+   */
+  mayHaveMissed(seenAt: string, readAtMs: number): boolean;
   /** Milliseconds since 1970; undefined for an unknown pod. Of two pods with this name, that of the existing one. */
   createdAt(key: string): number | undefined;
   /** Undefined unless the pod exists. */
@@ -85,6 +91,8 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
   podsOn(nodeNames: ReadonlySet<string>): readonly IndexedPod[];
   /** The namespaces with pods, finished ones included. */
   namespaces(): ReadonlySet<string>;
+  /** Forgets the deleted pods of which no report can come any more, and their owners. It reads all pods. */
+  expire(reports: OutstandingReports): void;
 }
 
 export interface PodIndexOptions {
@@ -102,7 +110,8 @@ export interface PodIndexOptions {
 
 export function createPodIndex(options: PodIndexOptions): PodIndex {
   const { client, productNamespace, onChange, onWatchError, timings = {} } = options;
-  const traitsOf = createTraitsReader(new Set([productNamespace]));
+  const sharedTraits = new Map<string, PodTraits>();
+  const traitsOf = createTraitsReader(new Set([productNamespace]), sharedTraits);
   const store = createObjectStore<IndexedPod, 'policy' | 'namespace'>({
     transform: (pod) => toIndexedPod(pod, traitsOf),
     indexes: {
@@ -110,7 +119,8 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
       namespace: ({ namespace, isFinished: ended }) => (ended ? [] : [namespace]),
     },
   });
-  const deleted = new Map<string, IndexedPod>();
+  const deleted = new DeletedPods<IndexedPod>();
+  const find = (key: string): IndexedPod | undefined => store.get(key) ?? deleted.named(key)[0];
   const owners = new PodOwners({ client, onRead: options.onOwnerRead, onError: options.onOwnerError });
   const workloadOf = ({ namespace, traits, owned }: IndexedPod): PodWorkload => {
     const wanted = owned && findOwnerToRead(owned);
@@ -126,7 +136,7 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     onError: onWatchError,
     onChange(change) {
       const { key, value } = change;
-      if (change.type === 'deleted') setNewest(deleted, key, value, MAX_DELETED);
+      if (change.type === 'deleted') deleted.add(key, value);
       // Requests the owner, so that it is known before the pod's first violation.
       else if (!value.isFinished) workloadOf(value);
       if (change.type === 'updated') {
@@ -138,6 +148,22 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
       onChange(value);
     },
   });
+  let firstSync: { readonly wallMs: number; readonly monotonicMs: number } | undefined;
+  void watch.synced.then(() => (firstSync = { wallMs: Date.now(), monotonicMs: performance.now() }));
+
+  function expire(reports: OutstandingReports): void {
+    deleted.expire(reports);
+    const usedTraits = new Set<PodTraits>();
+    const usedOwners: WantedOwner[] = [];
+    for (const { namespace, traits, owned } of [...store.values(), ...deleted.values()]) {
+      usedTraits.add(traits);
+      const wanted = owned && findOwnerToRead(owned);
+      if (wanted !== undefined) usedOwners.push({ namespace, wanted });
+    }
+    owners.retain(usedOwners);
+    for (const [key, traits] of sharedTraits) if (!usedTraits.has(traits)) sharedTraits.delete(key);
+  }
+
   return {
     start() {
       owners.start();
@@ -149,28 +175,34 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     synced: watch.synced,
     quietMs: () => watch.quietMs(),
     wasOn(key, nodeName, seenAt, policy) {
-      const pods = [store.get(key), deleted.get(key)].filter((pod) => pod !== undefined);
+      const pods = [store.get(key), ...deleted.named(key)].filter((pod) => pod !== undefined);
       const isMatch = (pod: IndexedPod): boolean =>
         pod.nodeName === nodeName && (policy === undefined || pod.policy === policy);
       if (pods.some(isMatch)) return 'yes';
       return pods.some(({ createdAt }) => createdAt <= Date.parse(seenAt)) ? 'no' : 'unknown';
     },
-    createdAt: (key) => (store.get(key) ?? deleted.get(key))?.createdAt,
+    mayHaveMissed: (seenAt, readAtMs) =>
+      firstSync !== undefined &&
+      Date.parse(seenAt) < firstSync.wallMs &&
+      readAtMs < firstSync.monotonicMs + LATE_REPORT_MS,
+    createdAt: (key) => find(key)?.createdAt,
     uidOf: (key) => store.get(key)?.uid,
-    imageOf: (key, containerName) =>
-      (store.get(key) ?? deleted.get(key))?.images.find(([name]) => name === containerName)?.[1],
+    imageOf: (key, containerName) => find(key)?.images.find(([name]) => name === containerName)?.[1],
     workloadOf,
-    find: (key) => store.get(key) ?? deleted.get(key),
+    find,
     podsOf: (policy) => store.byIndex('policy', policy),
     podsIn: (namespace) => store.byIndex('namespace', namespace),
     podsOn: (nodeNames) =>
       [...store.values()].filter((pod) => !pod.isFinished && nodeNames.has(pod.nodeName)),
     namespaces: () => new Set(Array.from(store.values(), ({ namespace }) => namespace)),
+    expire,
   };
 }
 
-function createTraitsReader(productNamespaces: ReadonlySet<string>): (pod: KubeObject) => PodTraits {
-  const shared = new Map<string, PodTraits>();
+function createTraitsReader(
+  productNamespaces: ReadonlySet<string>,
+  shared: Map<string, PodTraits>,
+): (pod: KubeObject) => PodTraits {
   return (pod) => {
     const { namespace = '' } = pod.metadata;
     const labels = new Map(Object.entries(pod.metadata.labels ?? {}));

@@ -1,6 +1,5 @@
 // Reads the ReplicaSets and Jobs whose own controller is the workload of a pod, such as a Rollout or a CronJob. Each
-// is read once, in the background. The ReplicaSets of Deployments are not among them.
-import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+// is read once, in the background, and is forgotten with its last pod. The ReplicaSets of Deployments are not among them.
 import {
   readController,
   type OwnerToRead,
@@ -11,13 +10,15 @@ import { readObject } from '@runtime-enforcer/kube/read-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 
-const MAX_OWNERS = 100_000;
 const CONCURRENCY = 4;
 const BACK_OFF = { baseMs: 500, maxMs: 60_000, jitter: 0.5 };
 
-interface KnownOwner {
+export interface WantedOwner {
   readonly namespace: string;
   readonly wanted: OwnerToRead;
+}
+
+interface KnownOwner extends WantedOwner {
   /** Undefined until it has been read, and if it does not exist. */
   owner: ReadOwner | undefined;
 }
@@ -56,11 +57,18 @@ export class PodOwners {
 
   /** Returns the owner if it has been read. The first call requests it. */
   get(namespace: string, wanted: OwnerToRead): ReadOwner | undefined {
-    const key = `${namespace}/${wanted.resource.kind}/${wanted.name}/${wanted.uid}`;
+    const key = toOwnerKey({ namespace, wanted });
     const known = this.#known.get(key);
-    setNewest(this.#known, key, known ?? { namespace, wanted, owner: undefined }, MAX_OWNERS);
-    if (known === undefined) this.#queue.add(key);
-    return known?.owner;
+    if (known !== undefined) return known.owner;
+    this.#known.set(key, { namespace, wanted, owner: undefined });
+    this.#queue.add(key);
+    return undefined;
+  }
+
+  /** Forgets all other owners. */
+  retain(inUse: readonly WantedOwner[]): void {
+    const keys = new Set(inUse.map(toOwnerKey));
+    for (const key of this.#known.keys()) if (!keys.has(key)) this.#known.delete(key);
   }
 
   async #read(key: string, signal: AbortSignal): Promise<undefined> {
@@ -73,4 +81,8 @@ export class PodOwners {
     known.owner = { controller: readController(object.metadata) };
     this.#options.onRead(namespace);
   }
+}
+
+function toOwnerKey({ namespace, wanted }: WantedOwner): string {
+  return `${namespace}/${wanted.resource.kind}/${wanted.name}/${wanted.uid}`;
 }

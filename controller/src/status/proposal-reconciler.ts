@@ -40,13 +40,15 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
       const validated = writer.pending.validate(key, (entry) =>
         validateObservation(entry, { pods, knownNodes, completeUntilMs }),
       );
+      // Taken with the entries: an agent can deliver further ones, and end, before a conflicting write is repeated.
+      const { byName: agents } = context.fleet().nodes();
       const batches = validated.map((batch) => ({
         ...batch,
         entries: batch.entries.map((entry) => toObservationEntry(entry, pods)),
       }));
       await writer.update(object, validated, signal, (current) => {
         const proposal = parseProposal(current);
-        const status = proposalStatus(proposal, batches, now);
+        const status = proposalStatus(proposal, batches, now, (nodeName) => agents.has(nodeName));
         const isSame = isDeepStrictEqual(status, proposal.status ?? proposalStatus(proposal, [], now));
         return { status: isSame ? undefined : status };
       });

@@ -16,7 +16,7 @@ import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { createWorkloadUidReader } from './workload-uids.ts';
+import { createWorkloadUids } from './workload-uids.ts';
 
 const REPORTS: Resource = { group: 'openreports.io', version: 'v1alpha1', plural: 'reports' };
 const MANAGED_BY_LABEL = 'app.kubernetes.io/managed-by';
@@ -47,7 +47,7 @@ export function createReportWriter(
 ): ReportWriter {
   const { client, log, intervalMs, managedBy, types, policiesIn, workloadsIn } = options;
   const labels = { [PRODUCT_LABEL]: PRODUCT, [MANAGED_BY_LABEL]: managedBy };
-  const readUid = createWorkloadUidReader(client, types);
+  const uids = createWorkloadUids(client, types);
   const store = createObjectStore<KubeObject, 'namespace'>({
     transform: withoutManagedFields,
     indexes: { namespace: ({ metadata }) => [metadata.namespace ?? ''] },
@@ -80,13 +80,14 @@ export function createReportWriter(
     );
     const pathOf = (name: string): string => objectPath({ resource: REPORTS, namespace, name });
     const wanted = toWorkloadReports(namespace, { policies: policiesIn(namespace), workloads }, types);
+    uids.retain(namespace, wanted);
     for (const name of new Set(stored.keys()).difference(new Set(wanted.map((report) => report.name)))) {
       await client.request({ method: 'DELETE', path: pathOf(name), signal }).catch(ignoreNotFound);
     }
     for (const each of wanted) {
       const { name, ownerReferences } = each;
       // Policy Reporter joins the results of several tools by the UID.
-      const uid = await readUid(each, signal);
+      const uid = await uids.read(each, signal);
       const scope = uid === undefined ? each.content.scope : { ...each.content.scope, uid };
       const content = { ...each.content, scope };
       const report = stored.get(name);

@@ -4,6 +4,7 @@
 // The loop is `starting` until the caches are synced and the agents have reported once. It writes nothing before that.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { deleteExpired } from '@runtime-enforcer/api/base/bounded-map';
 import type { AgentPlacement, ExclusionReason } from '@runtime-enforcer/api/status/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
@@ -41,6 +42,7 @@ const REPORT_DEBOUNCE = { quietMs: 300, maxMs: 5_000 };
 const MAX_ACKNOWLEDGE_INTERVAL_MS = 5_000;
 /** Rejected entries are logged at most once per interval for a node and a reason. */
 const LOG_INTERVAL_MS = 60_000;
+const EXPIRY_INTERVAL_MS = 60_000;
 
 export interface StatusLoopOptions {
   /** Writes only while this process leads. */
@@ -89,6 +91,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   let hasHadExclusion = false;
   let state: 'starting' | 'running' | 'stopped' = 'starting';
   let acknowledgeTimer: NodeJS.Timeout | undefined;
+  let expiryTimer: NodeJS.Timeout | undefined;
 
   const pods = createPodIndex({
     client,
@@ -206,6 +209,23 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     return policies.writer.pending.size() + proposals.pending.size();
   }
 
+  function oldestPendingMs(): number {
+    return Math.min(policies.writer.pending.oldestMs(), proposals.pending.oldestMs());
+  }
+
+  /** Forgets what is known of pods and nodes that have ended. */
+  function expire(): void {
+    const { byName } = fleet.nodes();
+    pods.expire({
+      oldestPendingMs: oldestPendingMs(),
+      isUnread(nodeName) {
+        const agent = byName.get(nodeName);
+        return agent !== undefined && (!agent.isReporting() || agent.isPaused());
+      },
+    });
+    fleet.forgetDeparted((nodeNames) => pods.podsOn(nodeNames).map(({ nodeName }) => nodeName));
+  }
+
   function onReported(what: 'policies' | 'all'): void {
     // Until the queues start, every policy is queued already.
     if (state !== 'running') return;
@@ -216,7 +236,8 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
   function onRejected(node: string, rejection: Rejection, entries: number, fields: object): void {
     metrics?.rejected(rejection, entries);
     const key = `${node}/${rejection}`;
-    if (performance.now() - (loggedAtMs.get(key) ?? -Infinity) < LOG_INTERVAL_MS) return;
+    deleteExpired(loggedAtMs, (atMs) => performance.now() - atMs >= LOG_INTERVAL_MS);
+    if (loggedAtMs.has(key)) return;
     loggedAtMs.set(key, performance.now());
     log.warn({ node, refusal: rejection, entries, ...fields }, 'entries of an agent were rejected');
   }
@@ -243,6 +264,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
       () => fleet.acknowledge(),
       Math.min(intervalMs, MAX_ACKNOWLEDGE_INTERVAL_MS),
     );
+    expiryTimer = setInterval(expire, EXPIRY_INTERVAL_MS);
   }
 
   return {
@@ -257,11 +279,11 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     async stop() {
       state = 'stopped';
       clearInterval(acknowledgeTimer);
+      clearInterval(expiryTimer);
       await Promise.all(queues.map((queue) => queue.stop()));
       await Promise.all([...watches, fleet, exclusions].map((watch) => watch.stop()));
     },
     gauges() {
-      const oldestMs = Math.min(policies.writer.pending.oldestMs(), proposals.pending.oldestMs());
       return {
         agents: fleet.counts(),
         silentNodes: () =>
@@ -276,7 +298,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
         workloads: workloads.counts,
         policies: () => Array.from(context.pods.namespaces()).flatMap(policiesIn),
         pending: countPending(),
-        oldestPendingMs: Math.max(0, performance.now() - oldestMs),
+        oldestPendingMs: Math.max(0, performance.now() - oldestPendingMs()),
         waitingPolicies: policies.writer.queue.depth().waiting,
       };
     },

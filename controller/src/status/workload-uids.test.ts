@@ -2,7 +2,7 @@ import { BUILT_IN_TYPES } from '@runtime-enforcer/api/resources/workload-type';
 import { toWorkloadReports } from '@runtime-enforcer/api/status/workload-reports';
 import { fakeStatus, startFakeApiServer } from '@runtime-enforcer/kube/testing/fake-api-server';
 import { expect, it, onTestFinished } from 'vitest';
-import { createWorkloadUidReader } from './workload-uids.ts';
+import { createWorkloadUids } from './workload-uids.ts';
 
 /** Answers the requests with the UIDs `uid-1`, `uid-2` and so on, or with an error. */
 async function startReader(code = 200) {
@@ -14,7 +14,7 @@ async function startReader(code = 200) {
     ),
   );
   onTestFinished(() => server.stop());
-  const read = createWorkloadUidReader(server.client, BUILT_IN_TYPES);
+  const uids = createWorkloadUids(server.client, BUILT_IN_TYPES);
   return async (kind: string, name: string, podUid?: string) => {
     const workload = {
       kind,
@@ -25,7 +25,8 @@ async function startReader(code = 200) {
       policies: new Set<string>(),
     } as const;
     const reports = toWorkloadReports('shop', { policies: [], workloads: [workload] }, BUILT_IN_TYPES);
-    return await Promise.all(reports.map((report) => read(report, new AbortController().signal)));
+    uids.retain('shop', reports);
+    return await Promise.all(reports.map((report) => uids.read(report, new AbortController().signal)));
   };
 }
 
@@ -34,6 +35,13 @@ it('reads the UID of a workload again only when its oldest pod changes', async (
   const uids = [];
   for (const pod of ['a', 'a', undefined, 'b']) uids.push(...(await read('Deployment', 'web', pod)));
   expect(uids).toEqual(['uid-1', 'uid-1', 'uid-1', 'uid-2']);
+});
+
+it('forgets a workload that has no report any more', async () => {
+  const read = await startReader();
+  const uids = [];
+  for (const name of ['web', 'other', 'web']) uids.push(...(await read('Deployment', name, 'a')));
+  expect(uids).toEqual(['uid-1', 'uid-2', 'uid-3']);
 });
 
 it.each([

@@ -1,6 +1,5 @@
 // Reads and caches the UIDs of the workloads that reports are about.
 
-import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { findWorkloadType, type WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { WorkloadReport } from '@runtime-enforcer/api/status/workload-reports';
@@ -9,16 +8,25 @@ import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 
-const MAX_WORKLOADS = 50_000;
+type ReadWorkloadUid = (report: WorkloadReport, signal: AbortSignal) => Promise<string | undefined>;
 
-/** Returns the UID of a report's workload; undefined if the workload was deleted, or may not be read. */
-export type ReadWorkloadUid = (report: WorkloadReport, signal: AbortSignal) => Promise<string | undefined>;
+export interface WorkloadUids {
+  /** Returns the UID of a report's workload; undefined if the workload was deleted, or may not be read. */
+  readonly read: ReadWorkloadUid;
+  /** Forgets all other workloads of the namespace. */
+  retain(namespace: string, reports: readonly WorkloadReport[]): void;
+}
+
+interface KnownUid {
+  readonly podUid: string | undefined;
+  readonly uid: string | undefined;
+}
 
 /** A workload that is created again has other pods, so its UID is read again when its oldest pod changes. */
-export function createWorkloadUidReader(client: ApiClient, types: readonly WorkloadType[]): ReadWorkloadUid {
-  const known = new Map<string, { readonly podUid: string | undefined; readonly uid: string | undefined }>();
+export function createWorkloadUids(client: ApiClient, types: readonly WorkloadType[]): WorkloadUids {
+  const byNamespace = new Map<string, Map<string, KnownUid>>();
 
-  const read: ReadWorkloadUid = async ({ podUid, content }, signal) => {
+  const request: ReadWorkloadUid = async ({ podUid, content }, signal) => {
     const { apiVersion = '', kind = '', namespace = '', name = '' } = content.scope;
     const resource = findWorkloadType(types, { apiVersion, kind });
     if (resource === undefined) return kind === 'Pod' ? podUid : undefined;
@@ -29,13 +37,27 @@ export function createWorkloadUidReader(client: ApiClient, types: readonly Workl
     return isKubeObject(found) ? found.metadata.uid : undefined;
   };
 
-  return async (report, signal) => {
-    const key = JSON.stringify(report.content.scope);
-    const { podUid } = report;
-    const previous = known.get(key);
-    if (previous !== undefined && (podUid ?? previous.podUid) === previous.podUid) return previous.uid;
-    const uid = await read(report, signal);
-    setNewest(known, key, { podUid, uid }, MAX_WORKLOADS);
-    return uid;
+  return {
+    async read(report, signal) {
+      const { podUid, content } = report;
+      const { namespace = '' } = content.scope;
+      const known = byNamespace.get(namespace) ?? new Map<string, KnownUid>();
+      const previous = known.get(keyOf(report));
+      if (previous !== undefined && (podUid ?? previous.podUid) === previous.podUid) return previous.uid;
+      const uid = await request(report, signal);
+      byNamespace.set(namespace, known.set(keyOf(report), { podUid, uid }));
+      return uid;
+    },
+    retain(namespace, reports) {
+      const known = byNamespace.get(namespace);
+      if (known === undefined) return;
+      const keys = new Set(reports.map(keyOf));
+      for (const key of known.keys()) if (!keys.has(key)) known.delete(key);
+      if (known.size === 0) byNamespace.delete(namespace);
+    },
   };
+}
+
+function keyOf({ content }: WorkloadReport): string {
+  return JSON.stringify(content.scope);
 }

@@ -1,7 +1,7 @@
 // Limits the early writes of statuses. Tenants cause them, so a workload has a budget within that of its namespace, and
 // the cluster keeps a reserve for namespaces that have used little of theirs.
 
-import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createTokenBucket } from '@runtime-enforcer/api/base/token-bucket';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 
@@ -59,8 +59,8 @@ export class WriteBudget {
   }
 
   #usageOf(usages: Map<string, Usage>, key: string, nowMs: number): Usage {
+    deleteExpired(usages, ({ requestedMs }) => nowMs - requestedMs >= this.#intervalMs);
     const usage = usages.get(key) ?? { writes: 0, requestedMs: nowMs };
-    if (nowMs - usage.requestedMs >= this.#intervalMs) usage.writes = 0;
     usage.requestedMs = nowMs;
     setNewest(usages, key, usage, MAX_USAGES);
     return usage;

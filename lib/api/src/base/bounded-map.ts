@@ -5,3 +5,11 @@ export function setNewest<Value>(map: Map<string, Value>, key: string, value: Va
   const [oldest] = map.keys();
   if (map.size > maxSize && oldest !== undefined) map.delete(oldest);
 }
+
+/** Deletes the least recently set entries, up to the first one that has not expired. */
+export function deleteExpired<Value>(map: Map<string, Value>, hasExpired: (value: Value) => boolean): void {
+  for (const [key, value] of map) {
+    if (!hasExpired(value)) return;
+    map.delete(key);
+  }
+}

@@ -86,3 +86,15 @@ it('a path that is not yet listed but fits does not set Full', () => {
   expect(status.conditions).toEqual([]);
   expect(status.observations).toEqual([observation('/a')]);
 });
+
+it('forgets the nodes without an agent, except one whose entries may be merged again', () => {
+  const batches = ['n1', 'n2', 'n3'].map((name) => batch(name, [1, observation('/a')]));
+  const hasAgent = (nodeName: string) => nodeName === 'n1';
+  let status = proposalStatus({ spec: spec('/a') }, batches, NOW);
+  // The answer to a write can be lost, and the write is then repeated.
+  for (let attempt = 0; attempt < 2; attempt++)
+    status = proposalStatus({ spec: spec('/a'), status }, batches.slice(2), NOW, hasAgent);
+  expect(status.mergedFrom.map(({ nodeName }) => nodeName)).toEqual(['n1', 'n3']);
+  status = proposalStatus({ spec: spec('/a'), status }, batches.slice(0, 1), NOW, hasAgent);
+  expect(status).toMatchObject({ observations: [{ count: 3 }], mergedFrom: [{ nodeName: 'n1' }] });
+});

@@ -47,18 +47,23 @@ const NO_STATUS: ProposalStatus = { observations: [], conditions: [], mergedFrom
 /**
  * Merges observations into a proposal's status, counting each entry once. A path beyond the limits sets `Full`, and its
  * observation is the first to be dropped. `now` is RFC 3339.
+ * @param hasAgent whether a node has an agent. An agent's observations end with its process, so the position of another
+ * node is dropped, unless a batch of it could be merged again.
  */
 export function proposalStatus(
   { spec, status: before = NO_STATUS }: Pick<WorkloadPolicyProposal, 'spec' | 'status'>,
   batches: Iterable<ObservationBatch>,
   now: string,
+  hasAgent: (nodeName: string) => boolean = () => true,
 ): ProposalStatus {
   const byKey = new Map(before.observations.map((each) => [observationKey(each), each]));
   const positions = positionsByKey(before.mergedFrom);
   const moved: MergePosition[] = [];
+  const reporting = new Set<string>();
   const reported: Observation[] = [];
   const hooks = new Map(before.hookCommands?.map((each) => [each.containerName, each]));
   for (const { nodeName, incarnation, entries } of batches) {
+    reporting.add(nodeName);
     const start = positions.get(sequenceKey({ nodeName, incarnation })) ?? 0;
     let sequence = start;
     for (const { observation, previousCount, ...entry } of entries) {
@@ -77,11 +82,12 @@ export function proposalStatus(
     if (sequence > start) moved.push({ nodeName, incarnation, sequence });
   }
   const isFull = addPaths(spec.rulesByContainer, reported).refused.length > 0;
+  const needed = before.mergedFrom.filter(({ nodeName }) => hasAgent(nodeName) || reporting.has(nodeName));
   const status: Writable<ProposalStatus> = {
     ...before,
     observations: boundedObservations([...byKey.values()], spec.rulesByContainer),
     conditions: isFull ? setCondition(before.conditions, FULL, now) : before.conditions,
-    mergedFrom: advancePositions(before.mergedFrom, moved),
+    mergedFrom: advancePositions(needed, moved),
   };
   if (hooks.size > 0) status.hookCommands = [...hooks.values()].slice(-MAX_CONTAINERS);
   return status;

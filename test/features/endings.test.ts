@@ -1,0 +1,96 @@
+// Pods, nodes and openings that end or are replaced.
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { expect, it } from 'vitest';
+import { PROPOSALS } from '../../kubectl-plugin/src/cluster/objects.ts';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
+import { DEPLOYMENTS } from '../harness/memory-cluster/workload-objects.ts';
+
+const PROPOSAL = objectPath({ resource: PROPOSALS, namespace: 'shop', name: 'deploy-web' });
+
+/** Ends the pods of a workload, and keeps its proposal. */
+async function scaleToZero(cluster: MemoryCluster, { namespace, name }: MemoryWorkload): Promise<void> {
+  const path = objectPath({ resource: DEPLOYMENTS, namespace, name });
+  const body = { spec: { replicas: 0 } };
+  await cluster.request({ method: 'PATCH', path, patchType: 'application/merge-patch+json', body });
+  await cluster.until(() => cluster.pods().length === 0);
+}
+
+it('keeps the violation of a pod that ended while no controller ran', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run('protect cluster --mode protect --yes');
+  await cluster.controller.stop();
+  expect(web.exec('/tmp/miner', { fileState: 'Created' })).toBe('denied');
+  await scaleToZero(cluster, web);
+  await cluster.advance('5s');
+  await cluster.controller.start();
+  await cluster.advance('90s');
+  expect(await cluster.alerts()).toMatchObject([{ workload: 'web', executable: '/tmp/miner' }]);
+});
+
+it('keeps the observations of a pod that ended while no controller ran', async () => {
+  const cluster = await startCluster({ learning: true });
+  const web = await cluster.deploy('web');
+  await cluster.until(() => cluster.api.get(PROPOSAL) !== undefined);
+  await cluster.controller.stop();
+  await cluster.advance('5s');
+  expect(cluster.api.get(PROPOSAL)?.['status']).toBeUndefined();
+  await scaleToZero(cluster, web);
+  await cluster.controller.start();
+  await cluster.advance('90s');
+  expect(cluster.api.get(PROPOSAL)).toMatchObject({ status: { observations: [{ count: 1 }] } });
+});
+
+it('keeps the violation of a deleted pod until the controller can read its agent again', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run('protect cluster --mode protect --yes');
+  const { endpoint } = web.pod.node;
+  endpoint.cut();
+  web.exec('/tmp/miner', { fileState: 'Created' });
+  await scaleToZero(cluster, web);
+  await cluster.advance('12m');
+  endpoint.restore();
+  await cluster.advance('90s');
+  expect(await cluster.alerts()).toMatchObject([{ workload: 'web', executable: '/tmp/miner' }]);
+});
+
+it('drops the departed nodes of a stored proposal at its next write, and counts no exec twice', async () => {
+  const cluster = await startCluster({ learning: true });
+  const web = await cluster.deploy('web', { replicas: 2 });
+  await cluster.untilQuiet();
+  const stored = cluster.api.get(PROPOSAL);
+  const status = stored?.['status'] as { readonly mergedFrom: readonly object[] };
+  const departed = Array.from({ length: 50 }, (_, at) => ({
+    nodeName: `spot-${at}`,
+    incarnation: 'i',
+    sequence: 1,
+  }));
+  cluster.api.put(PROPOSAL, {
+    ...stored,
+    status: { ...status, mergedFrom: [...departed, ...status.mergedFrom] },
+  });
+
+  // A lost node keeps its agent, which sends its entries again to the next leader.
+  cluster.nodes[0].lose();
+  await cluster.controller.restart();
+  web.pods.find(({ node }) => node === cluster.nodes[1])?.exec('/app/server');
+  await cluster.advance('1m');
+  cluster.nodes[0].reconnect();
+  await cluster.advance('90s');
+  const mergedFrom = [{ nodeName: 'node-1' }, { nodeName: 'node-2' }];
+  expect(cluster.api.get(PROPOSAL)).toMatchObject({ status: { mergedFrom, observations: [{ count: 3 }] } });
+});
+
+it('lists no opening that has ended, also while no controller removes it', async () => {
+  const cluster = await startCluster();
+  await cluster.deploy('web');
+  await cluster.run('protect cluster --mode protect --yes');
+  await cluster.run('unprotect deploy/web --for 10m --reason incident');
+  await cluster.controller.stop();
+  expect((await cluster.tryRun('doctor')).stdout).toContain('is open until');
+  await cluster.skip('11m');
+  expect(JSON.stringify(cluster.policy('cluster-policy'))).toContain('incident');
+  expect((await cluster.tryRun('doctor')).stdout).not.toContain('is open until');
+});
