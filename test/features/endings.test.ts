@@ -2,6 +2,7 @@
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
 import { PROPOSALS } from '../../kubectl-plugin/src/cluster/objects.ts';
+import { ClusterCache } from '../../kubectl-plugin/src/ui/server/cluster-cache.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
 import { DEPLOYMENTS } from '../harness/memory-cluster/workload-objects.ts';
@@ -89,8 +90,30 @@ it('lists no opening that has ended, also while no controller removes it', async
   await cluster.run('protect cluster --mode protect --yes');
   await cluster.run('unprotect deploy/web --for 10m --reason incident');
   await cluster.controller.stop();
+  const page = new ClusterCache(cluster.api.client, 'shop');
+  page.start();
+  await cluster.advance('5s');
+  const shownOpenings = () =>
+    page.snapshot().namespaces?.flatMap(({ rows }) => rows.flatMap((row) => row.openUntil ?? []));
+  expect(shownOpenings()).toHaveLength(1);
   expect((await cluster.tryRun('doctor')).stdout).toContain('is open until');
-  await cluster.skip('11m');
+  await cluster.advance('11m');
+  expect(shownOpenings()).toEqual([]);
+  await cluster.finish(page.stop());
   expect(JSON.stringify(cluster.policy('cluster-policy'))).toContain('incident');
   expect((await cluster.tryRun('doctor')).stdout).not.toContain('is open until');
+});
+
+it('warns of a full status after a quiet week only before a change of the rules', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run('protect cluster --yes');
+  for (let at = 0; at < 100; at++) web.exec(`/build/test-${at}`, { fileState: 'Created' });
+  await cluster.untilQuiet();
+  const warning = 'is full, so violations may be missing';
+  expect(await cluster.run('violations')).toContain(warning);
+  await cluster.skip('8d');
+  await cluster.advance('90s');
+  for (const line of ['violations', 'workloads']) expect(await cluster.run(line)).not.toContain(warning);
+  expect((await cluster.tryRun('simulate cluster-policy')).stderr).toContain(warning);
 });

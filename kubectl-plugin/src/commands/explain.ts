@@ -56,7 +56,7 @@ import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
 import { withImageReasons } from '../views/lasting-scope.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
-import { describeDisplaced } from '../views/displaced-violations.ts';
+import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 
 /** Memory files and deleted files. A violation can name them, but an allow-list cannot. */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
@@ -103,7 +103,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const isViolation = verdict.outcome === 'denied' || verdict.outcome === 'reported';
   const response = isViolation ? await findNextSteps(connection, exec, verdict) : NOTHING_TO_DO;
   const explanation = { exec, verdict, ...response };
-  for (const line of describeDisplaced(verdict.basis.objecting, exec.nowMs)) note(`warning: ${line}`);
+  for (const line of describeRecentlyDisplaced(verdict.basis.objecting, exec.nowMs)) note(`warning: ${line}`);
 
   if (isDataFormat(format)) {
     printData(terminal, format, toData(explanation));

@@ -18,7 +18,7 @@ import { isDataFormat, parseOutputFormat, printData, printRows } from '../output
 import { formatTable } from '../output/table.ts';
 import { ACTION_NAMES } from '../output/words.ts';
 import { findAgents, parsePolicies } from '../views/protection-facts.ts';
-import { describeDisplaced } from '../views/displaced-violations.ts';
+import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 import { readViolationFilter, type ViolationFilter } from '../views/violation-filter.ts';
 import { describeNextSteps } from '../views/violation-list-steps.ts';
 import { violationColumns, type ViolationRow } from '../views/violation-table.ts';
@@ -64,7 +64,7 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
       metadata,
       status: readStoredStatus(status).status,
     }));
-    for (const line of describeDisplaced(stored, now().getTime())) terminal.note(`warning: ${line}`);
+    for (const line of describeRecentlyDisplaced(stored, now().getTime())) terminal.note(`warning: ${line}`);
   }
   const exitCode = isComplete ? EXIT_OK : EXIT_ERROR;
   if (isDataFormat(format)) {

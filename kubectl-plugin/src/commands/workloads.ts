@@ -17,7 +17,7 @@ import {
 import { listWorkloadSteps } from '../plans/next-commands.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 import { UNLISTABLE_NOTE } from '../views/workload-rows.ts';
-import { describeDisplaced } from '../views/displaced-violations.ts';
+import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 
 /** `workloads`: lists every workload, the least protected first. */
 export const workloads: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
@@ -36,7 +36,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   if (outage !== undefined) terminal.note(`warning: ${outage}`);
   if (forbidden.length > 0)
     terminal.note(`warning: you may not list ${forbidden.join(', ')}, so this list is incomplete`);
-  for (const line of describeDisplaced(
+  for (const line of describeRecentlyDisplaced(
     namespaces.flatMap(({ policies }) => policies),
     now().getTime(),
   ))

@@ -4,6 +4,9 @@ import { isFull } from '@runtime-enforcer/api/status/violation-status';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { counted } from '../output/named.ts';
 
+/** A status without a violation for this long has displaced none for as long. */
+const QUIET_MS = 7 * 24 * 3_600_000;
+
 interface ReportingPolicy {
   readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
   readonly status?: WorkloadPolicyStatus | undefined;
@@ -27,4 +30,17 @@ export function describeDisplaced(policies: readonly ReportingPolicy[], nowMs = 
     );
   }
   return warnings;
+}
+
+/** For a view of the present. A change of rules needs {@link describeDisplaced}, because a rare exec can be missing. */
+export function describeRecentlyDisplaced(
+  policies: readonly ReportingPolicy[],
+  nowMs = clusterNowMs(),
+): string[] {
+  const isActive = ({ status }: ReportingPolicy): boolean =>
+    status !== undefined &&
+    [...status.violations, ...(status.displacedViolations ?? [])].some(
+      ({ lastObservedTimestamp }) => nowMs - Date.parse(lastObservedTimestamp) < QUIET_MS,
+    );
+  return describeDisplaced(policies.filter(isActive), nowMs);
 }

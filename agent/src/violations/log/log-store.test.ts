@@ -62,6 +62,15 @@ async function segmentFiles(): Promise<string[]> {
   return (await readdir(directory)).sort().map((name) => join(directory, name));
 }
 
+it('releases the last entries of a burst to readers without a further change', async () => {
+  const store = await openStore();
+  store.log.put('first', 1);
+  await store.flush();
+  // The log was synced a moment ago, so this entry waits for the next sync.
+  store.log.put('last', 1);
+  await expect.poll(() => readAll(store, 0).sum, { timeout: 60_000 }).toBe(2);
+});
+
 describe('the next agent', () => {
   it('recovers the incarnation, the values and the unread entries', async () => {
     const first = await openStore();

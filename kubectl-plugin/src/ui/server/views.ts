@@ -27,7 +27,7 @@ import { groupByWorkload } from '../../views/workload-pods.ts';
 import { judgeInNamespace } from '../../views/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
-import { describeDisplaced } from '../../views/displaced-violations.ts';
+import { describeRecentlyDisplaced } from '../../views/displaced-violations.ts';
 
 /** The violations on the overview. */
 const SUMMARY_ROWS = 8;
@@ -80,7 +80,7 @@ function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterS
 }
 
 function noticesOfDisplaced(models: readonly NamespaceModel[]): string[] {
-  const gaps = describeDisplaced(models.flatMap(({ policies }) => policies));
+  const gaps = describeRecentlyDisplaced(models.flatMap(({ policies }) => policies));
   const notices = gaps.slice(0, SHOWN_ERRORS).map((gap) => `Incomplete: ${gap}`);
   if (gaps.length > SHOWN_ERRORS) notices.push(`The same holds for ${gaps.length - SHOWN_ERRORS} more.`);
   return notices;
