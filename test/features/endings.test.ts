@@ -117,3 +117,28 @@ it('warns of a full status after a quiet week only before a change of the rules'
   for (const line of ['violations', 'workloads']) expect(await cluster.run(line)).not.toContain(warning);
   expect((await cluster.tryRun('simulate cluster-policy')).stderr).toContain(warning);
 });
+
+it.each([
+  ['the controller has restarted', (cluster: MemoryCluster) => cluster.controller.restart()],
+  ['the agent reports its last repeats', () => Promise.resolve()],
+])(
+  'counts no exec of an earlier pod in a proposal that is learned again, although %s',
+  async (_, interfere) => {
+    const cluster = await startCluster({ learning: true });
+    const web = await cluster.deploy('web');
+    const { pod } = web;
+    pod.exec('/app/server');
+    await cluster.untilQuiet();
+    // An agent sends repeats up to 30 seconds later, and sends an entry again until it is acknowledged.
+    pod.exec('/app/server');
+    pod.exec('/usr/bin/earlier');
+    await cluster.advance('4s');
+    cluster.api.remove(PROPOSAL);
+    pod.delete();
+    await interfere(cluster);
+    await cluster.advance('90s');
+    expect(cluster.api.get(PROPOSAL)).toMatchObject({
+      status: { observations: [{ executablePath: '/app/server', count: 1, pods: [web.pod.name] }] },
+    });
+  },
+);

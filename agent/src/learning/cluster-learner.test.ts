@@ -243,6 +243,7 @@ describe('learning into proposals', () => {
       images: ['shop/web:1'],
       namespace: 'shop',
       proposal: 'deploy-web',
+      proposalUid: cluster.get(WEB)?.metadata.uid,
       containerName: 'main',
       executablePath: '/bin/server',
       count: 5,

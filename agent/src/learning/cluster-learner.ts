@@ -339,7 +339,7 @@ class ClusterOutput implements LearningOutput {
   #observe(track: Track, target: Target, path: ExecutablePath, execs: PendingExecs): void {
     const { containerName, podName, namespace } = track;
     const learned = { containerName, executablePath: path };
-    const proposal = { namespace, name: target.name };
+    const proposal = { namespace, name: target.name, uid: this.#writer.uidOf(namespace, target.name) };
     const commands = target.commands.get(containerName) ?? [];
     const origins = new Set([...execs.origins].map((origin) => learnedOrigin(origin, path, commands)));
     if (!this.#recorder.add(proposal, learned, { ...execs, origins: [...origins], podName })) {

@@ -47,6 +47,7 @@ export interface ObservationRecorder {
 interface ProposalName {
   readonly namespace: string;
   readonly name: string;
+  readonly uid?: string | undefined;
 }
 
 export function createObservationRecorder(options: {
@@ -74,12 +75,11 @@ export function createObservationRecorder(options: {
     start() {
       timer ??= setInterval(flush, REPEATS_MS).unref();
     },
-    add({ namespace, name }, { containerName, executablePath }, execs) {
+    add({ namespace, name, uid }, { containerName, executablePath }, execs) {
       const { count, firstMs, lastMs, origins, podName, ...traits } = execs;
       const fresh: NodeObservation = {
         ...traits,
-        namespace,
-        proposal: name,
+        ...toIdentity({ namespace, name, uid }),
         containerName,
         executablePath,
         count,
@@ -97,7 +97,8 @@ export function createObservationRecorder(options: {
       if (known !== undefined) {
         const before = known.value;
         const { callers } = before;
-        known.value = { namespace, proposal: name, ...mergeObservation(before, fresh) };
+        const identity = toIdentity({ namespace, name, uid: before.proposalUid ?? uid });
+        known.value = { ...identity, ...mergeObservation(before, fresh) };
         if (hasUnknownCaller(known.value.callers) && !hasUnknownCaller(callers)) onCallersLost?.();
         const hasNewText = before.shellStarts?.length !== known.value.shellStarts?.length;
         if (!hasNewText && URGENT.every((trait) => isDeepStrictEqual(before[trait], known.value[trait]))) {
@@ -152,4 +153,12 @@ export function createObservationRecorder(options: {
       return size;
     },
   };
+}
+
+function toIdentity({
+  namespace,
+  name,
+  uid,
+}: ProposalName): Pick<NodeObservation, 'namespace' | 'proposal' | 'proposalUid'> {
+  return uid === undefined ? { namespace, proposal: name } : { namespace, proposal: name, proposalUid: uid };
 }

@@ -178,6 +178,12 @@ export class ProposalWriter {
     return proposal?.listed === undefined && (proposal?.pending.size ?? 0) > 0 ? 'pending' : 'listed';
   }
 
+  /** The UID of the proposal that lists the paths. Undefined before the first read, and after a promotion or a deletion. */
+  uidOf(namespace: string, name: string): string | undefined {
+    const proposal = this.#proposals.get(`${namespace}/${name}`);
+    return proposal?.listed === undefined ? undefined : proposal.uid;
+  }
+
   /** Deletes the state of all other proposals (`namespace/name`) without pending paths. */
   retain(inUse: ReadonlySet<string>): void {
     for (const [key, { pending }] of this.#proposals) {

@@ -51,11 +51,20 @@ export function validateViolation(
   return completeUntilMs - readAtMs < CACHE_DELAY_MS ? 'undecided' : 'UnknownPod';
 }
 
+interface ObservationContext extends Pick<ViolationContext, 'pods' | 'knownNodes' | 'completeUntilMs'> {
+  /** Of the cached proposal. */
+  readonly proposalUid: string | undefined;
+  /** Of proposals of the same name that are known to be deleted. */
+  readonly replacedUids: ReadonlySet<string>;
+}
+
 /** Whether a node may report this observation. `knownNodes` have entries in the proposal's status already. */
 export function validateObservation(
   { value, readAtMs, nodeName }: PendingEntry<NodeObservation>,
-  { pods, knownNodes, completeUntilMs }: Pick<ViolationContext, 'pods' | 'knownNodes' | 'completeUntilMs'>,
+  { pods, knownNodes, completeUntilMs, proposalUid, replacedUids }: ObservationContext,
 ): Validation {
+  if (value.proposalUid !== undefined && value.proposalUid !== proposalUid)
+    return replacedUids.has(value.proposalUid) ? 'UnknownObject' : 'undecided';
   const answers = value.pods.map((pod) => pods.wasOn(`${value.namespace}/${pod}`, nodeName, value.lastSeen));
   if (knownNodes.has(nodeName) || answers.includes('yes')) return 'accepted';
   if (answers.length > 0 && answers.every((answer) => answer === 'no')) return 'OtherPod';

@@ -53,6 +53,7 @@ export interface PendingEntries<T> {
   /** An entry that is read again is kept once, and is released for each read. */
   add(key: string, entry: PendingEntry<T>): void;
   has(key: string): boolean;
+  values(key: string): T[];
   /** Validates each source in order, up to the first undecided entry: a status stores only a source's last sequence. */
   validate(key: string, validateEntry: (entry: PendingEntry<T>) => Validation): ValidatedBatch<T>[];
   /** Removes the entries of batches after the accepted ones are stored. */
@@ -108,6 +109,8 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
       else duplicates.set(first, [entry.release]);
     },
     has: (key) => byKey.has(key),
+    values: (key) =>
+      queuesOf(key).flatMap(({ entries }) => Array.from(entries.values(), ({ value }) => value)),
     validate: (key, validateEntry) =>
       queuesOf(key).map(({ nodeName, incarnation, entries }) => {
         const batch: ValidatedBatch<T> = { nodeName, incarnation, entries: [], rejected: new Map() };

@@ -13,6 +13,7 @@ import { WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-p
 import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
+import { readObject } from '@runtime-enforcer/kube/read-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { FOREIGN_ROOT_FEATURE } from '@runtime-enforcer/rpc/reported';
 import { validateObservation } from './entry-validation.ts';
@@ -34,11 +35,18 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
     async reconcile(key, { object }, signal) {
       // First, because the status update changes the resource version.
       const isWaiting = await allowHostFiles(context, object, signal);
+      const replacedUids = await findReplacedUids(context, object, writer.pending.values(key), signal);
       const now = new Date().toISOString();
       const knownNodes = new Set(parseProposal(object).status?.mergedFrom.map(({ nodeName }) => nodeName));
       const completeUntilMs = completeness.completeUntilMs(pods);
       const validated = writer.pending.validate(key, (entry) =>
-        validateObservation(entry, { pods, knownNodes, completeUntilMs }),
+        validateObservation(entry, {
+          pods,
+          knownNodes,
+          completeUntilMs,
+          proposalUid: object.metadata.uid,
+          replacedUids,
+        }),
       );
       // Taken with the entries: an agent can deliver further ones, and end, before a conflicting write is repeated.
       const { byName: agents } = context.fleet().nodes();
@@ -59,6 +67,26 @@ export function createProposalReconciler(context: StatusContext): ProposalWriter
     },
   });
   return writer;
+}
+
+/**
+ * The UIDs of the earlier proposals of this name that pending observations belong to. The cache can be behind, so only the
+ * API server knows whether another UID is an earlier or a later one.
+ */
+async function findReplacedUids(
+  { client }: StatusContext,
+  { metadata: { namespace, name, uid } }: KubeObject,
+  pending: readonly NodeObservation[],
+  signal: AbortSignal,
+): Promise<ReadonlySet<string>> {
+  const others = new Set(
+    pending.flatMap(({ proposalUid }) => (proposalUid === uid ? [] : (proposalUid ?? []))),
+  );
+  if (others.size === 0) return others;
+  const path = objectPath({ resource: WORKLOAD_POLICY_PROPOSALS, namespace, name });
+  const current = await readObject(client, { path, signal });
+  others.delete(current?.metadata.uid ?? '');
+  return others;
 }
 
 /** A quick test that does not parse the proposal. */

@@ -163,7 +163,8 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     onChange({ type, key, value }) {
       onChange?.(type, key);
       if (type === 'added') {
-        // Entries that were read before the object existed are about an earlier one of the same name.
+        // Entries that were read before the object existed are about an earlier one of the same name. Later ones can be
+        // too, which only their validation shows.
         pending.rejectAll(key, 'UnknownObject', createdAtMs(value.object) - CACHE_DELAY_MS);
         enqueue(key);
       } else if (type === 'updated') selfWrites.observe(key, value.object.metadata.resourceVersion);

@@ -188,6 +188,7 @@ describe('reportCodec', () => {
     const value = {
       namespace: 'shop',
       proposal: 'deploy-web',
+      proposalUid: 'uid',
       containerName: 'app',
       executablePath: '/bin/dash' as ExecutablePath,
       count: 1,

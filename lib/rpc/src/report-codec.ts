@@ -350,7 +350,10 @@ function ifSet(key: string, value: string): Record<string, string> {
 const objectName = text({ max: 253 });
 
 const nodeObservation: Check<NodeObservation> = mapped(
-  object({ namespace: objectName, proposal: objectName, observation }, { hookCommands: hookCommandList }),
+  object(
+    { namespace: objectName, proposal: objectName, observation },
+    { proposalUid: objectName, hookCommands: hookCommandList },
+  ),
   ({ observation: observed, ...rest }) => ({ ...rest, ...observed }),
 );
 
@@ -358,6 +361,7 @@ function observationToWire(observed: NodeObservation): WireObservation {
   return {
     namespace: wireText(observed.namespace),
     proposal: wireText(observed.proposal),
+    proposalUid: wireText(observed.proposalUid ?? ''),
     containerName: wireText(observed.containerName),
     executablePath: observed.executablePath,
     count: observed.count,
@@ -431,7 +435,7 @@ function observationFromWire(wire: WireObservation): Parsed<NodeObservation> {
   if (images.length > 0) observation['images'] = images;
   if (firstProcess) observation['firstProcess'] = true;
   if (foreignRoot) observation['foreignRoot'] = true;
-  const fields = { namespace, proposal, observation };
+  const fields = { namespace, proposal, ...ifSet('proposalUid', wire.proposalUid), observation };
   return parseWith(nodeObservation, hookCommands.length > 0 ? { ...fields, hookCommands } : fields);
 }
 

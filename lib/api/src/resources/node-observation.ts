@@ -8,6 +8,8 @@ export interface NodeObservation extends Observation {
   readonly namespace: string;
   /** Name of the proposal, in that namespace. */
   readonly proposal: string;
+  /** A later proposal of the same name does not count it. Absent if the agent is older, or has not read the proposal. */
+  readonly proposalUid?: string;
   /** Of the whole container. One of its observations carries them. */
   readonly hookCommands?: readonly HookCommand[];
 }

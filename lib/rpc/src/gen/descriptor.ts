@@ -693,6 +693,11 @@ export const descriptor = {
                       "type": "string",
                       "id": 24,
                       "protoName": "load_facts"
+                    },
+                    "proposalUid": {
+                      "type": "string",
+                      "id": 25,
+                      "protoName": "proposal_uid"
                     }
                   }
                 },

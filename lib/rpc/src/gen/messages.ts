@@ -148,6 +148,7 @@ export interface WireObservation {
   readonly shellStarts: string;
   readonly initFile: string;
   readonly loadFacts: string;
+  readonly proposalUid: string;
 }
 
 export interface WireAcknowledgeRequest {
