@@ -1,6 +1,7 @@
 // `policy prune --rollback-to`, and the commands that it offers, applied as printed.
 import { expect, it } from 'vitest';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
+import { applyEarlierPolicy } from '../harness/memory-cluster/earlier-policy.ts';
 import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
 
 const OFFER = /can express this instead.*: kubectl runtime-enforcer (.*)/;
@@ -13,6 +14,7 @@ async function startRestricted(scope: string, entry: string, ...options: readonl
   const cluster = await startCluster();
   const web = await cluster.deploy('web');
   const cart = await cluster.deploy('cart');
+  await applyEarlierPolicy(cluster, scope, 'monitor');
   await cluster.run(`protect ${scope} --restrict --mode protect --yes`);
   const settings = [`allowedShellCommands+=${entry}`, 'allowed+=/data/tool', 'violationArguments=Omit'];
   const container = scope === 'cluster' ? 'app' : '*';
@@ -100,6 +102,7 @@ it('names an opening that 0.3.0 ends, and no container in monitor mode', async (
 it('offers 0.2.0 an exception without a workload, and says that it covers more', async () => {
   const cluster = await startCluster();
   const web = await cluster.deploy('web');
+  await applyEarlierPolicy(cluster, 'cluster', 'monitor');
   await cluster.run('protect cluster --mode protect --yes');
   await cluster.run('policy allow only-images app /data/tool --workload deploy/web --wait');
   const output = await cluster.run('policy prune --rollback-to 0.2.0 --yes');

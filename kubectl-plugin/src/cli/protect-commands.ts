@@ -63,7 +63,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
     name: 'protect',
     summary: 'Protect a cluster, namespaces or workloads',
     details:
-      'The policy of a cluster or namespace allows the unchanged files of each image, and the files on read-only volumes. It applies to every pod in addition to the pod\'s own policy, without a restart.\n\nA workload gets the allow-list that it has learned, and its pods are replaced. "protect deploy/web" is short for "protect workloads deploy/web".',
+      'The policy of a cluster or namespace allows the unchanged files of each image, the files on read-only volumes, and those that init containers left on an emptyDir. It applies to every pod in addition to the pod\'s own policy, without a restart.\n\nA workload gets the allow-list that it has learned, and its pods are replaced. "protect deploy/web" is short for "protect workloads deploy/web".',
     implied: 'workloads',
     examples: [
       ['protect cluster', 'Report every program that is not from its image; deny nothing'],
@@ -93,6 +93,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
           MODE,
           ...RESTRICT,
           repeatable('--deny <path>', 'also deny this path or pattern'),
+          { flags: '--init-files', help: 'add initFiles: Allow to an existing policy; a new one has it' },
           NAME,
           CONVERT,
           ...WRITE,

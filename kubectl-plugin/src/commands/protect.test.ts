@@ -190,10 +190,10 @@ describe('the preview', () => {
     const cluster = clusterWithVolumes();
     const { stderr } = await cluster.run(`${command} --no-wait`);
     expect(warned(stderr)).toEqual(workloads);
-    expect(stderr.split('\n').filter((line) => line.includes('quiet'))).toHaveLength(1);
+    expect(stderr).not.toContain('quiet');
     expect(stderr).toContain(' app /var/run/ci/alive /run/ci/alive -n shop');
     expect(stderr).not.toContain('/srv/map');
-    for (const [, remedy = ''] of stderr.matchAll(/^ {2}kubectl runtime-enforcer (.*)/gm))
+    for (const [, remedy = ''] of stderr.matchAll(/^ +kubectl runtime-enforcer (.*)/gm))
       expect(await cluster.run(remedy), remedy).toMatchObject({ code: 0 });
     expect(warned((await cluster.run(`${command} --no-wait`)).stderr)).toEqual([]);
   });
@@ -256,7 +256,7 @@ describe('protect cluster', () => {
       mode: 'monitor',
       namespaceSelector: {},
       priority: 0,
-      executables: { ...SETTINGS, otherMountNamespaces: 'deny' },
+      executables: { ...SETTINGS, initFiles: 'Allow', otherMountNamespaces: 'deny' },
     });
     const declined = await cluster.run('protect cluster -l stage=live --no-wait', 'n');
     expect(declined.stderr).toContain('the policy no longer applies to 1 namespace: lab');

@@ -29,7 +29,12 @@ export const protectCluster = createWriteCommand(PROTECTING, async (context, _op
   const name = policyName(options.text('name') ?? IMAGE_POLICY);
   const selector = selectorOf(options);
   const namespaceSelector = selector && toNamespaceSelector(selector);
-  return await planClusterProtection(await context.connect(), { name, namespaceSelector }, protection);
+  const addsInitFiles = options.flag('init-files');
+  return await planClusterProtection(
+    await context.connect(),
+    { name, namespaceSelector, addsInitFiles },
+    protection,
+  );
 });
 
 export const protectNamespaces = createWriteCommand(PROTECTING, async (context, operands, options) => {

@@ -166,7 +166,11 @@ function describeProposal(terminal: Terminal, { metadata, spec, status }: Worklo
 function describeRules(terminal: Terminal, rulesByContainer: RulesByContainer): void {
   const { bold } = terminal.colors;
   for (const [container, rules] of [...rulesByContainer].toSorted(([a], [b]) => compareText(a, b))) {
-    terminal.write(`\n${bold(escapeUnprintable(container))} (${summarizeRules(rules)})\n`);
+    terminal.write('\n');
+    printLine(terminal, {
+      label: `${bold(escapeUnprintable(container))} `,
+      text: `(${summarizeRules(rules)})`,
+    });
     for (const line of entryLines(rules)) terminal.write(`  ${line}\n`);
   }
   for (const warning of pathWarnings({ rulesByContainer }))

@@ -51,7 +51,9 @@ describe('protect-namespace', () => {
       allowed: ['/start.sh'],
       allowedPatterns: ['/run/probes/**', '/start.sh/**', '/var/run/probes/**'],
     });
-    expect(result.stderr).toContain('Pod shop/web: container app starts /tools/wrapper from volume tools');
+    expect(result.stderr).toMatch(
+      /Pod shop\/web .*\n.*Container app starts \/tools\/wrapper from volume tools/,
+    );
   });
 
   it.each(['--dry-run', '--dry-run=client'])('writes nothing with %s', async (flag) => {

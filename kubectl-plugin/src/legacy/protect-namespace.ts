@@ -23,9 +23,10 @@ import { PLUGIN, saying, toWarnings } from '../plans/plan.ts';
 import {
   listPreviewed,
   previewDenials,
-  previewSpecs,
+  previewReach,
   type PreviewTarget,
 } from '../plans/protection-preview.ts';
+import { previewTasks } from '../plans/workload-tasks.ts';
 import { type NamespaceState, readNamespaces, reportPolicy } from '../plans/protection-writes.ts';
 import { planNamespaceRelease } from '../plans/unprotection.ts';
 import { previewRefusals } from '../plans/refusal-preview.ts';
@@ -76,7 +77,13 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
   const previous = existing && policyOf(existing);
   const notes = [
     ...toWarnings([...hidden, ...plan.warnings, ...risks, ...weakerWorkloads(preview)]),
-    ...previewSpecs([preview], productNamespaces),
+    ...previewReach([preview], productNamespaces),
+    ...previewTasks([preview], {
+      productNamespaces,
+      proposals: undefined,
+      offersInitFiles: false,
+      offersShells: false,
+    }),
     ...(await previewRefusals(client, [preview], productNamespaces)),
     `A pod that names another policy escapes this one. To cover all pods: ${PLUGIN} protect namespace ${namespace} --convert`,
     ...previewDenials(

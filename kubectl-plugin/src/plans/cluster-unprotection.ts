@@ -32,7 +32,7 @@ import {
   toWarnings,
 } from './plan.ts';
 import { reportMode } from './policy-mode.ts';
-import { clusterScope } from './protection.ts';
+import { clusterScope } from './namespace-policy.ts';
 import { awaitClusterPolicy, CHECK_CONTROLLER } from './waits.ts';
 import type { Note } from '../base/terminal.ts';
 import { describeDenying, listPolicies } from './unprotection.ts';

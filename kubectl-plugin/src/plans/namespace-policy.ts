@@ -9,6 +9,7 @@ import {
   withExecutables,
 } from '@runtime-enforcer/api/resources/container-rules';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -21,8 +22,13 @@ import type { NamespaceWorkloads } from '../views/workload-pods.ts';
 export const NAMESPACE_POLICY = 'namespace-default';
 /** The name of the policies that `protect` creates. */
 export const IMAGE_POLICY = 'only-images';
-/** What `protect` writes. */
+/** What `protect` writes for every release. */
 export const IMAGE_SETTINGS = { imageFiles: 'All', drift: 'Deny', readOnlyVolumes: 'Allow' } as const;
+
+/** The operands of `protect` and `unprotect` for a cluster policy. */
+export function clusterScope(name: string): string {
+  return name === IMAGE_POLICY ? 'cluster' : `cluster --name ${name}`;
+}
 
 /** The entries that `protect-namespace` has derived from volumes, one per line. It adds each only once. */
 const DERIVED_ANNOTATION = `${GROUP}/derived-entries`;
@@ -82,9 +88,9 @@ export function createNamespacePolicy(namespace: string): KubeObject {
   return withDerived(object, []);
 }
 
-/** A policy for all pods that allows only the unchanged files of each image, and those on read-only volumes. */
-export function createImagePolicy(namespace: string): KubeObject {
-  return createPolicy({ namespace, name: IMAGE_POLICY }, { autoBind: false, allPods: true }, IMAGE_SETTINGS);
+/** The policy for all pods that `protect namespace` creates. */
+export function createImagePolicy(namespace: string, settings: Settings): KubeObject {
+  return createPolicy({ namespace, name: IMAGE_POLICY }, { autoBind: false, allPods: true }, settings);
 }
 
 function createPolicy(

@@ -8,6 +8,12 @@ import type { Connection } from '../cluster/connection.ts';
 import { objectAt, POLICIES, policyOf, withSpec } from '../cluster/objects.ts';
 import { adding, editExceptions } from '../rules/policy-exceptions.ts';
 import { editPolicy, type RuleChange } from '../rules/rule-edits.ts';
+import {
+  describeImageSettings,
+  findInitFilesObstacle,
+  type InitFilesObstacle,
+  toNewSettings,
+} from './init-files.ts';
 import { createImagePolicy, IMAGE_POLICY, planVolumes, toAllPods } from './namespace-policy.ts';
 import type { Plan } from './plan.ts';
 import {
@@ -34,9 +40,11 @@ export async function planNamespaceProtection(
 ): Promise<Plan> {
   const namespaces: NamespaceState[] = [];
   for (const name of names) namespaces.push((await readNamespaces(connection, name))(name));
+  const initFilesObstacle = await findInitFilesObstacle(connection.client);
+  const request = { ...protection, initFilesObstacle };
   const toWrites = ({ converted, exceptions }: Answers) =>
     namespaces.map((state) =>
-      toNamespaceWrite(connection, state, { ...protection, converts: converted.includes(state) }, exceptions),
+      toNamespaceWrite(connection, state, { ...request, converts: converted.includes(state) }, exceptions),
     );
   function describeNextSteps(writes: readonly PolicyWrite[]): readonly string[] {
     const where = names.length === 1 ? `-n ${names.join('')}` : '-A';
@@ -47,14 +55,20 @@ export async function planNamespaceProtection(
   const shellTargets =
     protection.additions?.shells &&
     toWrites({ converted: [], exceptions: [] }).flatMap(({ targets }) => targets);
-  return await planDraft(connection, { namespaces, shellTargets, toWrites, describeNextSteps }, protection);
+  const draft = { namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
+  return await planDraft(connection, draft, protection);
 }
 
 /** Creates the policy for all pods of a namespace, converts its default, or changes the mode of the existing policy. */
 export function toNamespaceWrite(
   connection: Connection,
   state: NamespaceState,
-  { mode, converts, additions }: Protection,
+  {
+    mode,
+    converts,
+    additions,
+    initFilesObstacle,
+  }: Protection & { readonly initFilesObstacle: InitFilesObstacle },
   exceptions: readonly PolicyException[],
 ): PolicyWrite {
   const { namespaceDefault, namespaceWide } = summarizePolicies(state.policies);
@@ -89,7 +103,7 @@ export function toNamespaceWrite(
   }
   const change = (object: KubeObject) =>
     withRequest(converts ? toAllPods(object, planVolumes(state)) : object);
-  const current = existing ?? createImagePolicy(state.name);
+  const current = existing ?? createImagePolicy(state.name, toNewSettings(initFilesObstacle));
   const policy = policyOf(change(current));
   let verb: PolicyWrite['verb'] = converts ? 'convert' : 'update';
   if (existing === undefined) verb = 'create';
@@ -98,6 +112,8 @@ export function toNamespaceWrite(
     if (isUntried) evidence = 'none';
     else if (converts || !wasDenying) evidence = 'policy';
   }
+  const allowed =
+    verb === 'update' ? undefined : describeImageSettings(policy.spec.defaultRules?.executables);
   return {
     verb,
     handle,
@@ -108,7 +124,7 @@ export function toNamespaceWrite(
     evidence,
     rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
     restartsEvidence: isUntried,
-    effect: describeAdditions(additions),
+    effects: [allowed, describeAdditions(additions)].filter((each) => each !== undefined),
     notes: [],
     losses: [],
     wait: awaitPolicy(handle, { change: withRequest }),

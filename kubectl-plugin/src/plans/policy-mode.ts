@@ -21,7 +21,7 @@ import { toExceptionChange } from '../rules/policy-exceptions.ts';
 import { awaitEdit } from './exception-waits.ts';
 import { type Plan, PLUGIN, reporting, saying, type Write } from './plan.ts';
 import { describeUnknownDenials, previewDenials } from './protection-preview.ts';
-import { clusterScope } from './protection.ts';
+import { clusterScope } from './namespace-policy.ts';
 import { previewRefusalsOf } from './refusal-preview.ts';
 import { readRuleSource, toChangedPolicy } from './rule-source.ts';
 import { awaitPolicy } from './waits.ts';

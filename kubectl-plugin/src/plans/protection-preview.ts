@@ -1,30 +1,22 @@
 // The preview of `protect`: what a new or stricter policy would deny, as far as pod specs and recorded violations show
 // it.
-import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
-import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isProductPod, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
-import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { deniedExecs, type DeniedExec } from '@runtime-enforcer/api/status/denied-execs';
-import type { WorkloadReference, PodWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
-import {
-  AFTER_ALL_ENDS,
-  resolveRules,
-  rulesForRecord,
-  type EffectiveRules,
-} from '@runtime-enforcer/api/policy/effective-rules';
+import { AFTER_ALL_ENDS, resolveRules, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { listedTexts } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
 import { isRecordedSince } from '@runtime-enforcer/api/policy/shell-offer/start-offer';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { counted, shortList } from '../output/named.ts';
-import { shellWord } from '../output/shell-word.ts';
-import { statusErrorOf } from '../cluster/objects.ts';
-import { kernelPaths, mountsFilledByInit, type VolumeMount, volumeMounts } from '../views/pod-volumes.ts';
+import { ignoreForbidden, listObjects, proposalOf, PROPOSALS, statusErrorOf } from '../cluster/objects.ts';
+import { type VolumeMount, volumeMounts } from '../views/pod-volumes.ts';
 import { findUnlistable } from '../views/shell-offer.ts';
-import { findSpecStarts, type VolumeStart } from '../views/spec-starts.ts';
+import { isParsed, orError } from '../views/protection-facts.ts';
 import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../views/workload-pods.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { workloadKeyOf, workloadOfViolation } from '../views/workload-rows.ts';
@@ -81,15 +73,14 @@ export function listChecked(
   return checked;
 }
 
-/** Names each thing that the specs of the workloads start and the policies do not allow, with its remedy. */
-export function* previewSpecs(
+/** What a policy for all pods means in these namespaces, apart from the tasks of `previewTasks`. */
+export function* previewReach(
   targets: readonly PreviewTarget[],
   productNamespaces: ReadonlySet<string> | undefined,
 ): Generator<Note> {
-  const doubtful = new Set<string>();
   const shared = new Set<string>();
   for (const target of targets) {
-    const { namespace, name } = target.policy.metadata;
+    const { namespace } = target.policy.metadata;
     if (namespace === 'kube-system') {
       yield {
         warning:
@@ -101,64 +92,56 @@ export function* previewSpecs(
       yield `Runtime Enforcer's own pods in ${namespace} are exempt: the policy applies only to the other pods.`;
     const owners = ownersIn(target);
     for (const { title, pods, policies } of listPreviewed(target)) {
-      /** The operands of `policy allow`, by the violation that they resolve. */
-      const warnings = new Map<string, string>();
       for (const pod of pods) {
         if (isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces)) continue;
-        const preview = previewPod(pod, findWorkloadOf(pod, owners), target.policy, policies);
-        for (const { container, what, allow } of preview.violations)
-          warnings.set(
-            `container ${container} ${what}`,
-            [name, container, ...allow].map(shellWord).join(' '),
-          );
-        if (preview.hasFilledVolume) doubtful.add(title);
-        for (const volume of preview.sharedVolumes) shared.add(`${title} (volume ${volume})`);
-      }
-      if (warnings.size > 0) doubtful.delete(title);
-      for (const [text, allow] of warnings) {
-        yield {
-          warning: `${title}: ${text}. That is a violation until you run:`,
-          details: [`  kubectl runtime-enforcer policy allow ${allow} -n ${namespace}`],
-        };
+        for (const volume of findSharedVolumes(pod, findWorkloadOf(pod, owners), target.policy, policies))
+          shared.add(`${title} (volume ${volume})`);
       }
     }
   }
-  if (doubtful.size > 0)
-    yield `Init containers fill volumes of ${shortList([...doubtful])}. A program that starts from one is a violation.`;
   if (shared.size > 0)
     yield {
       warning: `a container may run what another one writes to its read-only volume, in: ${shortList([...shared])}`,
     };
 }
 
-/**
- * What the spec of a pod shows about the containers that `policy` checks. `hasFilledVolume`: an init container fills a
- * volume whose files the policy does not trust. `sharedVolumes`: the policy trusts them, and another container writes them.
- */
-function previewPod(
+/** The volumes whose files `policy` trusts in one container, and that another container writes. */
+function findSharedVolumes(
   pod: Pod,
   workload: PodWorkload,
   policy: WorkloadPolicy,
   policies: readonly WorkloadPolicy[],
-) {
+): string[] {
   const labels = labelsOf(pod);
   const images = new Map(imagesOf(pod));
-  const isChecked = ({ container }: { readonly container: string }): boolean =>
-    selectAmong({ container, labels }, policies).applied.some((each) => each.policy === policy);
-  const isTrusted = ({ container, isReadOnly }: VolumeMount): boolean => {
+  const isTrusted = ({ container }: VolumeMount): boolean => {
     const subject = { container, workload, image: images.get(container) };
     return (
-      isReadOnly &&
-      resolveRules(policy.spec, subject, AFTER_ALL_ENDS).executables?.readOnlyVolumes === 'Allow'
+      resolveRules(policy.spec, subject, AFTER_ALL_ENDS).executables?.readOnlyVolumes === 'Allow' &&
+      selectAmong({ container, labels }, policies).applied.some((each) => each.policy === policy)
     );
   };
-  return {
-    violations: findViolations(pod, policy.spec, workload).filter(isChecked),
-    hasFilledVolume: mountsFilledByInit(pod.spec).some((mount) => isChecked(mount) && !isTrusted(mount)),
-    sharedVolumes: volumeMounts(pod.spec)
-      .filter((mount) => mount.hasOtherWriter && isTrusted(mount) && isChecked(mount))
-      .map(({ volume }) => volume),
-  };
+  return volumeMounts(pod.spec)
+    .filter((mount) => mount.isReadOnly && mount.hasOtherWriter && isTrusted(mount))
+    .map(({ volume }) => volume);
+}
+
+/** By namespace. Empty if the user may not list them. */
+export async function listProposals(
+  client: ApiClient,
+  targets: readonly PreviewTarget[],
+): Promise<ReadonlyMap<string, readonly WorkloadPolicyProposal[]>> {
+  const namespaces = [...new Set(targets.map(({ policy }) => policy.metadata.namespace))];
+  const list = (namespace: string | undefined) =>
+    listObjects(client, PROPOSALS, namespace).catch(ignoreForbidden);
+  let objects = namespaces.length > 1 ? await list(undefined) : undefined;
+  // A user can have rights in several namespaces, and none in the cluster.
+  if (objects === undefined) {
+    const lists = [];
+    for (const namespace of namespaces) lists.push((await list(namespace)) ?? []);
+    objects = lists.flat();
+  }
+  return Map.groupBy(objects.map(orError(proposalOf)).filter(isParsed), ({ metadata }) => metadata.namespace);
 }
 
 /** The workloads that run Node.js, as far as learning, their commands or the names of their images show it. */
@@ -193,50 +176,6 @@ export function previewNodeErrors(titles: readonly string[]): Warning[] {
       details: titles.map((title) => `  ${title}`),
     },
   ];
-}
-
-interface SpecViolation {
-  readonly container: string;
-  readonly what: string;
-  /** The arguments of `policy allow` after the container. */
-  readonly allow: readonly string[];
-}
-
-function findViolations(
-  pod: Pod,
-  written: WorkloadPolicySpec,
-  workload: WorkloadReference,
-): readonly SpecViolation[] {
-  const images = new Map(imagesOf(pod));
-  return findSpecStarts(pod.spec).flatMap(({ container, fromVolumes, usesHostFiles }) => {
-    const rules = resolveRules(
-      written,
-      { container, workload, image: images.get(container) },
-      AFTER_ALL_ENDS,
-    );
-    const found = fromVolumes.flatMap((start): SpecViolation[] => {
-      const { path, loadedAs, mount } = start;
-      const paths = kernelPaths(path).filter((each) => isViolation(rules, { ...start, path: each }));
-      if (paths.length === 0) return [];
-      const what = `${loadedAs === 'Library' ? 'loads' : 'starts'} ${path} from volume ${mount.volume}`;
-      return [{ container, what, allow: loadedAs === 'Library' ? [...paths, '--library'] : paths }];
-    });
-    if (usesHostFiles && rules.executables?.foreignRoot !== 'Allow')
-      found.push({ container, what: 'starts files of the host', allow: ['--foreign-root'] });
-    return found;
-  });
-}
-
-function isViolation(rules: EffectiveRules, { path, loadedAs, mount }: VolumeStart): boolean {
-  const parsed = parseExecutablePath(path);
-  // Conditions never stop the first program, so this asks only whether the file may run at all.
-  const facts = {
-    fileState: 'Volume',
-    loadedAs,
-    readOnlyVolume: mount.isReadOnly,
-    caller: FIRST_PROGRAM,
-  } as const;
-  return parsed.ok && decidePath(rules, parsed.value, facts).outcome === 'violation';
 }
 
 /**

@@ -9,7 +9,7 @@ import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/r
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
-import { confirm } from '../base/terminal.ts';
+import { confirm, type Note } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { listObjects, type ObjectHandle, POLICIES, withSpec } from '../cluster/objects.ts';
 import { shortList } from '../output/named.ts';
@@ -17,23 +17,24 @@ import type { ClusterRequest } from '../rules/cluster-trial.ts';
 import { findAgents, parsePolicies } from '../views/protection-facts.ts';
 import { rulesFor } from '../views/violation-remedies.ts';
 import { listWorkloads, type NamespaceWorkloads } from '../views/workload-pods.ts';
+import { describeObstacle, type InitFilesObstacle, offerInitFiles } from './init-files.ts';
 import { hasImageFiles } from './namespace-policy.ts';
 import { CONTINUE, type Plan, PLUGIN, reporting, saying, toWarnings, type Wait, type Write } from './plan.ts';
 import {
   listChecked,
   describeUnknownDenials,
   previewDenials,
-  previewSpecs,
+  previewReach,
+  listProposals,
   type PreviewTarget,
 } from './protection-preview.ts';
 import { previewRefusals } from './refusal-preview.ts';
 import { createWithRules, describeNextApply, planRefusalForHelm, writeRules } from './rule-additions.ts';
 import { offerShellExceptions } from './shell-exceptions.ts';
 import { type CheckedWorkload, previewFirstStarts, previewRestarts, rulesSinceOf } from './unseen-starts.ts';
+import { previewTasks } from './workload-tasks.ts';
 
 const PAST_TENSES = { create: 'created', update: 'updated', convert: 'converted' } as const;
-const IMAGE_EFFECT =
-  'In every pod, it allows the unchanged files of the images and the files on read-only volumes.';
 
 export const NOTHING_DENIED = 'Monitor mode denies nothing yet: it only reports violations.';
 
@@ -74,8 +75,8 @@ export interface PolicyWrite {
   readonly rulesSinceMs: number;
   /** It adds rules under which no pod has started. */
   readonly restartsEvidence: boolean;
-  /** The effect of the write on the rules, as a sentence. */
-  readonly effect: string | undefined;
+  /** The effect of the write on the rules, as sentences. */
+  readonly effects: readonly string[];
   /** Lines of the preview. */
   readonly notes: readonly string[];
   /** What it takes away, or may take away. */
@@ -95,6 +96,7 @@ export interface ProtectionDraft {
   readonly namespaces: readonly NamespaceState[];
   /** The policies that will deny shells. Undefined if the change does not concern shells. */
   readonly shellTargets: readonly PreviewTarget[] | undefined;
+  readonly initFilesObstacle: InitFilesObstacle;
   readonly toWrites: (answers: Answers) => readonly PolicyWrite[];
   readonly describeNextSteps: (writes: readonly PolicyWrite[]) => readonly string[];
 }
@@ -117,7 +119,7 @@ export function toBlindProtection(
     evidence: undefined,
     rulesSinceMs: Infinity,
     restartsEvidence: false,
-    effect: undefined,
+    effects: [],
     notes: [],
     losses: [describeUnknownDenials(cause)],
     wait: awaitChange(change),
@@ -144,15 +146,13 @@ export async function planDraft(
 
 async function offerConversion(
   client: ApiClient,
-  { namespaces, toWrites, describeNextSteps }: ProtectionDraft,
+  draft: ProtectionDraft,
   { converts, show }: Protection,
   exceptions: readonly PolicyException[],
 ): Promise<Plan> {
-  const makePlan = async (converted: readonly NamespaceState[]) => {
-    const writes = toWrites({ exceptions, converted });
-    return await planWrites(client, writes, describeNextSteps(writes), show);
-  };
-  const candidates = namespaces.filter(({ policies }) => {
+  const makePlan = async (converted: readonly NamespaceState[]) =>
+    await planWrites(client, draft, { exceptions, converted }, show);
+  const candidates = draft.namespaces.filter(({ policies }) => {
     const { namespaceDefault, namespaceWide } = summarizePolicies(policies);
     return namespaceWide === undefined && hasImageFiles(namespaceDefault?.spec.defaultRules);
   });
@@ -172,29 +172,27 @@ async function offerConversion(
 
 async function planWrites(
   client: ApiClient,
-  writes: readonly PolicyWrite[],
-  next: readonly string[],
+  draft: ProtectionDraft,
+  answers: Answers,
   show: Protection['show'],
 ): Promise<Plan> {
+  const writes = draft.toWrites(answers);
   for (const { handle, current, change } of writes) {
     const refusal = await planRefusalForHelm(handle, current, change(current));
     if (refusal !== undefined) return refusal;
   }
-  const preview = await previewWrites(client, writes);
+  const preview = await previewWrites(client, writes, draft);
   if (show) {
     const objects = writes.map(({ change, current }) => change(current));
     return { ...preview, steps: [...writes.map(toStep), { show: () => show(objects) }] };
   }
-  const effects = new Set(writes.flatMap((each) => each.effect ?? []));
-  const isNew = writes.some(({ verb }) => verb !== 'update');
-  const lines = isNew ? [IMAGE_EFFECT, ...effects] : [...effects];
   const steps = [
     ...writes.map((each) => ({ ...toStep(each), ...reportPolicy(each.verb, each.handle.title, each.mode) })),
-    saying(...lines),
+    saying(...new Set(writes.flatMap(({ effects }) => effects))),
     ...writes.map(({ wait }) => wait),
     { done: writes.every(({ mode }) => mode === 'monitor') ? [NOTHING_DENIED] : [], would: [] },
   ];
-  return { ...preview, steps, next };
+  return { ...preview, steps, next: draft.describeNextSteps(writes) };
 }
 
 function toStep({ verb, handle, current, change, restartsEvidence }: PolicyWrite): Write {
@@ -207,6 +205,7 @@ function toStep({ verb, handle, current, change, restartsEvidence }: PolicyWrite
 async function previewWrites(
   client: ApiClient,
   writes: readonly PolicyWrite[],
+  { initFilesObstacle, shellTargets }: ProtectionDraft,
 ): Promise<Pick<Plan, 'notes' | 'question'>> {
   const { productNamespaces } = await findAgents(client);
   const tried: (readonly [WorkloadPolicy, WorkloadPolicySpec])[] = [];
@@ -233,10 +232,20 @@ async function previewWrites(
   const applies = writes
     .filter(({ verb }) => verb === 'update')
     .flatMap(({ handle, current, change }) => describeNextApply(handle, current, change(current)));
+  const tasks = previewTasks(targets, {
+    productNamespaces,
+    proposals: await listProposals(client, targets),
+    offersInitFiles: initFilesObstacle === undefined,
+    offersShells: shellTargets !== undefined,
+  });
+  const isEarly = tasks.length > 0 && writes.some(({ verb }) => verb !== 'update');
   const denials = previewDenials(tried, stored);
   const notes = [
     ...toWarnings(gaps),
-    ...previewSpecs(targets, productNamespaces),
+    ...previewReach(targets, productNamespaces),
+    ...tasks,
+    ...(isEarly ? ['Those commands need the policy, so run them after this command.'] : []),
+    ...previewInitFiles(writes, initFilesObstacle),
     ...(await previewRefusals(client, targets, productNamespaces)),
     ...writes.flatMap((each) => each.notes),
     ...toWarnings([...losses, ...applies]),
@@ -251,6 +260,12 @@ async function previewWrites(
   if (tried.length > 0 && denials.length === 0)
     return { notes, question: ['No violation is recorded that protect mode would deny.', ...CONTINUE] };
   return { notes, question: isBlind || tried.length > 0 || losses.length > 0 ? CONTINUE : undefined };
+}
+
+function previewInitFiles(writes: readonly PolicyWrite[], obstacle: InitFilesObstacle): readonly Note[] {
+  if (obstacle === undefined)
+    return offerInitFiles(writes.flatMap(({ targets }) => targets).map(({ policy }) => policy));
+  return writes.some(({ verb }) => verb === 'create') ? [describeObstacle(obstacle)] : [];
 }
 
 /** The stored policy that has reported what the target will deny. */

@@ -48,9 +48,17 @@ import {
 import { shellWord } from '../output/shell-word.ts';
 import { adding, editClusterExceptions, workloadOperand } from '../rules/policy-exceptions.ts';
 import { RECORDING_COST } from '../views/violation-remedies.ts';
-import { IMAGE_POLICY, IMAGE_SETTINGS } from './namespace-policy.ts';
+import {
+  describeImageSettings,
+  findInitFilesObstacle,
+  INIT_FILES,
+  INIT_FILES_EFFECT,
+  toNewSettings,
+} from './init-files.ts';
+import { clusterScope } from './namespace-policy.ts';
 import { toNamespaceWrite } from './namespace-protection.ts';
 import { type Plan, PLUGIN, toWarnings } from './plan.ts';
+import { previewPlatform } from './platform-namespaces.ts';
 import {
   type Answers,
   describeAdditions,
@@ -81,30 +89,46 @@ interface RuleEdit {
   readonly notes?: readonly string[];
 }
 
+/** The options that only `protect cluster` has. */
+interface ClusterOptions {
+  readonly name: string;
+  readonly namespaceSelector?: NamespaceSelector | undefined;
+  /** The setting only permits, so it needs no trial. */
+  readonly addsInitFiles?: boolean;
+}
+
 /** Writes a ClusterWorkloadPolicy. An existing one keeps what is not given. */
 export async function planClusterProtection(
   connection: Connection,
-  { name, namespaceSelector }: Readonly<{ name: string; namespaceSelector?: NamespaceSelector | undefined }>,
+  { name, namespaceSelector, addsInitFiles = false }: ClusterOptions,
   protection: Protection,
 ): Promise<Plan> {
   const { client } = connection;
-  const [objects, namespaceObjects, exempt, stateOf, learnsTexts] = await Promise.all([
+  const [objects, namespaceObjects, exempt, stateOf, learnsTexts, initFilesObstacle] = await Promise.all([
     listObjects(client, CLUSTER_POLICIES, undefined),
     listObjects(client, NAMESPACES, undefined),
     findExemptNamespaces(client),
     readNamespaces(connection, undefined),
     hasAgentArgument(client, '--learn-commands'),
+    findInitFilesObstacle(client),
   ]);
+  if (addsInitFiles && initFilesObstacle !== undefined)
+    throw new PluginError(
+      `cannot add initFiles: Allow, because ${initFilesObstacle}`,
+      'upgrade the chart first',
+    );
   const existing = objects.find(({ metadata }) => metadata.name === name);
   const handle = objectAt(connection, CLUSTER_POLICIES, name);
   const scope = clusterScope(name);
   const cause = existing && clusterPolicyOrOutlineOf(existing).unreadable?.cause;
   // Protect mode adopts a trial, which takes its rules.
   const hasTrial = recordOf(existing?.['spec'])['trial'] !== undefined;
-  if (existing && cause !== undefined && !hasTrial && !namespaceSelector && isOnlyProtectMode(protection)) {
+  const needsRules = hasTrial || addsInitFiles || namespaceSelector !== undefined;
+  if (existing && cause !== undefined && !needsRules && isOnlyProtectMode(protection)) {
     const write = toBlindProtection(handle, existing, cause, (change) => awaitClusterPolicy(handle, change));
     const draft = {
       namespaces: [],
+      initFilesObstacle,
       shellTargets: undefined,
       toWrites: () => [write],
       describeNextSteps: () => describeNext('protect', scope, '-A'),
@@ -112,10 +136,11 @@ export async function planClusterProtection(
     return await planDraft(connection, draft, protection);
   }
   const previous = existing && clusterPolicyOf(existing);
-  const current = existing ?? createClusterPolicy(name);
+  const current = existing ?? createClusterPolicy(name, toNewSettings(initFilesObstacle));
   const edit = toRuleEdit(previous, protection, { learnsTexts });
   function withRequest(object: KubeObject, exceptions: Answers['exceptions']): KubeObject {
     let edited = edit.apply(object);
+    if (addsInitFiles) edited = withEnforcedRules(edited, INIT_FILES);
     if (protection.mode !== undefined) edited = withSpec(edited, { mode: protection.mode });
     if (namespaceSelector !== undefined) edited = withSpec(edited, { namespaceSelector });
     return exceptions.length === 0 ? edited : editClusterExceptions(edited, edit.part, adding(exceptions));
@@ -132,6 +157,8 @@ export async function planClusterProtection(
     (each) => previous?.spec.mode === 'protect' && before.get(each) === previous,
   );
   const evidence = edit.evidence ?? (wasDenying ? undefined : 'policy');
+  let allowed = addsInitFiles ? INIT_FILES_EFFECT : undefined;
+  if (existing === undefined) allowed = describeImageSettings(policy.spec.executables);
 
   function toWrites({ exceptions, converted }: Answers): readonly PolicyWrite[] {
     const change = (object: KubeObject) => withRequest(object, exceptions);
@@ -145,12 +172,12 @@ export async function planClusterProtection(
       evidence: policy.spec.mode === 'protect' ? evidence : undefined,
       rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
       restartsEvidence: edit.restartsEvidence,
-      effect: edit.effect,
+      effects: [allowed, edit.effect].filter((each) => each !== undefined),
       notes: edit.notes ?? [],
       losses: describeLosses(before, after, name),
       wait: awaitClusterPolicy(handle, change),
     };
-    const conversion = { mode: undefined, converts: true };
+    const conversion = { mode: undefined, converts: true, initFilesObstacle };
     return [write, ...converted.map((each) => toNamespaceWrite(connection, each, conversion, []))];
   }
   const shellTargets = edit.deniesShells ? toShellTargets(policy, namespaces, edit.part) : undefined;
@@ -158,7 +185,7 @@ export async function planClusterProtection(
     edit.part === 'trial' ? describeTrialSteps(scope) : describeNext(policy.spec.mode, scope, '-A');
   const plan = await planDraft(
     connection,
-    { namespaces, shellTargets, toWrites, describeNextSteps },
+    { namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps },
     protection,
   );
   const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, labelled));
@@ -168,9 +195,10 @@ export async function planClusterProtection(
       ? findLostCopies(stateOf(namespace).policies, winner.metadata.name, () => after.get(namespace))
       : [],
   );
+  const platform = await previewPlatform(client, policy, namespaces);
   return {
     ...plan,
-    notes: [describeReach(covered), ...mistakes, ...describeLost(lost), ...(plan.notes ?? [])],
+    notes: [describeReach(covered), ...mistakes, ...platform, ...describeLost(lost), ...(plan.notes ?? [])],
   };
 }
 
@@ -298,11 +326,6 @@ function refuseUntriedModes(name: string, trial: Trial): void {
   );
 }
 
-/** The operands of `protect` and `unprotect` for a cluster policy. */
-export function clusterScope(name: string): string {
-  return name === IMAGE_POLICY ? 'cluster' : `cluster --name ${name}`;
-}
-
 function describeTrialSteps(scope: string): readonly string[] {
   return [
     `To watch for violations: ${PLUGIN} violations -w -A`,
@@ -390,12 +413,12 @@ function* findSelectorMistakes(
   }
 }
 
-function createClusterPolicy(name: string): KubeObject {
+function createClusterPolicy(name: string, executables: Settings): KubeObject {
   const spec = {
     mode: 'monitor',
     namespaceSelector: {},
     priority: 0,
-    executables: IMAGE_SETTINGS,
+    executables,
     exceptions: [],
   } as const;
   return { ...clusterWorkloadPolicyObject({ metadata: { name }, spec }), metadata: { name } };

@@ -32,14 +32,13 @@ import { labelsOf } from '../base/kube-types.ts';
 import { confirm, type Note } from '../base/terminal.ts';
 import { hasAgentArgument } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { ignoreForbidden, listObjects, proposalOf, PROPOSALS } from '../cluster/objects.ts';
 import { containerNames } from '../cluster/workloads.ts';
 import { type Advice, formatCompactAdvice, joinEqualAdvice } from '../output/advice.ts';
 import { counted, shortList } from '../output/named.ts';
 import { narrowestScope } from '../rules/policy-exceptions.ts';
 import type { NarrowScope } from '../rules/rule-edits.ts';
 import { findImageReason } from '../views/lasting-scope.ts';
-import { findAgents, isParsed, orError } from '../views/protection-facts.ts';
+import { findAgents } from '../views/protection-facts.ts';
 import {
   adviseOnAcceptance,
   describeCovered,
@@ -52,7 +51,12 @@ import { RECORDING_COST, recordCommand } from '../views/violation-remedies.ts';
 import { groupByWorkload, parseWorkloadKey } from '../views/workload-pods.ts';
 import { workloadKeyOf, workloadOfViolation } from '../views/workload-rows.ts';
 import type { Plan } from './plan.ts';
-import { findNodeWorkloads, previewNodeErrors, type PreviewTarget } from './protection-preview.ts';
+import {
+  findNodeWorkloads,
+  listProposals,
+  previewNodeErrors,
+  type PreviewTarget,
+} from './protection-preview.ts';
 
 const MAX_EQUAL_COMMANDS = 3;
 
@@ -94,16 +98,11 @@ export async function offerShellExceptions(
   { targets, isAccepted }: OfferRequest,
   makePlan: (exceptions: readonly PolicyException[]) => Promise<Plan>,
 ): Promise<Plan> {
-  const only = targets.length === 1 ? targets[0]?.policy.metadata.namespace : undefined;
-  const [objects = [], { productNamespaces }, deniesWithEacces] = await Promise.all([
-    listObjects(client, PROPOSALS, only).catch(ignoreForbidden),
+  const [proposals, { productNamespaces }, deniesWithEacces] = await Promise.all([
+    listProposals(client, targets),
     findAgents(client),
     hasAgentArgument(client, '--denial-error=EACCES'),
   ]);
-  const proposals = Map.groupBy(
-    objects.map(orError(proposalOf)).filter(isParsed),
-    ({ metadata }) => metadata.namespace,
-  );
   const offers: PlacedOffer[] = [];
   const ofPolicies: PlacedOffer[] = [];
   const unseen: UnseenWorkload[] = [];

@@ -22,10 +22,9 @@ import {
 import { shortList } from '../output/named.ts';
 import { parsePolicies } from '../views/protection-facts.ts';
 import { describeLost, findLost, type LostViolation } from './lost-violations.ts';
-import { IMAGE_POLICY, NAMESPACE_POLICY } from './namespace-policy.ts';
+import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from './namespace-policy.ts';
 import { CONTINUE, type Plan, PLUGIN, reporting, saying, type PlanStep } from './plan.ts';
 import { planMode } from './policy-mode.ts';
-import { clusterScope } from './protection.ts';
 import { awaitPolicy } from './waits.ts';
 
 /** The ways in which a policy applies without being named. Only the policies that the plugin created are deleted. */

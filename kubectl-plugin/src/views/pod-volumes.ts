@@ -7,7 +7,8 @@ import type {
 } from '@kubernetes/client-node';
 import { posix } from 'node:path';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
-import { listOf, numberOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
+import { readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
+import { listOf, numberOf, type Pod, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 
 const EXECUTE_BITS = 0o111;
 
@@ -102,13 +103,25 @@ export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(`${directory}/`);
 }
 
-/** The mounts of volumes that an init container can write to before their container starts. */
-export function mountsFilledByInit(podSpec: unknown): readonly VolumeMount[] {
-  const initNames = new Set(listOf(unchecked<V1PodSpec>(podSpec).initContainers).map(({ name }) => name));
-  const mounts = volumeMounts(podSpec);
-  // Init containers run in order, so the first one that can write fills the volume.
-  const writerOf = (volume: string): string | undefined =>
-    mounts.find((each) => each.volume === volume && each.isWritable && initNames.has(each.container))
-      ?.container;
-  return mounts.filter(({ container, volume }) => ![undefined, container].includes(writerOf(volume)));
+/** `left`: by the spec, the files of the volume are those that `initFiles: Allow` allows. */
+export type InitFilling =
+  | { readonly kind: 'left' | 'inMemory' }
+  | { readonly kind: 'afterSidecar'; readonly sidecar: string };
+
+/** Undefined unless the volume is an `emptyDir` that an init container can write before the mount's container starts. */
+export function findInitFilling(
+  podSpec: Pod['spec'],
+  { container, volume }: VolumeMount,
+): InitFilling | undefined {
+  const { initContainers = [], volumes = [] } = podSpec ?? {};
+  const own = initContainers.findIndex(({ name }) => name === container);
+  const lastWriter = (own < 0 ? initContainers : initContainers.slice(0, own)).findLastIndex(
+    ({ restartPolicy, volumeMounts: mounts = [] }) =>
+      restartPolicy !== 'Always' && mounts.some(({ name, readOnly }) => name === volume && readOnly !== true),
+  );
+  if (lastWriter < 0 || volumes.find(({ name }) => name === volume)?.emptyDir === undefined) return undefined;
+  const filled = readInitLayout(podSpec ?? {}).volumes.find(({ name }) => name === volume);
+  if (filled === undefined) return { kind: 'inMemory' };
+  if (lastWriter < filled.beforeSidecar) return { kind: 'left' };
+  return { kind: 'afterSidecar', sidecar: initContainers[filled.beforeSidecar]?.name ?? '' };
 }

@@ -171,7 +171,16 @@ function findNeeds(policy: WorkloadPolicy, steps: readonly StoredStep[], { rows,
 }
 
 /** Names a lasting workload, because its pod may have been deleted. */
-function explainCommand({ namespace, record }: Pick<ViolationRow, 'namespace' | 'record'>): string {
+export function explainCommand({
+  namespace,
+  record,
+}: {
+  readonly namespace: string;
+  readonly record: Pick<
+    ViolationRecord,
+    'workloadKind' | 'workloadName' | 'podName' | 'containerName' | 'executablePath' | 'loadedAs'
+  >;
+}): string {
   const { workloadKind = '', workloadName, podName, containerName, executablePath, loadedAs } = record;
   const type = findBuiltInWorkload(workloadKind)?.short;
   const isLasting =

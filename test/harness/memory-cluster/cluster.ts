@@ -60,6 +60,8 @@ export interface DeployOptions {
   readonly runtimeClassName?: string;
   /** The default is one, `app`, with the image `NAMESPACE/NAME:1`, that runs /app/server. */
   readonly containers?: readonly ContainerSpec[];
+  /** Further fields of the pods' spec, such as `volumes`. No init container runs. */
+  readonly podSpec?: Readonly<Record<string, unknown>>;
 }
 
 /** Starts a cluster with two nodes, which ends with the test. Until then, the process has the cluster's clock. */
@@ -203,7 +205,10 @@ export class MemoryCluster {
     const labels: Record<string, string> = { app: name, ...options.labels };
     if (policy !== undefined) labels[POLICY_LABEL] = policy;
     this.createNamespace(namespace);
-    const template = { metadata: { labels }, spec: { containers, nodeName, runtimeClassName } };
+    const template = {
+      metadata: { labels },
+      spec: { ...options.podSpec, containers, nodeName, runtimeClassName },
+    };
     const spec = { replicas, selector: { matchLabels: { app: name } }, template };
     const body = { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name }, spec };
     await this.request({ method: 'POST', path: collectionPath(DEPLOYMENTS, namespace), body });

@@ -64,6 +64,14 @@ const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     line: /policy allow cluster-policy .*--workload/,
     difference: /^its CRD widens an exception of ClusterWorkloadPolicy\/only-images: it drops workload$/,
   },
+  {
+    reason:
+      'a new policy is meant to allow what the author of a pod brought, and denied what init containers left',
+    release: /^0\.[2-5]/,
+    line: /^(tenant: )?protect (cluster|namespace) [^&]*$/,
+    difference:
+      /^newly writes \S*Policy\/only-images \+\.spec\.(defaultRules\.)?executables\.initFiles = "Allow"$/,
+  },
 ];
 
 export function isIntended(release: string, line: string, difference: string): boolean {

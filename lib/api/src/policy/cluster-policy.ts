@@ -54,7 +54,8 @@ export function selectClusterPolicies(
     );
 }
 
-function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSelector): Requirement[] {
+/** All conditions of a selector. */
+export function termsOf({ matchLabels = {}, matchExpressions = [] }: NamespaceSelector): Requirement[] {
   return [
     ...Object.entries(matchLabels).map(([key, value]) => ({ key, operator: 'In', values: [value] }) as const),
     ...matchExpressions.map(({ key, operator, values = [] }) => ({ key, operator, values })),

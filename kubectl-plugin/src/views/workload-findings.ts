@@ -1,0 +1,204 @@
+// What the workloads of a namespace run and a policy does not allow, from their specs, the violations and learning.
+import { execsOfProposal } from '@runtime-enforcer/api/learning/simulation';
+import { type ExecutablePath, parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isProductPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { AFTER_ALL_ENDS, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import { decideRecorded, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
+import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { labelsOf, type Pod } from '../base/kube-types.ts';
+import { containerNames } from '../cluster/workloads.ts';
+import type { PlacedContainer } from '../rules/policy-exceptions.ts';
+import { findImageReason } from './lasting-scope.ts';
+import { isIntendedDenial } from './next-steps.ts';
+import { findInitFilling, type InitFilling, kernelPaths, mountOf } from './pod-volumes.ts';
+import { findSpecStarts } from './spec-starts.ts';
+import {
+  groupByWorkload,
+  type NamespaceWorkloads,
+  parseWorkloadKey,
+  type WorkloadKey,
+  type WorkloadPods,
+} from './workload-pods.ts';
+import { workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
+
+type PlacedExec = RecordedExec & PlacedContainer & { readonly podName: string };
+
+/** An exec that violates the policy. */
+export type Finding = { readonly exec: PlacedExec } & (
+  | {
+      readonly source: 'spec';
+      readonly volume: string;
+      readonly filling: InitFilling | undefined;
+      /** The path that the kernel sees instead if a directory of the exec's path is a link. */
+      readonly twin: ExecutablePath | undefined;
+    }
+  /** The spec enters the host, and does not show which file it starts there. */
+  | { readonly source: 'host' }
+  | { readonly source: 'violation' }
+  | { readonly source: 'learning'; readonly proposal: string }
+);
+
+/** One namespace. */
+export interface FindingSources extends NamespaceWorkloads {
+  readonly policy: WorkloadPolicy;
+  /** All policies, with this one. */
+  readonly policies: readonly WorkloadPolicy[];
+  readonly violations: readonly ViolationRecord[];
+  readonly acknowledged: readonly ViolationRecord[];
+  readonly proposals: readonly WorkloadPolicyProposal[];
+}
+
+interface Subject extends WorkloadPods {
+  readonly key: WorkloadKey;
+}
+
+const ENDED: WorkloadPods = { pods: [], template: undefined, object: undefined };
+
+/**
+ * Each file of a container once, from the first source that has it: the spec, a violation, learning. A file that somebody
+ * has acknowledged, or that is denied on purpose, counts only if the spec starts it. Exceptions with an end do not count.
+ */
+export function findFindings(
+  sources: FindingSources,
+  productNamespaces: ReadonlySet<string> | undefined,
+): ReadonlyMap<WorkloadKey, readonly Finding[]> {
+  const { namespace } = sources.policy.metadata;
+  const groups = groupByWorkload(sources);
+  const violations = Map.groupBy(sources.violations, workloadOfViolation);
+  const acknowledged = Map.groupBy(sources.acknowledged, workloadOfViolation);
+  const proposals = new Map(sources.proposals.map((each) => [workloadKeyOf(each), each]));
+  const findings = new Map<WorkloadKey, readonly Finding[]>();
+  for (const key of new Set([...groups.keys(), ...violations.keys()])) {
+    const subject = { key, ...(groups.get(key) ?? ENDED) };
+    const pods = subject.template === undefined ? subject.pods : [subject.template, ...subject.pods];
+    if (pods.some((pod) => isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces))) continue;
+    const records = violations.get(key) ?? [];
+    const settled = new Set(
+      [...(acknowledged.get(key) ?? []), ...records.filter(isIntendedDenial)].map(fileKey),
+    );
+    const seen = [
+      ...findReported(sources.policy, subject, records),
+      ...findLearned(sources.policy, subject, proposals.get(key)),
+    ];
+    const own = withoutRepeats([
+      ...pods.flatMap((pod) => findInSpec(sources, subject, pod)),
+      ...seen.filter(({ exec }) => !settled.has(fileKey(exec))),
+    ]);
+    if (own.length > 0) findings.set(key, own);
+  }
+  return findings;
+}
+
+function withoutRepeats(findings: readonly Finding[]): Finding[] {
+  const seen = new Set<string>();
+  return findings.filter((finding) => {
+    const { exec } = finding;
+    if (seen.has(fileKey(exec))) return false;
+    seen.add(fileKey(exec));
+    if (finding.source === 'spec' && finding.twin !== undefined)
+      seen.add(fileKey({ ...exec, executablePath: finding.twin }));
+    return true;
+  });
+}
+
+function fileKey({ containerName, executablePath }: RecordedExec): string {
+  return `${containerName} ${executablePath}`;
+}
+
+function decide({ spec }: WorkloadPolicy, exec: PlacedExec) {
+  return decideRecorded(rulesForRecord(spec, exec, AFTER_ALL_ENDS), exec);
+}
+
+/** What exceptions look at, and what decides their narrowest scope. */
+function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) {
+  const { kind, name } = parseWorkloadKey(subject.key);
+  return {
+    containerName,
+    workloadKind: kind,
+    workloadName: name,
+    podName: subject.pods[0]?.metadata.name ?? '',
+    image: new Map(imagesOf(pod ?? {})).get(containerName) ?? '',
+    imageReason: imageReasonOf(subject, containerName),
+  };
+}
+
+function imageReasonOf({ key, object }: Subject, container: string) {
+  if (object === undefined) return undefined;
+  const { kind } = parseWorkloadKey(key);
+  const containers = containerNames(object.template);
+  return findImageReason({ kind, isControlled: object.owner !== undefined, containers }, container);
+}
+
+function findInSpec({ policy, policies }: FindingSources, subject: Subject, pod: Pod): Finding[] {
+  const findings: Finding[] = [];
+  for (const { container, fromVolumes, usesHostFiles } of findSpecStarts(pod.spec)) {
+    if (fromVolumes.length === 0 && !usesHostFiles) continue;
+    const { applied } = selectAmong({ container, labels: labelsOf(pod) }, policies);
+    if (!applied.some((each) => each.policy === policy)) continue;
+    // Conditions never stop the first program, so this asks only whether the file may run at all.
+    const start = { ...placeOf(subject, pod, container), caller: FIRST_PROGRAM };
+    for (const { path, loadedAs, mount } of fromVolumes) {
+      const filling = findInitFilling(pod.spec, mount);
+      const facts = { ...start, fileState: 'Volume', loadedAs, readOnlyVolume: mount.isReadOnly } as const;
+      const toExec = (executablePath: string) => withFilling({ ...facts, executablePath }, filling);
+      const [first, twin] = kernelPaths(path)
+        .map((each) => parseExecutablePath(each))
+        .flatMap((parsed) => (parsed.ok ? [parsed.value] : []))
+        .filter((each) => decide(policy, toExec(each)).outcome === 'violation');
+      if (first !== undefined)
+        findings.push({ source: 'spec', exec: toExec(first), volume: mount.volume, filling, twin });
+    }
+    if (
+      usesHostFiles &&
+      rulesForRecord(policy.spec, start, AFTER_ALL_ENDS).executables?.foreignRoot !== 'Allow'
+    )
+      findings.push({ source: 'host', exec: { ...start, executablePath: '' } });
+  }
+  return findings;
+}
+
+/** Where no node has dated a file, its volume counts. */
+function withFilling(exec: PlacedExec, filling: InitFilling | undefined): PlacedExec {
+  return filling?.kind === 'left' ? { ...exec, initFile: 'Left' } : exec;
+}
+
+function findReported(
+  policy: WorkloadPolicy,
+  subject: Subject,
+  records: readonly ViolationRecord[],
+): Finding[] {
+  return records
+    .filter((record) => record.executablePath !== '' && record.loadedAs !== 'Script')
+    .filter((record) => decide(policy, record).outcome === 'violation')
+    .map((record) => ({
+      source: 'violation',
+      exec: { ...record, imageReason: imageReasonOf(subject, record.containerName) },
+    }));
+}
+
+/** Only files count here. Which shells an application starts is a matter of the offer of `--restrict`. */
+function findLearned(
+  policy: WorkloadPolicy,
+  subject: Subject,
+  proposal: WorkloadPolicyProposal | undefined,
+): Finding[] {
+  const pod = subject.pods[0] ?? subject.template;
+  if (proposal === undefined || pod === undefined) return [];
+  const findings: Finding[] = [];
+  for (const { calls: _calls, ...learned } of execsOfProposal(proposal)) {
+    const { containerName, executablePath, fileState, initFile } = learned;
+    let exec: PlacedExec = { ...learned, ...placeOf(subject, pod, containerName), caller: FIRST_PROGRAM };
+    // An earlier agent has not recorded who left the file.
+    const isUndated = fileState === 'Volume' && initFile === undefined;
+    const mount = isUndated ? mountOf(pod.spec, containerName, executablePath) : undefined;
+    if (mount !== undefined) exec = withFilling(exec, findInitFilling(pod.spec, mount));
+    const decision = decide(policy, exec);
+    if (decision.outcome === 'violation' && !isConditionReason(decision.reason))
+      findings.push({ source: 'learning', exec, proposal: proposal.metadata.name });
+  }
+  return findings;
+}
