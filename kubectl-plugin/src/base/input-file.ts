@@ -1,6 +1,6 @@
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { PluginError } from './plugin-error.ts';
 
 export const MIB = 1024 * 1024;
@@ -30,7 +30,7 @@ export async function readInput(file: string, maxBytes = MAX_INPUT_BYTES): Promi
     throw unreadable(file, cause);
   }
   if (content !== undefined) return content;
-  const name = file === '-' ? 'standard input' : quote(file);
+  const name = file === '-' ? 'standard input' : quoteFile(file);
   throw new PluginError(`${name} is larger than the limit of ${maxBytes / MIB} MiB`);
 }
 
@@ -70,15 +70,20 @@ export async function listManifestFiles(path: string): Promise<readonly string[]
   }
   if (files.length === 0) {
     throw new PluginError(
-      `the directory ${quote(path)} has no .yaml, .yml or .json file`,
+      `the directory ${quoteFile(path)} has no .yaml, .yml or .json file`,
       'subdirectories are not read; pass the directory that holds the files',
     );
   }
   if (files.length <= MAX_DIRECTORY_FILES) return files.toSorted();
-  throw new PluginError(`the directory ${quote(path)} has more than ${MAX_DIRECTORY_FILES} files`);
+  throw new PluginError(`the directory ${quoteFile(path)} has more than ${MAX_DIRECTORY_FILES} files`);
 }
 
 export function unreadable(file: string, cause: unknown): PluginError {
   const { code = 'unreadable' } = cause as NodeJS.ErrnoException;
-  return new PluginError(`${quote(file)} cannot be read: ${REASONS[code] ?? code}`, undefined, { cause });
+  return new PluginError(`${quoteFile(file)} cannot be read: ${REASONS[code] ?? code}`, undefined, { cause });
+}
+
+/** Quotes the path of a local file for a message. It is never cut, because its end names the file. */
+export function quoteFile(path: string): string {
+  return escapeUnprintable(JSON.stringify(path));
 }

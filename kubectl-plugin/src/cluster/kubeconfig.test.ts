@@ -74,6 +74,8 @@ describe('readKubeconfig', () => {
     expect(() => read('broken')).toThrow(PluginError);
     expect(() => read('broken')).toThrow('broken');
     expect(() => readKubeconfig(join(directory, 'missing'), {})).toThrow('cannot be read (ENOENT)');
+    const deep = join(directory, 'folder/'.repeat(20), 'missing');
+    expect(() => readKubeconfig(deep, {})).toThrow(`"${deep}"`);
     expect(read('empty').clusters).toEqual([]);
     expect(readKubeconfig(undefined, { HOME: directory }).files).toEqual([]);
   });

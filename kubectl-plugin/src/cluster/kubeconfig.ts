@@ -9,6 +9,7 @@ import { decodeText } from '@runtime-enforcer/api/schema/text-file';
 import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
 import { loadAll } from 'js-yaml';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { quoteFile } from '../base/input-file.ts';
 import { listOf, recordOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 
@@ -90,14 +91,14 @@ function readFile(file: string, need: 'optional' | 'required'): Kubeconfig {
   } catch (cause) {
     const { code = 'unreadable' } = cause as NodeJS.ErrnoException;
     if (code === 'ENOENT' && need === 'optional') return EMPTY;
-    throw new PluginError(`kubeconfig ${quote(file)} cannot be read (${code})`, undefined, { cause });
+    throw new PluginError(`kubeconfig ${quoteFile(file)} cannot be read (${code})`, undefined, { cause });
   }
   try {
     return readText(text, file);
   } catch (cause) {
     const [reason = ''] = describeError(cause).split('\n');
     const remedy = 'check it with `kubectl config view`';
-    throw new PluginError(`kubeconfig ${quote(file)} is invalid: ${quote(reason)}`, remedy, { cause });
+    throw new PluginError(`kubeconfig ${quoteFile(file)} is invalid: ${quote(reason)}`, remedy, { cause });
   }
 }
 

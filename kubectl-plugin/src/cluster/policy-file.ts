@@ -10,6 +10,7 @@ import { POLICY_TEST_KIND } from '@runtime-enforcer/api/policy/policy-test';
 import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quoteFile } from '../base/input-file.ts';
 import type { Connection } from './connection.ts';
 import type { KubeFlags } from './kube-flags.ts';
 import { type Manifest, readManifests } from '../base/manifest-files.ts';
@@ -41,7 +42,7 @@ export async function policiesFromFile(
   const found = objects.filter(isMeantAsPolicy);
   if (found.length === 0 && clusterWide.length > 0) {
     throw new PluginError(
-      `${quote(file)} contains no ${WORKLOAD_POLICY_KIND}, and this command does not read a ${CLUSTER_WORKLOAD_POLICY_KIND}`,
+      `${quoteFile(file)} contains no ${WORKLOAD_POLICY_KIND}, and this command does not read a ${CLUSTER_WORKLOAD_POLICY_KIND}`,
       '"check -f" and "policy diff -f" read it, and "kubectl apply -f" creates it',
     );
   }
@@ -88,7 +89,7 @@ export async function policyFromFile(
   const found = policies.length === 1 ? first : policies.find(({ policy }) => policy.metadata.name === name);
   if (found !== undefined) return found;
   throw new PluginError(
-    `${quote(file)} contains ${policies.length} policies, and none is named ${quote(name)}`,
+    `${quoteFile(file)} contains ${policies.length} policies, and none is named ${quote(name)}`,
     'pass a file with one policy',
   );
 }

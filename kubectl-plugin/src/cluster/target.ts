@@ -4,6 +4,7 @@ import { DEFAULT_NAMESPACE } from '@runtime-enforcer/api/resources/api-names';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { isDnsLabel } from '@runtime-enforcer/api/schema/kubernetes-name';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { KubeFlags } from './kube-flags.ts';
@@ -115,7 +116,7 @@ function noServer({ files }: Kubeconfig, currentContext: string | undefined): Pl
       'set KUBECONFIG, or pass --kubeconfig FILE or --server URL',
     );
   }
-  const shown = files.map((file) => quote(file)).join(', ');
+  const shown = files.map((file) => quoteFile(file)).join(', ');
   const message =
     currentContext === undefined
       ? `no cluster is selected: ${shown} has no current context`

@@ -9,9 +9,9 @@ import { toComparableText } from '@runtime-enforcer/api/resources/exported-polic
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { quoteFile } from '../base/input-file.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { readManifests, type Manifest } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
@@ -48,7 +48,7 @@ export async function diffFiles(
   const manifests = (await readManifests([path]))
     .filter(isMeantAsPolicy)
     .filter((each) => only === undefined || (isClusterPolicy(each) && each.name === only));
-  if (manifests.length === 0) throw new PluginError(`${quote(path)} contains no policy`);
+  if (manifests.length === 0) throw new PluginError(`${quoteFile(path)} contains no policy`);
   validatePolicies(manifests, path);
 
   const connection = await connect();

@@ -10,6 +10,7 @@ import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { quoteFile } from '../base/input-file.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
 import type { Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -65,11 +66,11 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     await mkdir(directory, { recursive: true });
     for (const { file, text } of files) await writeFile(join(directory, file), text);
   } catch (cause) {
-    throw new PluginError(`cannot write to ${quote(directory)}: ${describeError(cause)}`, undefined, {
+    throw new PluginError(`cannot write to ${quoteFile(directory)}: ${describeError(cause)}`, undefined, {
       cause,
     });
   }
-  terminal.write(`Wrote ${counted(files.length, 'file')} to ${quote(directory)}.\n`);
+  terminal.write(`Wrote ${counted(files.length, 'file')} to ${quoteFile(directory)}.\n`);
 };
 
 /** Adds the cluster policies that are named as such, or whose name no policy of the namespace has. */

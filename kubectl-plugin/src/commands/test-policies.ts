@@ -24,7 +24,7 @@ import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { escapeLine, type Line, toPlainText } from '../base/line.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';
-import { readInput, unreadable } from '../base/input-file.ts';
+import { readInput, unreadable, quoteFile } from '../base/input-file.ts';
 import { textOf, unchecked } from '../base/kube-types.ts';
 import { parseManifest, readManifests } from '../base/manifest-files.ts';
 import { PluginError, UsageError } from '../base/plugin-error.ts';
@@ -94,7 +94,7 @@ async function yamlFiles(path: string): Promise<readonly string[]> {
   } catch (cause) {
     throw unreadable(path, cause);
   }
-  throw new PluginError(`${quote(path)} has more than ${MAX_FILES} YAML files`, 'pass a subdirectory');
+  throw new PluginError(`${quoteFile(path)} has more than ${MAX_FILES} YAML files`, 'pass a subdirectory');
 }
 
 /** Runs the tests of a file. Documents of other kinds are ignored. */

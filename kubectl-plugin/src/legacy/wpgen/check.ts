@@ -1,6 +1,5 @@
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
-import { quote } from '@runtime-enforcer/api/schema/field-error';
 import {
   WORKLOAD_POLICY_KIND,
   WORKLOAD_POLICY_PROPOSAL_KIND,
@@ -10,6 +9,7 @@ import { isCovered, isRestrictedPath } from '@runtime-enforcer/api/policy/matche
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { quoteFile } from '../../base/input-file.ts';
 import { type CommandOptions, outputOf } from '../../cluster/command-context.ts';
 import { EXIT_ERROR, EXIT_OK, type ExitCode } from '../../base/exit-code.ts';
 import { listExecutables, toImagePath } from '../../image/executables.ts';
@@ -89,7 +89,7 @@ async function readPolicy(file: string) {
   );
   const [manifest] = found;
   if (manifest === undefined || found.length > 1)
-    throw new PluginError(`${quote(file)} has ${found.length} policies and proposals; expected one`);
+    throw new PluginError(`${quoteFile(file)} has ${found.length} policies and proposals; expected one`);
   const { spec } =
     manifest.kind === WORKLOAD_POLICY_KIND
       ? parseManifest(manifest, parseWorkloadPolicy)
@@ -111,7 +111,7 @@ async function readTargets(options: CommandOptions, names: readonly string[]): P
   if (container !== undefined) throw new UsageError('--container-name needs --image');
   const workloads = await readWorkloads(file);
   if (workloads.length > 1)
-    throw new PluginError(`${quote(file)} has ${workloads.length} workloads; expected one`);
+    throw new PluginError(`${quoteFile(file)} has ${workloads.length} workloads; expected one`);
   return workloads.flatMap(({ containers }) => containers);
 }
 

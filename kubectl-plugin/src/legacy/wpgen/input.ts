@@ -1,4 +1,4 @@
-import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { quoteFile } from '../../base/input-file.ts';
 import type { CommandOptions } from '../../cluster/command-context.ts';
 import { STARTABLE_FORMATS } from '../../image/executables.ts';
 import type { FileFormat } from '../../image/file-tree.ts';
@@ -37,7 +37,7 @@ export async function readWorkloads(file: string): Promise<readonly ManifestWork
     throw new PluginError(`${workload.file}:${workload.locate([]).line}: ${workload.title}: ${problem}`);
   }
   if (workloads.length > 0) return workloads;
-  throw new PluginError(`${quote(file)} has no workload; expected one of ${KINDS.join(', ')}`);
+  throw new PluginError(`${quoteFile(file)} has no workload; expected one of ${KINDS.join(', ')}`);
 }
 
 function findProblem({ containers }: ManifestWorkload): string | undefined {
