@@ -13,6 +13,7 @@ export const UNTAGGED_RELEASES = [
   { name: '0.2.0', version: '0.2.0', commit: '90a3c4f0deab582aca09cf6b5b67174940f361c6' },
   { name: '0.3.0', version: '0.3.0', commit: '0f9615545919af47cc8954ef9badd959f04007eb' },
   { name: '0.4.0', version: '0.4.0', commit: 'ddeb4d2988e72f8be079660c591173cca60012a5' },
+  { name: '0.5.0', version: '0.5.0', commit: '2601ebb8720c6fd5d86e781b3d693f01e4b431f4' },
 ] as const;
 
 export type UntaggedRelease = (typeof UNTAGGED_RELEASES)[number];

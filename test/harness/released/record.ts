@@ -63,6 +63,7 @@ const VALUE_CASES = {
   '0.2.0': 'test/cluster/chart/value-cases.ts',
   '0.3.0': 'test/cluster/chart/value-cases.ts',
   '0.4.0': 'test/cluster/chart/value-cases.ts',
+  '0.5.0': 'test/cluster/chart/value-cases.ts',
 } as const;
 
 /**

@@ -13,6 +13,7 @@ const BUILDERS = {
   '0.2.0': 'tools/release/images/main.ts',
   '0.3.0': 'tools/release/images/main.ts',
   '0.4.0': 'tools/release/images/main.ts',
+  '0.5.0': 'tools/release/images/main.ts',
 } as const;
 
 export interface BuiltRelease {

@@ -21,6 +21,7 @@ const BUNDLERS = {
   '0.2.0': SINCE_0_2_0,
   '0.3.0': SINCE_0_2_0,
   '0.4.0': SINCE_0_2_0,
+  '0.5.0': SINCE_0_2_0,
 } as const;
 
 /** Returns the controller of a release, a script for Node. */

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { readIdentityFile } from '@runtime-enforcer/agent/cluster/identity-file';
 import { createImplicitPolicyStore } from '@runtime-enforcer/agent/cluster/implicit-policy-store';
 import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/policy-choice';
+import { PreviousContainers } from '@runtime-enforcer/agent/node/previous-containers';
 import { createKnownPods } from '@runtime-enforcer/agent/standalone/known-pods';
 import { createPolicyStore } from '@runtime-enforcer/agent/standalone/policy-store';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -151,7 +152,7 @@ describe.each(UNTAGGED_RELEASES)('what $name stored', ({ name }) => {
     tracker.events([again()]);
     tracker.addCounters(CONTAINER, CONTAINER.slot, 10n, []);
     expect(countsOf(violations.recovered())).toMatchObject({ 'c1 protect /usr/bin/id': 2 });
-    await store.stop(1_000);
+    await store.stop(60_000);
   });
 
   it('violations file of a standalone agent: the latest count of each violation is read', async () => {
@@ -217,7 +218,8 @@ describe.each(UNTAGGED_RELEASES.slice(1))('the state files of $name', ({ name })
   it('policies that apply without being named (--journal-dir): each is read whole', async () => {
     const folder = 'namespace-defaults';
     const files = await readdir(join(directory, folder));
-    expect(files).toHaveLength({ '0.1.0': 0, '0.1.0+2': 1, '0.2.0': 3, '0.3.0': 4, '0.4.0': 4 }[name]);
+    const counts = { '0.1.0': 0, '0.1.0+2': 1, '0.2.0': 3, '0.3.0': 4, '0.4.0': 4, '0.5.0': 4 };
+    expect(files).toHaveLength(counts[name]);
     const store = createImplicitPolicyStore({
       directory: join(directory, folder),
       implicit: createImplicitPolicies(),
@@ -289,8 +291,8 @@ describe('what 0.3.0 added', () => {
   });
 });
 
-describe('what 0.4.0 added', () => {
-  useStoredFiles('0.4.0');
+describe.each(UNTAGGED_RELEASES.slice(4))('what 0.4.0 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
 
   const readPolicy = async () => {
     const parsed = parseWorkloadPolicy(await readJson('opened-policy.json'));
@@ -326,6 +328,59 @@ describe('what 0.4.0 added', () => {
 
   it('workloads of the pods (--state-dir): each is read whole', async () => {
     expect({ pods: await readIdentityFile(directory) }).toEqual(await readJson('pod-identities.json'));
+  });
+});
+
+describe('what 0.5.0 added', () => {
+  useStoredFiles('0.5.0');
+
+  it.each([
+    ['ping -c1 host.example', 'allowed'],
+    ["ping -c1 'a b'", 'allowed'],
+    ['ping -c1 a\\ b', 'allowed'],
+    ["ping -c1 'a'\\''b'", 'allowed'],
+    ["wc -c ''", 'allowed'],
+    ['sleep -1', 'allowed'],
+    ['sendmail -fshop@example.org', 'allowed'],
+    ['ping -c1 a b', 'violation'],
+    ["ping -c1 ''", 'violation'],
+    ['ping -c1 -1', 'violation'],
+    ['ping -c1 "$a"', 'violation'],
+    ['ping -c1 a;id', 'violation'],
+    ['sleep -f', 'violation'],
+  ])('wide holes: the text %j keeps its outcome, %s', async (text, outcome) => {
+    const parsed = parseWorkloadPolicy(await readJson('wide-holes.json'));
+    const { spec } = parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
+    const rules = resolveRules(spec, { container: 'main' }, 0);
+    const call = { caller: '/app/server', command: ['sh', '-c', text] };
+    expect(decidePath(rules, '/bin/sh' as ExecutablePath, call).outcome).toBe(outcome);
+  });
+
+  it('containers of the slots (--state-dir): one that has ended keeps its pod and its policies', async () => {
+    const binder = { containers: () => [].values(), hasVacated: () => true };
+    const { log } = fakeReporting();
+    const previous = new PreviousContainers({ stateDirectory: directory, binder, log, failures });
+    await previous.load();
+    expect(previous.takeEnded()).toMatchObject([
+      {
+        containerId: 'c1',
+        containerName: 'main',
+        namespace: 'shop',
+        podName: 'web-1',
+        podUid: 'u1',
+        image: 'shop/web:1',
+        workload: { kind: 'Pod', name: 'web-1' },
+        slot: 1,
+        generation: 1,
+        policies: [{ role: 'named', key: 'shop/web', slot: 1, generation: 1, policyId: 1, listed: true }],
+      },
+    ]);
+  });
+
+  it('violations file: a displaced violation is left out, and its count stays', async () => {
+    expect([...(await readViolationFile(join(directory, 'displaced-violations.jsonl')))]).toMatchObject([
+      { executablePath: '/usr/bin/curl', displacedCount: 1 },
+    ]);
   });
 });
 

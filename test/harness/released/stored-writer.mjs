@@ -21,6 +21,8 @@ const EXCEPTIONS = [
 ];
 /** One entry of each form that 0.4.0 accepts. */
 const SHELL_COMMANDS = ['uptime', 'ping -c1 {}', "wc -c '/data/{}'", 'echo "to {}" | wc -c'];
+/** One entry of each form that 0.5.0 added. */
+const WIDE_SHELL_COMMANDS = ['ping -c1 {}{}', 'wc -c {}{}?', 'sleep -?{}{}', 'sendmail -f{}'];
 
 export async function writeStoredData(sources, version, directory) {
   /** Releases keep a module in different folders, or under different names. */
@@ -31,6 +33,7 @@ export async function writeStoredData(sources, version, directory) {
   const hasConditions = version !== '0.1.0';
   const hasExceptions = !['0.1.0', '0.2.0'].includes(version);
   const hasShellCommands = hasExceptions && version !== '0.3.0';
+  const hasWideHoles = hasShellCommands && version !== '0.4.0';
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -87,7 +90,7 @@ export async function writeStoredData(sources, version, directory) {
     if (hasExceptions) tracker.addCounters(container, container.slot, 10n, []);
     else tracker[hasConditions ? 'addCounters' : 'counts'](container, 10n, []);
   }
-  await store.stop(1_000);
+  await store.stop(60_000);
 
   const labels = new Map([['pod-template-hash', '5d59d67564']]);
   const podName = 'web-5d59d67564-x2k8p';
@@ -262,6 +265,32 @@ export async function writeStoredData(sources, version, directory) {
       containers: [{ id: 'c1', name: 'main', reported: 'example.org/shop@sha256:0', image: 'shop:1.0' }],
     };
     await (await load('identity-file')).writeIdentityFile(directory, [pod]);
+  }
+
+  if (hasWideHoles) {
+    const executables = { allowed: ['/bin/sh'], shells: 'Deny', allowedShellCommands: WIDE_SHELL_COMMANDS };
+    const parsed = valueOf(
+      parseWorkloadPolicy({
+        apiVersion: API_VERSION,
+        kind: 'WorkloadPolicy',
+        metadata: { name: 'web', namespace: 'shop' },
+        spec: { mode: 'protect', rulesByContainer: { main: { executables } } },
+      }),
+    );
+    writeFileSync(join(directory, 'wide-holes.json'), JSON.stringify(workloadPolicyObject(parsed)));
+
+    const binder = { containers: () => [container] };
+    const { PreviousContainers } = await load('previous-containers');
+    const previous = new PreviousContainers({ stateDirectory: directory, binder, log, failures });
+    previous.store();
+    await previous.settled();
+
+    // The second violation displaces the first.
+    const [first, second] = violations.recovered();
+    const lines = [first, { ...first, displaced: true }, { ...second, displacedCount: 1 }].map(
+      (violation) => `${toViolationLine(violation, '2026-01-31T12:00:00Z')}\n`,
+    );
+    writeFileSync(join(directory, 'displaced-violations.jsonl'), lines.join(''));
   }
 
   if (hasConditions) {

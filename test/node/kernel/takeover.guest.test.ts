@@ -68,6 +68,21 @@ const USAGES = {
     forbidden: [UNLISTED, DENIED, SHELL, ONLY_OWN],
     allowed: [[LONG_PATH], [MATCHED], PROBE, [CREATED], [APPLICATION, SHELL, '-c', '0 host a.example']],
   },
+  '0.5.0': {
+    policies: [
+      { ...conditions, allowedDrift: [CREATED], allowedShellCommands: ['0 host {}', '0 file {}{}'] },
+      onlyImageWithDrift,
+    ],
+    forbidden: [UNLISTED, DENIED, SHELL, ONLY_OWN],
+    allowed: [
+      [LONG_PATH],
+      [MATCHED],
+      PROBE,
+      [CREATED],
+      [APPLICATION, SHELL, '-c', '0 host a.example'],
+      [APPLICATION, SHELL, '-c', "0 file 'a b'"],
+    ],
+  },
 } satisfies Record<string, Usage>;
 
 describe('an agent after a released one', () => {
