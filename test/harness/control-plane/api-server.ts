@@ -1,3 +1,5 @@
+import { randomUUID } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ClusterCredentials } from './cluster-credentials.ts';
 import { mutatingPolicyVersion } from './kubernetes-binary.ts';
@@ -25,12 +27,15 @@ export function apiServerCommand(
   port: number,
 ): string[] {
   return [
+    // A proxy that the environment names would carry its calls to other machines.
+    'env',
+    'NO_PROXY=*',
     program,
     `--etcd-servers=${etcdUrl}`,
     '--bind-address=127.0.0.1',
     '--advertise-address=127.0.0.1',
     `--secure-port=${port}`,
-    '--service-cluster-ip-range=10.96.0.0/16',
+    '--service-cluster-ip-range=127.96.0.0/16',
     '--authorization-mode=Node,RBAC',
     // The endpoints of the `kubernetes` service may not be a loopback address, and nothing here needs them.
     '--endpoint-reconciler-type=none',
@@ -42,6 +47,30 @@ export function apiServerCommand(
     '--service-account-issuer=https://kubernetes.default.svc',
     '--enable-aggregator-routing=false',
   ];
+}
+
+/**
+ * Makes an API server send its calls through egress-proxy.ts, so that none leaves this machine.
+ * @returns the command line of the proxy, and the argument of the API server
+ */
+export async function prepareEgressProxy(
+  directory: string,
+): Promise<{ command: string[]; argument: string }> {
+  // An abstract socket, because the path of the directory can be too long for one.
+  const name = `runtime-enforcer-egress-${randomUUID()}`;
+  const connection = { proxyProtocol: 'HTTPConnect', transport: { uds: { udsName: `@${name}` } } };
+  const configuration = {
+    apiVersion: 'apiserver.k8s.io/v1beta1',
+    kind: 'EgressSelectorConfiguration',
+    // The first is for webhooks with a URL.
+    egressSelections: ['controlplane', 'cluster'].map((each) => ({ name: each, connection })),
+  };
+  const file = join(directory, 'egress.json');
+  await writeFile(file, JSON.stringify(configuration));
+  return {
+    command: [process.execPath, join(import.meta.dirname, 'egress-proxy.ts'), name],
+    argument: `--egress-selector-config-file=${file}`,
+  };
 }
 
 /** Enables MutatingAdmissionPolicies in a version that has them as a beta feature. */

@@ -8,7 +8,7 @@ import { createTokenFileUser } from '@runtime-enforcer/kube/token-file';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { createRunDirectory } from '../vm/run-directory.ts';
-import { apiServerCommand, etcdCommand, betaArguments } from './api-server.ts';
+import { apiServerCommand, etcdCommand, betaArguments, prepareEgressProxy } from './api-server.ts';
 import { type ClusterCredentials, makeClusterCredentials } from './cluster-credentials.ts';
 import { type Etcd, etcdBinaries } from './etcd-binary.ts';
 import { kubernetesBinary, testedKubernetesVersion } from './kubernetes-binary.ts';
@@ -78,7 +78,10 @@ export interface ControlPlaneOptions {
   readonly etcdSuite?: string;
   /** Further arguments of the API server. */
   readonly apiServerArguments?: readonly string[];
-  /** Addresses besides 127.0.0.1. With them the API server listens on all addresses of its network namespace. */
+  /**
+   * Addresses besides 127.0.0.1, in a network namespace without a route to other machines. The API server then listens
+   * on all addresses, and may call any. Otherwise it can call only the addresses of this machine's interfaces.
+   */
   readonly addresses?: readonly string[];
   /** The port of the API server; the default is a free one. */
   readonly port?: number;
@@ -131,10 +134,16 @@ async function startOnce(
     const url = `https://127.0.0.1:${apiPort}`;
     const command = [
       ...apiServerCommand(program, credentials, etcdUrl, apiPort),
-      ...(options.addresses === undefined ? [] : ['--bind-address=0.0.0.0']),
       ...betaArguments(version),
       ...(options.apiServerArguments ?? []),
     ];
+    if (options.addresses === undefined) {
+      const proxy = await prepareEgressProxy(directory);
+      servers.push(startServer('egress-proxy', proxy.command, logOf('egress-proxy')));
+      command.push(proxy.argument);
+    } else {
+      command.push('--bind-address=0.0.0.0');
+    }
     let apiServer = startServer('kube-apiserver', command, logOf('kube-apiserver'));
     servers.push(apiServer);
 

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 export const HOST_ADDRESS = '172.30.0.1';
 export const NODE_ADDRESS = '172.30.0.10';
 export const POD_NETWORK = '10.244.0.0/24';
+export const SERVICE_NETWORK = '10.96.0.0/16';
 /** The cluster IP of the `kubernetes` Service. */
 export const API_SERVICE_ADDRESS = '10.96.0.1';
 export const NETWORK_PREFIX_LENGTH = 24;

@@ -4,7 +4,7 @@ import { type CertifiedKey, createAuthority, issueCertificate } from '@runtime-e
 import { issueUserCertificate } from '../control-plane/cluster-credentials.ts';
 import { type ControlPlane, startControlPlane } from '../control-plane/control-plane.ts';
 import { createRunDirectory } from '../vm/run-directory.ts';
-import { API_SERVICE_ADDRESS, HOST_ADDRESS } from './cluster-network.ts';
+import { API_SERVICE_ADDRESS, HOST_ADDRESS, SERVICE_NETWORK } from './cluster-network.ts';
 import type { KubeletCredentials } from './node-files.ts';
 import { serveServiceNames } from './service-names.ts';
 
@@ -30,7 +30,10 @@ export async function startHostControlPlane(cleanUp: AsyncDisposableStack): Prom
   const plane = await startControlPlane({
     addresses: [HOST_ADDRESS, API_SERVICE_ADDRESS],
     port: API_PORT,
-    apiServerArguments: await kubeletClientArguments(directory, authority),
+    apiServerArguments: [
+      `--service-cluster-ip-range=${SERVICE_NETWORK}`,
+      ...(await kubeletClientArguments(directory, authority)),
+    ],
   });
   cleanUp.defer(() => plane.stop());
   cleanUp.defer(await serveServiceNames(plane.admin.client));
