@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { SHORT_KINDS } from '@runtime-enforcer/api/resources/workload';
+import { readCheckOutput } from '@runtime-enforcer/kubectl-plugin/doctor/check-output';
 import { createCheckPod } from '@runtime-enforcer/kubectl-plugin/doctor/node-check';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { eventually } from '../../harness/runner/eventually.ts';
@@ -293,12 +294,12 @@ describe('the capabilities of the agent', () => {
   const without = (capability: string): string[] => ALL.split(', ').filter((each) => each !== capability);
 
   it.each([
-    { capability: 'nothing', expected: 'This node can run the agent.' },
-    { capability: 'BPF', expected: 'This process may not use BPF: it lacks CAP_BPF.' },
-    { capability: 'PERFMON', expected: 'This process may not use BPF: it lacks CAP_PERFMON.' },
-    { capability: 'SYS_RESOURCE', expected: 'This node can run the agent.' },
-    { capability: 'SYS_PTRACE', expected: 'This process may not inspect container processes' },
-  ])('agent check without $capability: $expected', async ({ capability, expected }) => {
+    { capability: 'nothing', problem: undefined },
+    { capability: 'BPF', problem: 'This process may not use BPF: it lacks CAP_BPF.' },
+    { capability: 'PERFMON', problem: 'This process may not use BPF: it lacks CAP_PERFMON.' },
+    { capability: 'SYS_RESOURCE', problem: undefined },
+    { capability: 'SYS_PTRACE', problem: 'This process may not inspect container processes' },
+  ])('agent check without $capability reports what is missing', async ({ capability, problem }) => {
     const image = await operator.kubectl(
       `get daemonset ${AGENTS} -o jsonpath={.spec.template.spec.containers[0].image}`,
     );
@@ -309,16 +310,14 @@ describe('the capabilities of the agent', () => {
       JSON.stringify(without(capability)),
     );
     await operator.kubectl('apply -f -', text);
-    await eventually(
+    const checks = await eventually(
       'the check has ended',
-      async () => {
-        const log = await operator.kubectl(`logs -l check=${name} --tail=-1`).catch(() => '');
-        if (!log.includes('the agent')) return undefined;
-        expect(log).toContain(expected);
-        return true;
-      },
+      async () => readCheckOutput(await operator.kubectl(`logs -l check=${name} --tail=-1`).catch(() => '')),
       STARTS_MS,
     );
+    const missing = checks.filter(({ state }) => state === 'missing').map(({ sentence }) => sentence);
+    if (problem === undefined) expect(missing).toEqual([]);
+    else expect(missing).toContainEqual(expect.stringContaining(problem));
   });
 
   it('the previous agent keeps the node if the new one lacks a capability', async () => {
