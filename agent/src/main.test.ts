@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatProposal } from '@runtime-enforcer/api/resources/policy-document';
 import { CHAINS, learnChain, podSpecOf } from '@runtime-enforcer/api/testing/learned-chains';
+import { shortTmpdir } from './testing/short-tmpdir.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 const MAIN = join(import.meta.dirname, 'main.ts');
@@ -17,7 +17,7 @@ spec:
 
 let directory: string;
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'agent-cli-'));
+  directory = await mkdtemp(join(shortTmpdir(), 'agent-cli-'));
 });
 afterAll(async () => rm(directory, { recursive: true }));
 

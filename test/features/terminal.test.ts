@@ -98,6 +98,11 @@ async function print(cluster: MemoryCluster, line: string, width?: number): Prom
   return stdout + stderr;
 }
 
+/** A path is never broken, and that of a temporary file is as long as `TMPDIR` makes it. */
+function withoutDirectories(text: string): string {
+  return text.replaceAll(/[^(\n]*\/(?=manifests\.yaml\))/g, '');
+}
+
 const countOf = (text: string, part: string): number => text.split(part).length - 1;
 
 it.each([80, 120])(
@@ -121,7 +126,9 @@ it.each([80, 120])(
       const mustFit = (each: string) => ![PATH, TEXT, ...commands].some((whole) => each.includes(whole));
       expect
         .soft(
-          shown.split('\n').filter((each) => each.length > width && mustFit(each)),
+          withoutDirectories(shown)
+            .split('\n')
+            .filter((each) => each.length > width && mustFit(each)),
           line,
         )
         .toEqual([]);

@@ -1,5 +1,4 @@
 import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -21,6 +20,7 @@ import type { NodeViolation } from '../violations/node-violation.ts';
 import { createClusterAgent, type ClusterAgent } from './cluster-agent.ts';
 import { createFakePolicyApi, policySpec, type FakePolicyApi } from '../testing/fake-policy-api.ts';
 import { createNodeHealth } from './node-health.ts';
+import { shortTmpdir } from '../testing/short-tmpdir.ts';
 
 const UID = '0c7f4e3e-7c0f-4d38-9a52-5b4a5a1d2c3b';
 /** Allows for a busy machine. */
@@ -46,7 +46,7 @@ let agent: ClusterAgent;
 /** The state of the node at each call of `onNodeChange`. */
 let announced: NodeState[];
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cluster-agent-'));
+  directory = await mkdtemp(join(shortTmpdir(), 'cluster-agent-'));
   api = createFakePolicyApi();
   storedPod = undefined;
   podRequests = 0;

@@ -1,5 +1,4 @@
 import { mkdtemp, rm, readdir, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
   CLUSTER_POLICY_LABEL,
@@ -24,6 +23,7 @@ import type { NodeViolation } from '../violations/node-violation.ts';
 import { createClusterAgent, type ClusterAgent } from './cluster-agent.ts';
 import { createFakePolicyApi, policySpec, type FakePolicyApi } from '../testing/fake-policy-api.ts';
 import { createNodeHealth } from './node-health.ts';
+import { shortTmpdir } from '../testing/short-tmpdir.ts';
 
 const UID = '0c7f4e3e-7c0f-4d38-9a52-5b4a5a1d2c3b';
 const BACK_OFF = { baseMs: 10, maxMs: 50, jitter: 0 };
@@ -46,7 +46,7 @@ let metrics: AgentMetrics;
 let health: ReturnType<typeof createNodeHealth>;
 let agent: ClusterAgent;
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'cluster-faults-'));
+  directory = await mkdtemp(join(shortTmpdir(), 'cluster-faults-'));
   api = createFakePolicyApi();
   [events, fault] = [[], () => false];
   server = await startFakeApiServer((request) => {

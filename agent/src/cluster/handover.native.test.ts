@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { access, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
@@ -16,6 +15,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { createFakePolicyApi, policySpec } from '../testing/fake-policy-api.ts';
 import { startFakeRuntime, type FakeRuntime, type FakeRuntimePlugin } from '../testing/fake-runtime.ts';
+import { shortTmpdir } from '../testing/short-tmpdir.ts';
 
 const PROGRAM = join(import.meta.dirname, '../testing/fake-node-agent.ts');
 /** Allows for a process start on a busy machine. */
@@ -64,7 +64,7 @@ let runtime: FakeRuntime;
 let agents: Agent[];
 let served: { plugin: FakeRuntimePlugin; syncedAt: number; closedAt: number }[];
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'handover-'));
+  directory = await mkdtemp(join(shortTmpdir(), 'handover-'));
   [agents, served, intercept] = [[], [], () => false];
   const policies = createFakePolicyApi();
   policies.put('web', policySpec('/bin/server'));

@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CHECK_FORMAT_VARIABLE, nodeCheckReport } from '@runtime-enforcer/api/platform/node-check';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
+import { shortTmpdir } from '../testing/short-tmpdir.ts';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 
 const AGENT = join(import.meta.dirname, '..', 'main.ts');
@@ -15,7 +15,7 @@ spec: { mode: protect, rulesByContainer: { main: { executables: { allowed: [/usr
 
 let directory: string;
 beforeAll(() => {
-  directory = mkdtempSync(join(tmpdir(), 'enforcer-unusable-'));
+  directory = mkdtempSync(join(shortTmpdir(), 'enforcer-unusable-'));
   writeFileSync(join(directory, 'web.yaml'), POLICY);
 });
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -1,14 +1,14 @@
 import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { formatStatus, type AgentStatus } from './agent-status.ts';
 import { requestStatus, createStatusSocket } from './status-socket.ts';
+import { shortTmpdir } from '../testing/short-tmpdir.ts';
 
 let directory: string;
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'status-'));
+  directory = await mkdtemp(join(shortTmpdir(), 'status-'));
 });
 afterEach(async () => rm(directory, { recursive: true }));
 

@@ -1,7 +1,6 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createConnection, createServer } from 'node:net';
 import type { Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -11,12 +10,13 @@ import { nriCodecs } from './messages.ts';
 import { encodeMuxFrames, MUX_MAX_PAYLOAD_BYTES, NriProtocolError } from './mux.ts';
 import { encodeTtrpcFrame, TTRPC_MAX_DATA_BYTES, TTRPC_REQUEST } from './ttrpc-frame.ts';
 import type { TtrpcCall } from './ttrpc-server.ts';
+import { shortTmpdir } from '../testing/short-tmpdir.ts';
 
 const FUZZ = { seed: 1_722_006, numRuns: 150 };
 
 let directory: string;
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'nri-connection-'));
+  directory = await mkdtemp(join(shortTmpdir(), 'nri-connection-'));
 });
 afterAll(() => rm(directory, { recursive: true }));
 

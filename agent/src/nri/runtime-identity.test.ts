@@ -1,15 +1,15 @@
 import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { startFakeRuntime } from '../testing/fake-runtime.ts';
 import { readRuntimeIdentity } from './runtime-identity.ts';
 import { NriSocketError } from './socket.ts';
+import { shortTmpdir } from '../testing/short-tmpdir.ts';
 
 let directory = '';
 let socketPath = '';
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-nri-'));
+  directory = await mkdtemp(join(shortTmpdir(), 'runtime-enforcer-nri-'));
   socketPath = join(directory, 'nri.sock');
 });
 afterEach(async () => await rm(directory, { recursive: true, force: true }));

@@ -1,5 +1,4 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -15,6 +14,7 @@ import {
 } from '../testing/fake-kernel.ts';
 import { startFakeRuntime, type FakeRuntime } from '../testing/fake-runtime.ts';
 import { createStandaloneAgent, type StandaloneAgent } from './standalone-agent.ts';
+import { shortTmpdir } from '../testing/short-tmpdir.ts';
 
 const POLICY = `apiVersion: runtimeenforcer.kubewarden.io/v1alpha1
 kind: WorkloadPolicy
@@ -33,7 +33,7 @@ let out: string[];
 let reporting: ReturnType<typeof fakeReporting>;
 
 beforeEach(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'standalone-agent-'));
+  directory = await mkdtemp(join(shortTmpdir(), 'standalone-agent-'));
   await mkdir(join(directory, 'policies'));
   await mkdir(join(directory, 'learned'));
   await writeFile(join(directory, 'policies', 'web.yaml'), POLICY);

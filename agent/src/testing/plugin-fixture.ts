@@ -1,5 +1,4 @@
 import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach } from 'vitest';
 import { startFakeRuntime } from './fake-runtime.ts';
@@ -7,6 +6,7 @@ import type { FakeRuntime, FakeRuntimeOptions, FakeRuntimePlugin } from './fake-
 import { createNriPlugin, type NriPlugin } from '../nri/plugin.ts';
 import type { NriHandlers } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
+import { shortTmpdir } from './short-tmpdir.ts';
 
 export const samplePod: NriPodSandbox = {
   id: 'p1',
@@ -65,7 +65,7 @@ export function usePluginFixture(): PluginFixture {
   let directory = '';
   let stops: (() => Promise<void>)[] = [];
   beforeEach(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'nri-plugin-'));
+    directory = await mkdtemp(join(shortTmpdir(), 'nri-plugin-'));
     stops = [];
   });
   afterEach(async () => {

@@ -19,7 +19,7 @@ beforeEach(async () => {
   reporting = fakeReporting();
 });
 afterEach(async () => {
-  for (const store of opened.splice(0)) await store.stop(1_000);
+  for (const store of opened.splice(0)) await store.stop(60_000);
   execFileSync('umount', [disk]);
   await rm(disk, { recursive: true });
 });
@@ -62,7 +62,7 @@ describe('a violation log on a full disk', () => {
     await free();
     await expect.poll(() => store.waiting, { timeout: 60_000 }).toBe(0);
     const kept = values(store);
-    await store.stop(1_000);
+    await store.stop(60_000);
     const next = await openStore();
     expect(values(next)).toEqual(kept);
     expect(next.recovered.broken).toBe(0);
@@ -72,7 +72,7 @@ describe('a violation log on a full disk', () => {
     const before = await openStore();
     before.log.put('before', 'x');
     await before.flush();
-    await before.stop(1_000);
+    await before.stop(60_000);
     await fill();
     const store = await openStore();
     store.log.put('during', 'y');

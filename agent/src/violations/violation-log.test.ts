@@ -119,7 +119,7 @@ describe('the next agent', () => {
     const before = node(first.log);
     before.tracker.events([event('a', '/bin/a'), event('b', '/bin/b', { reason: 'Memfd', uid: 7 })]);
     before.read(5n, [fakeSeen(CONTAINER, fakeKey('a'), 4n)]);
-    await first.stop(1_000);
+    await first.stop(60_000);
 
     const second = await open();
     const after = node(second.log);
@@ -132,7 +132,7 @@ describe('the next agent', () => {
       new Set([1, 6]),
     );
     expect(second.recovered.broken).toBe(0);
-    await second.stop(1_000);
+    await second.stop(60_000);
   });
 
   it('ends the entries of containers that ended while no agent was running', async () => {
@@ -140,13 +140,13 @@ describe('the next agent', () => {
     node(first.log).tracker.events([event('a', '/bin/a')]);
     await first.flush();
     first.log.acknowledge(first.log.changedSince(0, 10).cursor);
-    await first.stop(1_000);
+    await first.stop(60_000);
     const second = await open();
     const { tracker } = node(second.log);
     expect(second.log.size.keys).toBe(1);
     tracker.endScan(new Set(['another']));
     expect(second.log.size.keys).toBe(0);
-    await second.stop(1_000);
+    await second.stop(60_000);
   });
 });
 

@@ -1,7 +1,7 @@
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startFakeRuntime } from '@runtime-enforcer/agent/testing/fake-runtime';
+import { shortTmpdir } from '@runtime-enforcer/agent/testing/short-tmpdir';
 import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
 import { statusOf } from '@runtime-enforcer/controller/status/known-policy';
 import { collectionPath, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
@@ -64,7 +64,7 @@ it.each(
   'the agent of %s works with the controller of %s',
   { timeout: 300_000 },
   async (agentVersion, controllerVersion) => {
-    const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-skew-'));
+    const directory = await mkdtemp(join(shortTmpdir(), 'runtime-enforcer-skew-'));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
     const cluster = await startBenchCluster();
     onTestFinished(() => cluster.stop());

@@ -1,5 +1,4 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AGENT } from '../../../tools/release/bundle/agent-program.ts';
 import { bundleProgram } from '../../../tools/release/bundle/program-bundle.ts';
@@ -8,6 +7,7 @@ import {
   type FakeRuntime,
   type FakeRuntimePlugin,
 } from '@runtime-enforcer/agent/testing/fake-runtime';
+import { shortTmpdir } from '@runtime-enforcer/agent/testing/short-tmpdir';
 import type { NriContainer, NriPodSandbox } from '@runtime-enforcer/agent/nri/messages';
 import { sampleOf, startHostProcess } from './host-process.ts';
 
@@ -100,7 +100,7 @@ export async function serveAgent(
 
 /** Provides a temporary directory for one run. */
 export async function inTemporaryDirectory<T>(action: (directory: string) => Promise<T>): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-bench-'));
+  const directory = await mkdtemp(join(shortTmpdir(), 'runtime-enforcer-bench-'));
   try {
     return await action(directory);
   } finally {

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { shortTmpdir } from '@runtime-enforcer/agent/testing/short-tmpdir';
 import { type Browser, chromium } from 'playwright-core';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
@@ -33,5 +34,7 @@ export async function launchChromium(): Promise<Browser> {
   return await chromium.launch({
     executablePath: OWN_CHROMIUM ?? DEBIAN_CHROMIUM,
     args: ['--disable-gpu', ...OFFLINE_FLAGS],
+    // Chromium creates a socket there.
+    env: { ...process.env, TMPDIR: shortTmpdir() },
   });
 }

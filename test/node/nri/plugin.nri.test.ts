@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ContainerRefusedError, type NriHandlers } from '@runtime-enforcer/agent/nri/handlers';
+import { shortTmpdir } from '@runtime-enforcer/agent/testing/short-tmpdir';
 import type { NriContainer, NriPodSandbox } from '@runtime-enforcer/agent/nri/messages';
 import { createNriPlugin, type NriPlugin } from '@runtime-enforcer/agent/nri/plugin';
 import { readRuntimeIdentity } from '@runtime-enforcer/agent/nri/runtime-identity';
@@ -49,7 +49,7 @@ describe.each(Object.keys(NRI_MODULES) as NriVersion[])(
     let directory = '';
     let stops: (() => Promise<void>)[] = [];
     beforeEach(async () => {
-      directory = await mkdtemp(join(tmpdir(), 'nri-'));
+      directory = await mkdtemp(join(shortTmpdir(), 'nri-'));
       stops = [];
     });
     afterEach(async () => {

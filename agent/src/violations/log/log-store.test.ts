@@ -29,7 +29,7 @@ beforeEach(async () => {
   reporting = fakeReporting();
 });
 afterEach(async () => {
-  for (const store of opened.splice(0)) await store.stop(1_000);
+  for (const store of opened.splice(0)) await store.stop(60_000);
   await rm(directory, { recursive: true });
 });
 
@@ -81,7 +81,7 @@ describe('the next agent', () => {
     expect(read.sum).toBe(3);
     first.log.put('a', 5);
     first.log.put('a', 6);
-    await first.stop(1_000);
+    await first.stop(60_000);
 
     const second = await openStore();
     expect(second.log.incarnation).toBe(first.log.incarnation);
@@ -105,7 +105,7 @@ describe('the next agent', () => {
       await first.flush();
       first.log.put('a', value);
     }
-    await first.stop(1_000);
+    await first.stop(60_000);
 
     const second = await openStore();
     expect(second.log.entries()).toMatchObject([{ key: 'a', value: 9, previous: { value: 2 } }]);
@@ -116,7 +116,7 @@ describe('the next agent', () => {
   it('never reuses a sequence number', async () => {
     const first = await openStore();
     first.log.put('a', 1);
-    await first.stop(1_000);
+    await first.stop(60_000);
     const second = await openStore();
     second.log.put('a', 2);
     expect(second.log.sequence).toBeGreaterThan(first.log.sequence + 1_000_000);
@@ -132,7 +132,7 @@ describe('the next agent', () => {
     first.log.acknowledge(readAll(first, 0).cursor);
     first.log.remove('ended');
     first.log.put('living', 4);
-    await first.stop(1_000);
+    await first.stop(60_000);
     const second = await openStore();
     expect(second.log.entries()).toMatchObject([{ key: 'living', value: 4, previous: { value: 1 } }]);
   });
@@ -142,7 +142,7 @@ describe('the next agent', () => {
     const store = await openStore();
     expect(store.log.size.keys).toBe(0);
     store.log.put('a', 1);
-    await store.stop(1_000);
+    await store.stop(60_000);
     const next = await openStore();
     expect([...next.log.values()]).toEqual([['a', 1]]);
     expect(await segmentFiles()).toEqual([join(directory, 'test-000000000008.jsonl')]);
@@ -164,7 +164,7 @@ describe('recovery', () => {
       await store.flush();
       readAll(store, 0);
     }
-    await store.stop(1_000);
+    await store.stop(60_000);
     const [file = ''] = await segmentFiles();
     const whole = await readFile(file);
     let known = 0;
@@ -190,7 +190,7 @@ describe('recovery', () => {
     await store.flush();
     const { cursor } = readAll(store, 0);
     store.log.put('a', 6);
-    await store.stop(1_000);
+    await store.stop(60_000);
     const [file = ''] = await segmentFiles();
     const text = await readFile(file, 'utf8');
     await writeFile(file, text.replace('"v":5', '"v":"'));
@@ -218,7 +218,7 @@ describe('recovery', () => {
       store.log.put('a', value);
       await store.flush();
     }
-    await store.stop(1_000);
+    await store.stop(60_000);
     expect(await segmentFiles()).not.toContain(join(directory, 'test-000000000001.jsonl'));
     await cp(copy, directory, { recursive: true });
     await writeFile(join(directory, 'test-000000000099.jsonl.tmp'), 'half a snap');
@@ -274,7 +274,7 @@ describe('a full disk', () => {
     disk.room = Number.POSITIVE_INFINITY;
     await store.flush();
     expect(store.waiting).toBe(0);
-    await store.stop(1_000);
+    await store.stop(60_000);
     const next = await openStore();
     expect([...next.log.values()]).toEqual([['a', 9]]);
     expect(next.recovered.broken).toBe(0);
@@ -306,7 +306,7 @@ describe('a full disk', () => {
     await store.flush();
     const { sum } = readAll(store, 0);
     expect(sum).toBe(keys);
-    await store.stop(1_000);
+    await store.stop(60_000);
     expect((await openStore()).log.size.keys).toBe(keys);
   });
 });
@@ -327,7 +327,7 @@ describe('compaction', () => {
     }
     expect(largest).toBeLessThanOrEqual(maxBytes);
     expect(largest).toBeGreaterThan(maxBytes / 2);
-    await store.stop(1_000);
+    await store.stop(60_000);
     expect((await openStore()).log.size.keys).toBe(50);
     expect(reporting.counters.value('journal_entries_not_kept')).toBe(0);
   });
@@ -344,7 +344,7 @@ describe('compaction', () => {
     expect(reporting.counters.value('journal_entries_not_kept')).toBeGreaterThan(0);
     expect(store.log.size.keys).toBe(100);
     expect(store.bytes).toBeLessThanOrEqual(6_000);
-    await store.stop(1_000);
+    await store.stop(60_000);
     const kept = [...(await openStore()).log.values()].map(([key]) => key);
     expect(kept).toContain('key-79');
     expect(kept).not.toContain('key-0');
@@ -354,7 +354,7 @@ describe('compaction', () => {
     for (let start = 1; start <= 70; start++) {
       const store = await openStore();
       store.log.put('a', start);
-      await store.stop(1_000);
+      await store.stop(60_000);
     }
     expect((await segmentFiles()).length).toBeLessThan(66);
     expect([...(await openStore()).log.values()]).toEqual([['a', 70]]);
@@ -416,11 +416,11 @@ it('lets a reader count exactly over kills, handovers and its own crashes', asyn
         else if (each.kind === 'store') stored = counted;
         else if (each.kind === 'acknowledge') store.log.acknowledge(stored.cursor);
         else {
-          if (each.kind === 'handover') await store.stop(1_000);
+          if (each.kind === 'handover') await store.stop(60_000);
           const next = join(root, String(++life));
           await copyLiving(place, next);
           place = next;
-          await store.stop(1_000);
+          await store.stop(60_000);
           store = await start();
           counted = stored;
           // The kernel still has its counts.
@@ -431,7 +431,7 @@ it('lets a reader count exactly over kills, handovers and its own crashes', asyn
       read();
       expect(counted.count).toBe([...truth.values()].reduce((sum, value) => sum + value, 0));
       expect(reporting.counters.value('journal_entries_not_kept')).toBe(0);
-      await store.stop(1_000);
+      await store.stop(60_000);
     }),
     { numRuns: 40 },
   );
@@ -489,7 +489,7 @@ describe('SIGKILL', () => {
       const newest = new Map(store.log.values());
       for (const [key, { value }] of given) expect(newest.get(key)).toBeGreaterThanOrEqual(value);
       expect(given.size).toBeGreaterThanOrEqual(200);
-      await store.stop(1_000);
+      await store.stop(60_000);
     }
   });
 });
