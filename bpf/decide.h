@@ -35,11 +35,11 @@ __attribute__((noinline)) int learn(__u32 scratch_id, __u32 slot)
 	if (!file.scratch || !container || !counters)
 		return false;
 
-	__u32 report = REPORT(EVENT_LEARNED, MODE_NONE, REASON_NONE, describe_state(&file, USE_PROGRAM));
+	__u32 report = REPORT(MODE_NONE, REASON_NONE, describe_state(&file, USE_PROGRAM));
 	bool with_arguments = false;
 
 	if (is_host_file(&file)) {
-		report = REPORT(EVENT_LEARNED, MODE_NONE, REASON_FOREIGN_MOUNT, EVENT_HOST_FILE);
+		report = REPORT(MODE_NONE, REASON_FOREIGN_MOUNT, EVENT_HOST_FILE);
 	} else if (path_problem(&file) || is_in_other_namespace(&file)) {
 		/* No allow-list could match this file, so it is not proposed. */
 		if (!container->policy && !is_in_other_namespace(&file))

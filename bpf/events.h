@@ -6,11 +6,12 @@
 #include "caller.h"
 
 /* Kind, mode, reason and flags in one argument: a global function takes at most five. */
-#define REPORT(KIND, MODE, REASON, FLAGS) ((KIND) | (MODE) << 8 | (REASON) << 16 | (FLAGS) << 24)
-#define REPORT_KIND(REPORT) ((REPORT)&255)
-#define REPORT_MODE(REPORT) ((REPORT) >> 8 & 255)
-#define REPORT_REASON(REPORT) ((REPORT) >> 16 & 255)
-#define REPORT_FLAGS(REPORT) ((__u32)(REPORT) >> 24)
+#define REPORT(MODE, REASON, FLAGS) ((MODE) | (REASON) << 8 | (FLAGS) << 16)
+#define REPORT_MODE(REPORT) ((REPORT)&255)
+#define REPORT_REASON(REPORT) ((REPORT) >> 8 & 255)
+#define REPORT_FLAGS(REPORT) ((__u32)(REPORT) >> 16)
+/* Only a violation has a mode. */
+#define REPORT_KIND(REPORT) (REPORT_MODE(REPORT) == MODE_NONE ? EVENT_LEARNED : EVENT_VIOLATION)
 
 #define HASH_MULTIPLIER 0x9e3779b97f4a7c15ULL
 
@@ -145,7 +146,7 @@ __attribute__((noinline)) int begin_record(__u32 scratch_id, __u32 slot, __u32 l
 	    .slot = slot,
 	    .generation = container->generation,
 	    .list = list,
-	    .mode_and_reason = report >> 8,
+	    .mode_and_reason = report,
 	};
 	struct seen_value *before = bpf_map_lookup_elem(&seen, &key);
 
@@ -227,7 +228,7 @@ __attribute__((noinline)) int end_record(__u32 scratch_id, __u64 call_bytes, __u
 		return 0;
 	}
 
-	struct seen_key key = {event->path_hash, event->slot, event->generation, event->list, report >> 8};
+	struct seen_key key = {event->path_hash, event->slot, event->generation, event->list, report};
 	struct seen_value first = {.count = 1, .first_ns = event->time_ns, .last_ns = event->time_ns};
 
 	if (bpf_map_update_elem(&seen, &key, &first, BPF_ANY))

@@ -103,8 +103,7 @@ __attribute__((noinline)) int learn_file(__u32 scratch_id, __u32 slot, __u32 use
 
 	__u32 flags = describe_state(&file, use);
 
-	return send_record(scratch_id, slot, 0, REPORT(EVENT_LEARNED, MODE_NONE, path_problem(&file), flags),
-			   false);
+	return send_record(scratch_id, slot, 0, REPORT(MODE_NONE, path_problem(&file), flags), false);
 }
 
 /* The slow path, with checked reads only. A violation counts for its policy, and is no exec outcome. */

@@ -107,8 +107,8 @@ __attribute__((noinline)) int report_violation(__u32 scratch_id, __u32 slot, __u
 
 		__u32 flags = describe_file(&file, use, policy);
 
-		send_record(scratch_id, slot, list_of(policy),
-			    REPORT(EVENT_VIOLATION, mode, facts->reason, flags), with_arguments);
+		send_record(scratch_id, slot, list_of(policy), REPORT(mode, facts->reason, flags),
+			    with_arguments);
 	}
 	count_violation(slot);
 	return verdict;
