@@ -1,6 +1,9 @@
 import { constants } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
+import { parseWith, type Check } from '@runtime-enforcer/api/schema/validators';
 import { MAX_YAML_BYTES } from '@runtime-enforcer/api/schema/yaml-document';
+
+const MAX_STATE_BYTES = 16 * 1024 * 1024;
 
 export type BoundedRead =
   | { readonly ok: true; readonly content: Uint8Array }
@@ -21,6 +24,15 @@ export async function readBoundedFile(file: string, maxBytes = MAX_YAML_BYTES): 
   } finally {
     await handle?.close();
   }
+}
+
+/** Reads a JSON file that an agent has stored. Undefined if there is no readable file. Rejects if its content is invalid. */
+export async function readStateFile<T>(file: string, check: Check<T>): Promise<T | undefined> {
+  const read = await readBoundedFile(file, MAX_STATE_BYTES);
+  if (!read.ok) return undefined;
+  const parsed = parseWith(check, JSON.parse(new TextDecoder().decode(read.content)));
+  if (!parsed.ok) throw new Error(`${file}: ${JSON.stringify(parsed.errors[0])}`);
+  return parsed.value;
 }
 
 async function readUpTo(handle: FileHandle, size: number, maxBytes: number): Promise<Uint8Array | undefined> {

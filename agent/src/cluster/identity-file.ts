@@ -1,17 +1,9 @@
 import { join } from 'node:path';
-import {
-  list,
-  object,
-  parseWith,
-  text,
-  tolerant,
-  type ValueOf,
-} from '@runtime-enforcer/api/schema/validators';
+import { list, object, text, tolerant, type ValueOf } from '@runtime-enforcer/api/schema/validators';
 import { writeFileAtomically } from '../base/atomic-file.ts';
-import { readBoundedFile } from '../base/bounded-file.ts';
+import { readStateFile } from '../base/bounded-file.ts';
 
 const FILE_NAME = 'pod-identities.json';
-const MAX_FILE_BYTES = 16 * 1024 * 1024;
 
 const name = text({ max: 4_096 });
 const reference = { kind: name, name };
@@ -32,11 +24,7 @@ export type StoredPod = ValueOf<typeof storedPod>;
 
 /** Empty if there is no readable file. Rejects if its content is invalid. */
 export async function readIdentityFile(stateDirectory: string): Promise<readonly StoredPod[]> {
-  const file = await readBoundedFile(join(stateDirectory, FILE_NAME), MAX_FILE_BYTES);
-  if (!file.ok) return [];
-  const parsed = parseWith(identityFile, JSON.parse(new TextDecoder().decode(file.content)));
-  if (!parsed.ok) throw new Error(`${FILE_NAME}: ${JSON.stringify(parsed.errors[0])}`);
-  return parsed.value.pods;
+  return (await readStateFile(join(stateDirectory, FILE_NAME), identityFile))?.pods ?? [];
 }
 
 export async function writeIdentityFile(stateDirectory: string, pods: readonly StoredPod[]): Promise<void> {

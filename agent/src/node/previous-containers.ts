@@ -9,7 +9,6 @@ import {
   list,
   object,
   oneOf,
-  parseWith,
   text,
   tolerant,
   type ValueOf,
@@ -18,13 +17,12 @@ import {
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { writeFileAtomically } from '../base/atomic-file.ts';
 import type { BoundContainer } from '../base/bound-container.ts';
-import { readBoundedFile } from '../base/bounded-file.ts';
+import { readStateFile } from '../base/bounded-file.ts';
 import type { ContainerBinder } from '../containers/container-binder.ts';
 
 const FILE_NAME = 'container-slots.json';
-const MAX_FILE_BYTES = 16 * 1024 * 1024;
 
-const name = text({ max: MAX_FILE_BYTES });
+const name = text({ max: Infinity });
 const number = wholeNumber({ min: 0 });
 const slot = { slot: number, generation: number, policyId: number };
 const storedContainer = object(
@@ -70,15 +68,10 @@ export class PreviousContainers {
 
   /** Never rejects. */
   async load(): Promise<void> {
-    const file = await readBoundedFile(this.#file, MAX_FILE_BYTES);
-    if (!file.ok) {
-      this.#stored = [];
-      return;
-    }
     try {
-      const parsed = parseWith(containerFile, JSON.parse(new TextDecoder().decode(file.content)));
-      if (!parsed.ok) throw new Error(JSON.stringify(parsed.errors[0]));
-      this.#previous = parsed.value.containers;
+      const file = await readStateFile(this.#file, containerFile);
+      if (file === undefined) this.#stored = [];
+      else this.#previous = file.containers;
     } catch (err) {
       this.#fail(err, "invalid file of the previous agent's containers; it is replaced");
     }
