@@ -1,5 +1,6 @@
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
+import type { InitTimes } from '@runtime-enforcer/api/policy/init-runs';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { PodWorkload, Workload } from '@runtime-enforcer/api/resources/workload';
 
@@ -38,6 +39,8 @@ export interface ContainerFacts {
   readonly boundAtStart?: true;
   /** Derived from the pod's name until its owners are known. */
   readonly workload: PodWorkload | Workload;
+  /** When only the pod's init containers could write its volumes; undefined unless they are known to fill one. */
+  readonly initTimes?: InitTimes | undefined;
   readonly cgroupId: bigint;
   /** Below the root of the cgroup tree, beginning with `/`. */
   readonly cgroupPath: string;
@@ -49,8 +52,8 @@ export interface ContainerFacts {
   readonly runtime?: { readonly cgroupsPath: string; readonly handler: string; readonly sandboxPid: number };
 }
 
-/** What exceptions can name of a container, besides its own name. */
-export type ContainerIdentity = Pick<ContainerFacts, 'workload' | 'image'>;
+/** What the agent reads from a container's pod: what exceptions can name of it, and the times of its init containers. */
+export type ContainerIdentity = Pick<ContainerFacts, 'workload' | 'image' | 'initTimes'>;
 
 /** What the identity of a container is looked up by. */
 export type IdentifiedContainer = Pick<

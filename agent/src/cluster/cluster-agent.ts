@@ -27,6 +27,7 @@ import { createViolationSource, createViolationTracker } from '../violations/vio
 import { createConfirmedPolicies } from './confirmed-policies.ts';
 import { ContainerIdentities } from './container-identities.ts';
 import { createImplicitPolicyStore } from './implicit-policy-store.ts';
+import { InitRuns } from './init-runs.ts';
 import type { HealthSubjects } from './node-health.ts';
 import { createPodNotices } from './pod-notices.ts';
 import { createPolicyComparison } from './policy-comparison.ts';
@@ -123,9 +124,10 @@ export function createClusterAgent(parts: {
           timings: { watches: timings },
         });
 
+  // The directory of the violation log survives a reboot.
+  const lastingDirectory = cluster.journalDirectory ?? options.stateDirectory;
   const store = createImplicitPolicyStore({
-    // The directory of the violation log survives a reboot.
-    directory: join(cluster.journalDirectory ?? options.stateDirectory, 'namespace-defaults'),
+    directory: join(lastingDirectory, 'namespace-defaults'),
     implicit: binder.implicit,
     log,
     failures,
@@ -155,7 +157,18 @@ export function createClusterAgent(parts: {
     log,
     failures,
   });
-  binder.identifyBy((container) => identities.identify(container));
+  const initRuns: InitRuns = new InitRuns({
+    pods,
+    directory: lastingDirectory,
+    containers: () => binder.containers(),
+    onChange: (containerIds) => node.identitiesChanged(containerIds),
+    log,
+    failures,
+  });
+  binder.identifyBy((container) => ({
+    ...identities.identify(container),
+    initTimes: initRuns.timesOf(container),
+  }));
   const watch = new PolicyWatch({
     client,
     table,
@@ -178,6 +191,7 @@ export function createClusterAgent(parts: {
     onImplicitChanged: (namespace) => store.update(namespace),
     onStateChange: parts.onNodeChange,
     identities,
+    initRuns,
     podSource: { readPod: (names, signal) => pods.reader.readPod(names, { signal }) },
   });
   const comparison = createPolicyComparison({ watch, log, failures });
@@ -208,7 +222,7 @@ export function createClusterAgent(parts: {
     async start() {
       node.observe();
       Object.assign(health, { node, policies: watch });
-      await identities.start();
+      await Promise.all([identities.start(), initRuns.start()]);
       await watch.restore(await store.read());
       if (isStopped) return;
       watch.start();
@@ -231,7 +245,7 @@ export function createClusterAgent(parts: {
     async stop() {
       isStopped = true;
       await Promise.all([eventRenewal.stop(), comparison.stop(), watch.stop(), pods.stop()]);
-      await identities.stop();
+      await Promise.all([identities.stop(), initRuns.stop()]);
       await Promise.all([node.stop(), store.stop()]);
       await learner?.stop();
       await notices.stop();

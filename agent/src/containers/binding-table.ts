@@ -111,6 +111,7 @@ export class BindingTable {
     void slots.finishReleases(facts.cgroupId);
     const wanted = this.#wantedSlot(facts, binding);
     if (wanted === undefined) return undefined;
+    slots.writeInitVolumes(facts);
     if (current !== undefined && isAsWanted(current, wanted) && slots.holds(current)) return current;
     this.#checkShare(facts.namespace, wanted, current);
     return slots.bind(wanted);

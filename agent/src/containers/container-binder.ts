@@ -93,7 +93,7 @@ export interface ContainerBinder {
   policyChanged(namespacedName: string): Promise<ReconcileReport>;
   /** From now on, `identify` names the workload and the image of each container, in place of the runtime. */
   identifyBy(identify: (container: IdentifiedContainer) => ContainerIdentity): void;
-  /** Binds those of these containers again whose workload or image has changed. Waits for a bind in progress. */
+  /** Binds those of these containers again whose identity has changed. Waits for a bind in progress. */
   identitiesChanged(containerIds: readonly string[]): Promise<ReconcileReport>;
   /**
    * Reconciles the BPF maps with the runtime's containers. A container that the runtime omits stays bound until

@@ -1,11 +1,14 @@
 // Allocates the slots of containers in the BPF maps, and writes them in an order in which the program never sees half
 // of a slot. A released slot is used again only after a grace period, when no program can still be reading it.
 
+import type { ContainerFacts } from '../base/bound-container.ts';
 import { pairsOf, readU32, readU64, u32, u64 } from '../kernel/bytes.ts';
 import type { CountFailure } from '../kernel/failures.ts';
 import { CONTAINER_COUNTERS_LAYOUT, SCRATCHES_PER_CONTAINER } from '../kernel/gen/abi.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
+import { encodeInitVolumes, findInitMounts } from '../kernel/init-volumes.ts';
 import type { KernelMaps } from '../kernel/maps.ts';
+import { readMounts } from '../kernel/mount-info.ts';
 import type { MapEntries, NativeMap } from '../kernel/native.ts';
 import type { ProcessProbe } from '../kernel/load/process-probe.ts';
 import { readSlots, encodeSlot, readSlot, REFUSED_POLICY_ID, slotsOf } from './slot-entry.ts';
@@ -120,6 +123,24 @@ export class ContainerSlots {
   }
 
   /**
+   * Writes the container's mounts of the volumes that init containers fill. The entry belongs to its mount namespace, and
+   * so stays when the container gets another slot, or when this agent knows less than the previous one. Throws a NativeError.
+   */
+  writeInitVolumes({
+    pid,
+    mountNamespace,
+    podUid,
+    initTimes,
+  }: Pick<ContainerFacts, 'pid' | 'mountNamespace' | 'podUid' | 'initTimes'>): void {
+    if (initTimes === undefined || !this.#isOwnNamespace(mountNamespace)) return;
+    const mounts = findInitMounts(readMounts(pid) ?? [], podUid, initTimes);
+    // Read last, to show that the process was still in the container's namespace.
+    const serial = mounts.size === 0 ? 0 : (this.#parts.probe?.namespaceSerial(pid, mountNamespace) ?? 0);
+    if (serial !== 0)
+      this.#maps.initVolumes.update(u32(mountNamespace), encodeInitVolumes(serial, mounts, initTimes));
+  }
+
+  /**
    * Removes the entries that still point to the slot. After a grace period it calls `onReleased` and resolves. Throws a
    * NativeError at once if the slot may still be in force; {@link finishReleases} then tries again.
    */
@@ -220,8 +241,11 @@ export class ContainerSlots {
     for (const slot of written.values())
       if (!adopted.has(slot.slot) && slot.cgroupId !== 0n) this.#writeFirst(slot, 0n);
     const usedNamespaces = new Set(adopted.values().map(({ mountNamespace }) => mountNamespace));
-    for (const [key] of pairsOf(namespaces))
-      if (!usedNamespaces.has(readU32(key))) this.#maps.mountNamespaces.delete(key);
+    for (const [key] of pairsOf(namespaces)) {
+      if (usedNamespaces.has(readU32(key))) continue;
+      this.#maps.mountNamespaces.delete(key);
+      this.#maps.initVolumes.delete(key);
+    }
   }
 
   #allocate(cgroupId: bigint): Pick<Slot, 'slot' | 'generation'> {
@@ -297,9 +321,10 @@ export class ContainerSlots {
       // A second buffer has the complement of the first one's id.
       for (const each of [id, ~id >>> 0]) maps.spareScratches.delete(u32(each));
     }
-    // A container that was bound again keeps its marks.
+    // A container that was bound again keeps the entries of its mount namespace.
     const namespace = u32(slot.mountNamespace);
-    if (maps.mountNamespaces.lookup(namespace) === undefined) maps.enteringMarks.delete(namespace);
+    if (maps.mountNamespaces.lookup(namespace) === undefined)
+      for (const map of [maps.enteringMarks, maps.initVolumes]) map.delete(namespace);
     for (const each of slotsOf(slot)) this.#taken.delete(each.slot);
   }
 

@@ -117,8 +117,8 @@ export class Convergence {
         return { kind: 'sandboxed', problem: known.problem ?? '' };
       if (known !== undefined && (known.facts.cgroupId !== 0n || known.slot !== undefined)) {
         // Its place stays. Its labels may change, because a scan takes them from the API server and not from the runtime.
-        const { labels, workload, image } = facts;
-        return { kind: 'found', facts: { ...known.facts, labels, workload, image } };
+        const { labels, workload, image, initTimes } = facts;
+        return { kind: 'found', facts: { ...known.facts, labels, workload, image, initTimes } };
       }
       const located = await locator.locate(facts, phase === 'starting' ? phase : 'running');
       if (located === undefined) return { kind: 'ignored' };

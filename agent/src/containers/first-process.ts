@@ -1,11 +1,16 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { uptime } from 'node:os';
 import type { Slot } from './slot-entry.ts';
 import { isProcessPresent } from './sandboxed-runtime.ts';
 import { isGone, processesBelow, readMountNamespace } from './running-programs.ts';
 
 /** Search limit for the first process. crun with the systemd driver creates one child cgroup. */
 const STARTING_CGROUPS_MAX = 16;
+/** The unit of times in /proc, and the longest step of the clock by which the kernel dates files. */
+const TICK_MS = 10;
+/** The index of `starttime` among the fields of /proc/PID/stat that follow the task's name. */
+const START_TIME_FIELD = 19;
 
 /** The first process of a container, in the host's pid namespace. */
 export interface ContainerProcess {
@@ -67,6 +72,23 @@ export function isFirstProcessOf({
     return readlinkSync(`/proc/${initPid}/ns/mnt`) === `mnt:[${mountNamespace}]`;
   } catch {
     return false;
+  }
+}
+
+/**
+ * A time before the date of every file that a container has written, in milliseconds since 1970: when the runtime created
+ * its first process. Without that process, it is a moment ago, which holds for a container that has not started yet.
+ */
+export function readStartTime(pid: number): number {
+  const nowMs = Date.now();
+  const latestMs = nowMs - 2 * TICK_MS;
+  try {
+    const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
+    const ticks = Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[START_TIME_FIELD]);
+    const startedMs = Math.floor(nowMs - uptime() * 1_000 + ticks * TICK_MS) - TICK_MS;
+    return startedMs > 0 ? Math.min(startedMs, latestMs) : latestMs;
+  } catch {
+    return latestMs;
   }
 }
 

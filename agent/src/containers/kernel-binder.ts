@@ -139,8 +139,7 @@ export class KernelBinder implements ContainerBinder {
       this.#serialized(containerId, async () => {
         const facts = this.#bindings.get(containerId)?.facts;
         if (facts === undefined || this.#identify === undefined) return;
-        const { workload, image } = facts;
-        if (!isDeepStrictEqual(this.#identify(facts), { workload, image }))
+        if (!isDeepStrictEqual({ ...facts, ...this.#identify(facts) }, facts))
           await this.#converge(facts, 'running', report);
       }),
     );
@@ -205,12 +204,12 @@ export class KernelBinder implements ContainerBinder {
 
   running(container: BoundContainer): Promise<RunningPrograms> {
     const { tree, probe, countFailure } = this.#parts;
-    const slot = this.#bindings.get(container.containerId)?.slot;
+    const { slot, facts } = this.#bindings.get(container.containerId) ?? {};
     return readRunningPrograms(
       `${tree.root}${container.cgroupPath}`,
       container.mountNamespace,
       () => countFailure('running_program_unreadable'),
-      { ...slot, stateOf: (pid) => probe?.executableState(pid, slot?.rootDevice ?? 0) },
+      { ...slot, pod: facts, stateOf: (pid) => probe?.executableState(pid, slot?.rootDevice ?? 0) },
     );
   }
 

@@ -2,8 +2,11 @@ import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { type ExecutableKind, executablePathBytes } from '@runtime-enforcer/api/paths/executable-path';
 import { readFileSync, statSync } from 'node:fs';
 import { open, opendir, readFile, readlink, stat } from 'node:fs/promises';
-import { type FileState, isChanged } from '@runtime-enforcer/api/resources/file-state';
+import { dateFile } from '@runtime-enforcer/api/policy/init-runs';
+import { type FileState, type InitFile, isChanged } from '@runtime-enforcer/api/resources/file-state';
 import { findScript } from './path-resolution.ts';
+import type { ContainerFacts } from '../base/bound-container.ts';
+import { findInitMounts } from '../kernel/init-volumes.ts';
 import { O_PATH } from '../kernel/load/process-probe.ts';
 import { HOST_PID, readMounts } from '../kernel/mount-info.ts';
 import type { MountFacts } from '../kernel/writable-mounts.ts';
@@ -36,6 +39,7 @@ export interface RunningProgram {
   readonly fileState?: FileState;
   /** It is on a volume that the container cannot write. */
   readonly readOnlyVolume?: true;
+  readonly initFile?: InitFile;
   /** Equal for processes that run the same file. Before Linux 5.14, also for other files of its mount. */
   readonly fileId?: string;
 }
@@ -58,12 +62,18 @@ export interface RunningPrograms {
   readonly incomplete: boolean;
 }
 
+/** What shows how a container's files relate to its image. */
+interface FileSources extends MountFacts {
+  readonly stateOf?: (pid: number) => FileState | undefined;
+  readonly pod?: Pick<ContainerFacts, 'podUid' | 'initTimes'> | undefined;
+}
+
 /** Reads what runs in a cgroup and those below it. Processes that end meanwhile are left out. */
 export async function readRunningPrograms(
   cgroupDirectory: string,
   mountNamespace: number,
   onUnreadable: () => void,
-  { stateOf, writableMounts }: MountFacts & { stateOf?: (pid: number) => FileState | undefined } = {},
+  { stateOf, writableMounts, pod }: FileSources = {},
 ): Promise<RunningPrograms> {
   const { pids, incomplete } = await processesBelow(cgroupDirectory);
   const programs: RunningProgram[] = [];
@@ -78,6 +88,8 @@ export async function readRunningPrograms(
       let program: RunningProgram = { ...(await readProgram(pid, mountNamespace, stateOf?.(pid))), fileId };
       if (writableMounts !== undefined && (await isOnReadOnlyVolume(program, writableMounts)))
         program = { ...program, readOnlyVolume: true };
+      const initFile = await readInitFile(program, pod);
+      if (initFile !== undefined) program = { ...program, initFile };
       if (isEntering) entering.push({ program, parentPid: status.parentPid });
       else programs.push(program);
     } catch (error) {
@@ -185,6 +197,21 @@ async function isOnReadOnlyVolume(
   if (fileState !== 'Volume' || otherMountNamespace) return false;
   const mount = await readExecutableMount(pid);
   return mount?.readOnly === true && !writableMounts.includes(mount.id);
+}
+
+/** As `read_init_file` in bpf/init_file.h. */
+async function readInitFile(
+  { pid, fileState, otherMountNamespace }: RunningProgram,
+  pod: FileSources['pod'],
+): Promise<InitFile | undefined> {
+  if (pod?.initTimes === undefined || fileState !== 'Volume' || otherMountNamespace) return undefined;
+  const mounts = findInitMounts(readMounts(pid) ?? [], pod.podUid, pod.initTimes);
+  const spans = mounts.get(await readMountId(`/proc/${pid}/exe`));
+  if (spans === undefined) return undefined;
+  // Only a local file system has spans, so `stat` cannot hang.
+  return spans.length === 0
+    ? 'Unknown'
+    : dateFile(spans, pod.initTimes, (await stat(`/proc/${pid}/exe`)).ctimeMs);
 }
 
 /** The mount of a process's executable, with its path as in the link. Undefined if the process cannot see it, as after chroot. */

@@ -28,14 +28,19 @@ import { createPeriodicTask, type PeriodicTask } from '../base/periodic-task.ts'
 import type { NriHandlers, NriRuntime } from '../nri/handlers.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { createNriPlugin, type NriPlugin } from '../nri/plugin.ts';
-import type { PodNames } from '../pods/pod-reader.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
 import type { AgentStatus } from './agent-status.ts';
 import type { ContainerNotices } from './binding-reporter.ts';
 import { ContainerWatch, type PodSource } from './container-watch.ts';
 import { CounterReading } from './counter-reading.ts';
 import { createEnforcementWatch, type EnforcementWatch } from './enforcement-watch.ts';
-import { needsIdentities, type IdentitySource } from './identity-source.ts';
+import {
+  needsIdentities,
+  needsInitRuns,
+  toPodNames,
+  type IdentitySource,
+  type InitRunSource,
+} from './identity-source.ts';
 import type { KernelHandles } from './kernel-side.ts';
 import { createMovableVolumeCheck } from './movable-volumes.ts';
 import { createOversizedPods, type OversizedPods } from './oversized-list.ts';
@@ -52,7 +57,7 @@ const PLUGIN_NAME = 'runtime-enforcer-agent';
 const CLOCK_MS = { withWindows: 3_000, otherwise: 60_000 };
 /** The share of the time for a reply to CreateContainer after which a container no longer waits for its identity. */
 const IDENTITY_SHARE = 0.75;
-/** How long a synchronization waits for the owners of running pods. */
+/** How long a synchronization waits for the owners of running pods, and for the runs of their init containers. */
 const RUNNING_IDENTITIES_MS = 500;
 
 type ContainerStatus = AgentStatus['containers'][number];
@@ -65,6 +70,7 @@ interface NodeAgentParts {
   readonly policies: PolicySource;
   readonly podSource: PodSource;
   readonly identities?: IdentitySource;
+  readonly initRuns?: InitRunSource;
   readonly notices?: ContainerNotices;
   readonly onImplicitChanged?: (namespace: string) => void;
   /** Called when `synchronized`, `attached`, `notCalled`, the override or the active program has changed. */
@@ -116,6 +122,7 @@ export class NodeAgent {
       counters,
       failures,
       pathBytesMax: enforcer.attachment.pathBytesMax,
+      initRuns: parts.initRuns,
     });
     this.#checkVolumes = createMovableVolumeCheck({ policy, readMounts, log });
     this.#counterReading = this.#createCounterReading();
@@ -360,7 +367,8 @@ export class NodeAgent {
 
   /** The requests follow each other, because a second connection would cost more than both of them. */
   async #prepare(pod: NriPodSandbox): Promise<void> {
-    const { policies, identities } = this.#parts;
+    const { policies, identities, initRuns } = this.#parts;
+    initRuns?.onSandbox(pod);
     await policies.prepare(pod);
     // The client frees a connection in the turn after its response.
     await nextTurn();
@@ -372,30 +380,49 @@ export class NodeAgent {
     containers: readonly NriContainer[],
     runtime: NriRuntime,
   ): Promise<void> {
-    const { policies, kernel } = this.#parts;
+    const { policies, kernel, initRuns } = this.#parts;
     this.#runtimeLabels.connected(runtime);
     this.#containerWatch.remember(pods);
+    initRuns?.onConnected(pods, containers);
     await Promise.all([policies.prepareRunning(pods), this.#identifyRunning(pods)]);
+    const podsById = new Map(pods.map((pod) => [pod.id, pod]));
+    const waiting = containers.flatMap((container) => {
+      const pod = podsById.get(container.podSandboxId);
+      return pod !== undefined && this.#hasPolicyThat(needsInitRuns, pod, container) ? toPodNames(pod) : [];
+    });
+    await initRuns?.awaitPods(waiting, RUNNING_IDENTITIES_MS);
     policies.onPodsKnown();
     await this.#handlers.synchronize(pods, containers, runtime);
     policies.anticipate(kernel.binder.containers());
   }
 
-  /** Waits for the pod's policies, and for its workload and images if an exception may name them. Then decides. */
+  /** Waits for the pod's policies, and for what they depend on: its workload, images or init containers. Then decides. */
   async #createContainer(pod: NriPodSandbox, container: NriContainer, budgetMs: number): Promise<void> {
-    const { policies, identities } = this.#parts;
+    const { policies, identities, initRuns } = this.#parts;
     this.#containerWatch.remember([pod], container);
     const identifiedByMs = performance.now() + IDENTITY_SHARE * budgetMs;
     identities?.identify(describeContainer(pod, container));
+    initRuns?.onCreated(pod, container);
     await policies.prepare(pod, budgetMs / 2);
-    if (this.#select(pod, container).applied.some(({ policy }) => needsIdentities(policy)))
+    if (this.#hasPolicyThat(needsIdentities, pod, container))
       await identities?.awaitPods([toPodNames(pod)], Math.max(0, identifiedByMs - performance.now()));
+    if (this.#hasPolicyThat(needsInitRuns, pod, container))
+      await initRuns?.awaitPods([toPodNames(pod)], identifiedByMs - performance.now());
     this.#handlers.createContainer(pod, container);
   }
 
+  #hasPolicyThat(
+    holds: (policy: WorkloadPolicy) => boolean,
+    pod: NriPodSandbox,
+    container: NriContainer,
+  ): boolean {
+    return this.#select(pod, container).applied.some(({ policy }) => holds(policy));
+  }
+
   async #startContainer(pod: NriPodSandbox, container: NriContainer, deadline: AbortSignal): Promise<void> {
-    const { policies, kernel } = this.#parts;
+    const { policies, kernel, initRuns } = this.#parts;
     this.#containerWatch.remember([pod]);
+    initRuns?.onStarted(pod, container);
     await this.#handlers.startContainer(pod, container, deadline);
     const bound = kernel.binder.container(container.id);
     if (bound === undefined) return;
@@ -409,7 +436,7 @@ export class NodeAgent {
     await this.#parts.identities?.awaitPods(unnamed.map(toPodNames), RUNNING_IDENTITIES_MS);
   }
 
-  /** Binds containers again whose workload or image has become known. Never rejects. */
+  /** Binds containers again whose workload, image or init times have become known. Never rejects. */
   async identitiesChanged(containerIds: readonly string[]): Promise<void> {
     const { kernel, log, metrics } = this.#parts;
     try {
@@ -483,10 +510,6 @@ function toContainerStatus(container: BoundContainer, enforcer: KernelHandles['e
   if (allPodsPolicies.length > 0) status.allPodsPolicies = allPodsPolicies;
   if (problem !== undefined) status.problem = problem;
   return status;
-}
-
-function toPodNames({ namespace, name, uid }: NriPodSandbox): PodNames {
-  return { namespace, podName: name, podUid: uid };
 }
 
 function countStates<T extends string>(

@@ -19,9 +19,12 @@ import type { AgentCounters } from '../base/metrics.ts';
 import { createPacer } from '../base/pacer.ts';
 import type { Occurrence } from '../violations/occurrence.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
+import { needsInitRuns, type InitRunSource } from './identity-source.ts';
 
 const PARALLEL = 4;
 const MAX_LOGGED_PROGRAMS = 20;
+/** How long a check waits for the runs of a pod's init containers, without which their files would be reported. */
+const INIT_RUNS_MS = 30_000;
 /** Between the readings of a process that enters a container. Five minutes in all: kubelet gives up after two. */
 const ENTERING_DELAYS_MS = [1_000, 4_000, 15_000, 40_000, 60_000, 60_000, 60_000, 60_000];
 
@@ -49,6 +52,7 @@ export function createRunningProcessCheck(parts: {
   counters: AgentCounters;
   failures: (place: string) => void;
   pathBytesMax: number;
+  initRuns?: Pick<InitRunSource, 'awaitPods'> | undefined;
   enteringDelaysMs?: readonly number[];
 }): RunningProcessCheck {
   const { binder, policy, tracker, learner, log, counters, failures, pathBytesMax } = parts;
@@ -189,6 +193,8 @@ export function createRunningProcessCheck(parts: {
     async process(key): Promise<undefined> {
       const check = pending.get(key);
       if (check === undefined) return;
+      const written = policy(check.policy?.key ?? '');
+      if (written && needsInitRuns(written)) await parts.initRuns?.awaitPods([check.container], INIT_RUNS_MS);
       await (check.previous ? examineChange(check) : examine(check)).catch((error: unknown) =>
         fail(check, error),
       );

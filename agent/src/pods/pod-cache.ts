@@ -99,6 +99,16 @@ export class PodCache extends EventEmitter<PodEvents> {
     await this.#queue.flush(READ + pod.key);
   }
 
+  /** The pod, or undefined if it does not exist. `any` takes the answer of an earlier read. Rejects if the request fails. */
+  async get(names: PodNames, age: 'any' | 'new', limits: RequestLimits): Promise<Pod | undefined> {
+    const known = this.use(names);
+    if (age === 'new') return await this.#request(known, limits);
+    this.read(known);
+    await this.flush(known);
+    const earlier = await known.request?.pod.catch(() => undefined);
+    return earlier ?? (await this.#request(known, limits));
+  }
+
   /** Undefined until the lookup has ended. `urgent` is for a pod that may be deleted soon. */
   lookUp(names: PodNames, priority: Priority): PodIdentity | undefined {
     const pod = this.use(names);

@@ -3,6 +3,12 @@
 
 import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
+import {
+  readInitLayout,
+  readStatusRun,
+  type InitLayout,
+  type InitRun,
+} from '@runtime-enforcer/api/policy/init-runs';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { specWithHooks } from '@runtime-enforcer/api/resources/handler-commands';
 import {
@@ -45,6 +51,9 @@ export interface Pod extends OwnedPod {
   readonly images: ReadonlyMap<string, string>;
   /** See `hookCommands`. Undefined if the pod names a policy, and so is not learned. */
   readonly commands: ReadonlyMap<string, readonly string[]> | undefined;
+  readonly initLayout: InitLayout;
+  /** The latest run of its init containers, as its status shows it. */
+  readonly initRun: InitRun;
 }
 
 interface CachedOwner {
@@ -123,7 +132,8 @@ export class PodReader {
 }
 
 function toPod(namespace: string, object: KubeObject): Pod {
-  const { metadata, spec } = object;
+  const { metadata, spec, status } = object;
+  const initLayout = readInitLayout(spec ?? {});
   const labels = new Map(Object.entries(labelsOf(object)));
   return {
     namespace,
@@ -133,5 +143,7 @@ function toPod(namespace: string, object: KubeObject): Pod {
     isTerminating: metadata['deletionTimestamp'] !== undefined,
     images: new Map(imagesOf({ spec })),
     commands: labels.has(POLICY_LABEL) ? undefined : hookCommands(specWithHooks({ metadata, spec })),
+    initLayout,
+    initRun: readStatusRun(initLayout, status ?? {}),
   };
 }

@@ -4,6 +4,8 @@ import type { InitFile } from '../resources/file-state.ts';
 
 /** The status of a pod has its times to the second. */
 const SECOND_MS = 1_000;
+/** Of init containers, and of volumes, in a layout. A further init container ends every span. */
+const MAX_LAYOUT_ITEMS = 64;
 
 interface ContainerSpec {
   readonly name: string;
@@ -73,7 +75,7 @@ export interface InitTimes {
 const APPLICATION = '';
 
 export function readInitLayout(spec: InitSpec): InitLayout {
-  const { initContainers = [], volumes = [] } = spec;
+  const initContainers = spec.initContainers?.slice(0, MAX_LAYOUT_ITEMS) ?? [];
   // In one PID namespace, a process reaches the mounts of another container through /proc.
   const sharesProcesses = spec.shareProcessNamespace === true || spec.hostPID === true;
   const writable = initContainers.map(
@@ -85,9 +87,9 @@ export function readInitLayout(spec: InitSpec): InitLayout {
     isSidecar: restartPolicy === 'Always',
   }));
   const filled: InitVolume[] = [];
-  for (const { name, emptyDir } of volumes) {
+  for (const { name, emptyDir } of spec.volumes ?? []) {
     const isOnDisk = emptyDir !== undefined && (emptyDir.medium ?? '') === '';
-    if (!isOnDisk) continue;
+    if (!isOnDisk || filled.length === MAX_LAYOUT_ITEMS) continue;
     const mounts = (index: number): boolean => writable[index]?.has(name) === true;
     if (!order.some(({ isSidecar }, index) => !isSidecar && mounts(index))) continue;
     const sidecar = order.findIndex(

@@ -1,0 +1,228 @@
+// Follows the init containers of the node's pods, for `initFiles`. It does so for every pod, because a policy can come
+// later than the pod. What it knows is stored beside the violation log, which survives a reboot.
+
+import { uptime } from 'node:os';
+import type { InitTimes } from '@runtime-enforcer/api/policy/init-runs';
+import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
+import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import type { IdentifiedContainer } from '../base/bound-container.ts';
+import { endsWithin } from '../base/event-loop.ts';
+import { readStartTime } from '../containers/first-process.ts';
+import { type InitRunSource, toPodNames } from '../node/identity-source.ts';
+import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
+import { InitHistory } from '../pods/init-history.ts';
+import type { PodCache } from '../pods/pod-cache.ts';
+import type { PodNames } from '../pods/pod-reader.ts';
+import { readInitRunFile, writeInitRunFile } from './init-run-file.ts';
+
+const STORE_DELAY_MS = 500;
+/** Kubelet writes a status shortly after a start. These are the pauses between the reads that wait for that. */
+const READ_PAUSES_MS = [100, 200, 400, 800, 1_500, 3_000, 6_000, 15_000, 30_000, 60_000, 120_000, 300_000];
+const READS = { concurrency: 8, slowMs: 500, backOff: { baseMs: 500, maxMs: 30_000, jitter: 1 } };
+/** A pod without a container is kept for this long: after a reboot, it may wait for its volumes or its network. */
+const UNUSED_MS = 3_600_000;
+const MAX_UNUSED_PODS = 512;
+
+interface FollowedPod {
+  readonly history: InitHistory;
+  /** Undefined until the runtime has reported the pod. */
+  names?: PodNames;
+  /** The reads since its latest container appeared. */
+  reads: number;
+  /** The latest read has failed, and is retried. No container waits for an API server that does not answer. */
+  isFailing?: boolean;
+  /** Resolves when no read is needed any more, or one has failed. */
+  settled?: PromiseWithResolvers<void> | undefined;
+  unusedSinceMs?: number | undefined;
+}
+
+interface InitRunsParts {
+  readonly pods: Pick<PodCache, 'get'>;
+  readonly directory: string;
+  readonly containers: () => Iterable<Pick<IdentifiedContainer, 'podUid' | 'containerId'>>;
+  /** The times of these containers may have changed. Must not reject. */
+  readonly onChange: (containerIds: readonly string[]) => Promise<void>;
+  readonly log: Logger;
+  readonly failures: (place: string) => void;
+}
+
+export class InitRuns implements InitRunSource {
+  readonly #parts: InitRunsParts;
+  /** By the pod's UID, from the oldest. */
+  readonly #pods = new Map<string, FollowedPod>();
+  readonly #reads: WorkQueue;
+  readonly #stores: WorkQueue;
+  #isStoreDue = false;
+
+  constructor(parts: InitRunsParts) {
+    this.#parts = parts;
+    this.#reads = createWorkQueue({
+      ...READS,
+      maxFailures: Number.POSITIVE_INFINITY,
+      process: (podUid, signal) => this.#read(podUid, signal),
+      onFailure: (podUid, err) => this.#onReadFailure(podUid, err),
+    });
+    this.#stores = createWorkQueue({
+      process: () => this.#store(),
+      backOff: READS.backOff,
+      onFailure: (_key, err) => this.#fail(err, 'failed to store the runs of init containers; will retry'),
+    });
+  }
+
+  /** Restores what the previous agent knew. Call it before the first container is bound. Never rejects. */
+  async start(): Promise<void> {
+    try {
+      for (const { podUid, layout, runs } of await readInitRunFile(this.#parts.directory))
+        this.#pods.set(podUid, { history: new InitHistory(layout, runs), reads: 0 });
+    } catch (err) {
+      this.#fail(err, 'invalid file of the runs of init containers; only the latest runs are read again');
+    }
+    this.#reads.start();
+    this.#stores.start();
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#reads.stop(), this.#stores.stop()]);
+    for (const pod of this.#pods.values()) settle(pod);
+    if (this.#isStoreDue)
+      await this.#store().catch((err: unknown) =>
+        this.#fail(err, 'failed to store the runs of init containers'),
+      );
+  }
+
+  onSandbox(sandbox: NriPodSandbox): void {
+    this.#forgetUnused();
+    this.#use(toPodNames(sandbox)).history.watch(sandbox.id);
+  }
+
+  onCreated(sandbox: NriPodSandbox, { name }: NriContainer): void {
+    const pod = this.#use(toPodNames(sandbox));
+    pod.history.addCreation(name, sandbox.id);
+    pod.reads = 0;
+    this.#readIfNeeded(sandbox.uid, pod);
+  }
+
+  onStarted(sandbox: NriPodSandbox, { name, pid }: NriContainer): void {
+    const pod = this.#use(toPodNames(sandbox));
+    const hasChanged = pod.history.addStart(name, sandbox.id, () => readStartTime(pid));
+    if (hasChanged && pod.history.layout !== undefined) void this.#publish(sandbox.uid, pod);
+    pod.reads = 0;
+  }
+
+  onConnected(sandboxes: readonly NriPodSandbox[], containers: readonly NriContainer[]): void {
+    for (const { history } of this.#pods.values()) history.stopWatching();
+    const byId = new Map(sandboxes.map((sandbox) => [sandbox.id, sandbox]));
+    for (const container of containers) {
+      const sandbox = byId.get(container.podSandboxId);
+      if (sandbox !== undefined && container.state !== 'stopped' && container.pid !== 0)
+        this.onStarted(sandbox, container);
+    }
+  }
+
+  /** What is known for a container now. Begins to read what is missing. */
+  timesOf(container: IdentifiedContainer): InitTimes | undefined {
+    const pod = this.#use(container);
+    // The runtime may have sent no event for it.
+    if (pod.history.addContainer(container.containerName)) pod.reads = 0;
+    this.#readIfNeeded(container.podUid, pod);
+    return pod.history.times;
+  }
+
+  async awaitPods(pods: readonly Pick<PodNames, 'podUid'>[], limitMs: number): Promise<void> {
+    const waits = pods.flatMap(({ podUid }) => {
+      const pod = this.#pods.get(podUid);
+      if (pod !== undefined) this.#readIfNeeded(podUid, pod);
+      if (pod?.settled === undefined) return [];
+      void this.#reads.flush(podUid);
+      return pod.settled.promise;
+    });
+    if (waits.length > 0) await endsWithin(limitMs, Promise.all(waits));
+  }
+
+  #use({ namespace, podName, podUid }: PodNames): FollowedPod {
+    const pod = this.#pods.get(podUid) ?? { history: new InitHistory(), reads: 0 };
+    pod.names ??= { namespace, podName, podUid };
+    pod.unusedSinceMs = undefined;
+    this.#pods.set(podUid, pod);
+    return pod;
+  }
+
+  #readIfNeeded(podUid: string, pod: FollowedPod): void {
+    if (pod.reads > 0 || !pod.history.needsRead || pod.isFailing === true) return;
+    pod.settled ??= Promise.withResolvers();
+    if (!this.#reads.has(podUid)) this.#reads.add(podUid);
+  }
+
+  /** Returns the pause before the next read, if one is needed. */
+  async #read(podUid: string, signal: AbortSignal): Promise<number | undefined> {
+    const pod = this.#pods.get(podUid);
+    if (pod?.names === undefined) return undefined;
+    const { history, names } = pod;
+    // The layout never changes, so any earlier answer serves for it.
+    const age = history.layout === undefined ? 'any' : 'new';
+    const found = history.needsRead ? await this.#parts.pods.get(names, age, { signal }) : undefined;
+    const pauseMs = READ_PAUSES_MS[pod.reads++];
+    pod.isFailing = false;
+    if (found !== undefined) {
+      history.addPod(found, Date.now() - uptime() * 1_000);
+      await this.#publish(podUid, pod);
+    }
+    if (found !== undefined && history.needsRead && pauseMs !== undefined) return pauseMs;
+    settle(pod);
+    return undefined;
+  }
+
+  #onReadFailure(podUid: string, err: unknown): void {
+    const pod = this.#pods.get(podUid);
+    if (pod === undefined) return;
+    if (pod.isFailing !== true)
+      this.#fail(err, "failed to read when a pod's init containers ran; will retry", pod.names);
+    pod.isFailing = true;
+    settle(pod);
+  }
+
+  /** Passes a change to the kernel and to the disk. A pod without such volumes waits for another write. */
+  async #publish(podUid: string, { history }: FollowedPod): Promise<void> {
+    this.#isStoreDue = true;
+    if (history.times === undefined) return;
+    this.#stores.addAfter('', STORE_DELAY_MS);
+    const own = [...this.#parts.containers()].filter((container) => container.podUid === podUid);
+    await this.#parts.onChange(own.map(({ containerId }) => containerId));
+  }
+
+  #forgetUnused(): void {
+    const nowMs = performance.now();
+    const used = new Set(Array.from(this.#parts.containers(), ({ podUid }) => podUid));
+    const unused: [podUid: string, sinceMs: number][] = [];
+    for (const [podUid, pod] of this.#pods) {
+      pod.unusedSinceMs = used.has(podUid) ? undefined : (pod.unusedSinceMs ?? nowMs);
+      if (pod.unusedSinceMs !== undefined) unused.push([podUid, pod.unusedSinceMs]);
+    }
+    unused.sort(([, one], [, other]) => other - one);
+    for (const [index, [podUid, sinceMs]] of unused.entries())
+      if (index >= MAX_UNUSED_PODS || nowMs - sinceMs > UNUSED_MS) this.#pods.delete(podUid);
+  }
+
+  async #store(): Promise<undefined> {
+    const stored = [];
+    for (const [podUid, { history }] of this.#pods)
+      if (history.layout !== undefined) stored.push({ podUid, layout: history.layout, runs: history.runs });
+    this.#isStoreDue = false;
+    try {
+      await writeInitRunFile(this.#parts.directory, stored);
+    } catch (error) {
+      this.#isStoreDue = true;
+      throw error;
+    }
+  }
+
+  #fail(err: unknown, message: string, names?: PodNames): void {
+    this.#parts.failures('init_runs');
+    this.#parts.log.warn({ err, ...names }, message);
+  }
+}
+
+function settle(pod: FollowedPod): void {
+  pod.settled?.resolve();
+  pod.settled = undefined;
+}
