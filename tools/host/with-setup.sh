@@ -63,6 +63,7 @@ END
 /usr/bin/busybox busybox-static
 /usr/bin/mmdebstrap mmdebstrap
 /usr/sbin/mke2fs e2fsprogs
+/usr/sbin/mkfs.xfs xfsprogs
 /usr/sbin/depmod kmod
 /usr/bin/xz xz-utils
 /usr/bin/zstd zstd

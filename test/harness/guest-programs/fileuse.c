@@ -5,6 +5,8 @@
  * exec       maps it as executable          protect    maps it as readable, then makes it executable
  * implied    like read, in a task whose readable memory is executable
  * memfd      maps a memory file of that name as executable
+ * memfd-late the same, but readable at first
+ * jit        maps it shared and executable   jit-late   maps it shared, then makes it executable
  * anonymous  makes private and shared anonymous memory executable
  * race       executes it in a loop, while a child overwrites it with /usr/bin/forbidden after COUNT
  * microseconds
@@ -39,7 +41,11 @@ static int use(const char *mode, const char *path, int fd)
 		return map(fd, MAP_PRIVATE, PROT_READ, 0);
 	if (!strcmp(mode, "exec") || !strcmp(mode, "memfd"))
 		return map(fd, MAP_PRIVATE, EXECUTABLE, 0);
-	if (!strcmp(mode, "protect"))
+	if (!strcmp(mode, "jit"))
+		return map(fd, MAP_SHARED, EXECUTABLE, 0);
+	if (!strcmp(mode, "jit-late"))
+		return map(fd, MAP_SHARED, PROT_NONE, EXECUTABLE);
+	if (!strcmp(mode, "protect") || !strcmp(mode, "memfd-late"))
 		return map(fd, MAP_PRIVATE, PROT_READ, EXECUTABLE);
 	if (!strcmp(mode, "anonymous"))
 		return map(-1, MAP_PRIVATE | MAP_ANONYMOUS, EXECUTABLE, EXECUTABLE) ||
@@ -82,7 +88,8 @@ int main(int count, char **arguments)
 	if (!strcmp(mode, "race"))
 		return race(path, number);
 
-	int fd = strcmp(mode, "memfd") ? open(path, O_RDONLY) : memfd_create(path, 0);
+	int is_memory = !strncmp(mode, "memfd", 5) || !strncmp(mode, "jit", 3);
+	int fd = is_memory ? memfd_create(path, 0) : open(path, O_RDONLY);
 
 	if (fd < 0 || (!strcmp(mode, "implied") && personality(READ_IMPLIES_EXEC) < 0))
 		cannot_attempt(path);

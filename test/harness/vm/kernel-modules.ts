@@ -2,12 +2,14 @@ import { copyFile, mkdir, readFile, readdir, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 
-/** Modules for the disk, the network interface, container file systems, emulators and pod networks. */
+/** Modules for the disk, the network interface, the file systems of containers and volumes, emulators and pod networks. */
 export const GUEST_MODULES = [
   'virtio_pci',
   'virtio_blk',
   'virtio_net',
   'ext4',
+  'xfs',
+  'loop',
   'overlay',
   'binfmt_misc',
   'bridge',

@@ -63,8 +63,8 @@ export interface Entered {
  * Makes a place with an overlay root, as containers have. Its path in the cgroup tree is `/k/pod/NAME`.
  *
  * @param within a command that executes the arguments behind it, in other namespaces
- * @param image more files of the lower layer, with their sources; more mount options of the overlay; and a function that
- *   adds links to the lower layer
+ * @param image more files of the lower layer, with their sources; more mount options of the overlay; a function that
+ *   adds links to the lower layer; and directories of the guest to mount, by their mount points
  */
 export async function createPlace(
   kernel: Kernel,
@@ -74,6 +74,7 @@ export async function createPlace(
     readonly files?: Readonly<Record<string, string>>;
     readonly options?: string;
     readonly complete?: (lower: string) => void;
+    readonly volumes?: Readonly<Record<string, string>>;
   } = {},
 ): Promise<Place> {
   const cgroup = `${kernel.tree.root}/k/pod/${name}`;
@@ -101,6 +102,8 @@ export async function createPlace(
   ]);
   // Unnamed files are known to tmpfs on every kernel, to overlay on newer ones only.
   await run('mount', ['-t', 'tmpfs', 'tmpfs', `${root}/mnt`]);
+  const volumes = Object.entries(image.volumes ?? {});
+  for (const [path, source] of volumes) await run('mount', ['--mkdir', '--bind', source, root + path]);
   const [command, ...argv] = [...within, `${PROGRAMS}/place`, root, cgroup];
   const child = spawn(command, argv, { stdio: ['pipe', 'pipe', 'pipe'] });
   const answers = createInterface({ input: child.stdout.setEncoding('latin1') })[Symbol.asyncIterator]();
@@ -140,7 +143,7 @@ export async function createPlace(
       await entered(`${PROGRAMS}/${program}`, argv, { ENTER_CGROUP: from, ENTER_PID: String(pid) }),
     async close() {
       await ended(child);
-      await run('umount', [`${root}/mnt`]);
+      await run('umount', [`${root}/mnt`, ...volumes.map(([path]) => root + path)]);
       await run('umount', [root]);
       await run('umount', [base]);
       await rm(base, { recursive: true, force: true });

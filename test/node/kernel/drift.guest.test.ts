@@ -190,6 +190,16 @@ for (const attachment of inScope(attachments())) {
       );
     });
 
+    it('passes a shared mapping of a memory file, unless memoryFiles is written', async () => {
+      const map = (): Promise<string[]> =>
+        place.askAll(['jit', 'jit-late', 'memfd', 'memfd-late'].map((mode) => [FILE_USE, mode, 'code', '1']));
+      await apply(IMAGE_ONLY);
+      deepStrictEqual(await map(), ['ran', 'ran', DENIED, DENIED]);
+      await apply({ ...IMAGE_ONLY, memoryFiles: 'Deny' });
+      deepStrictEqual(await map(), [DENIED, DENIED, DENIED, DENIED]);
+      await kernel.event({ text: '/memfd:code', reason: 'Memfd', loadedAs: 'Library', sharedMapping: true });
+    });
+
     it('exempts single paths from drift, which still need another rule', async () => {
       const paths = ['/tmp/exempt', '/tmp/run-1', '/tmp/unlisted', '/tmp/new'];
       for (const path of paths.slice(0, -1)) fs.copyFileSync(TINY, inside(path));

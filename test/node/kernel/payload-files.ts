@@ -4,3 +4,5 @@
 export const COREUTILS_SINGLE = '/run/payload/coreutils';
 /** A copy of docs/guides/restrict-shells.md. */
 export const RESTRICT_GUIDE = '/run/payload/restrict-shells.md';
+/** A sparse tar archive of empty file systems, see file-systems.ts. */
+export const FILE_SYSTEMS = '/run/payload/file-systems.tar';

@@ -13,9 +13,10 @@ import { printProgress } from '../../../tools/host/progress.ts';
 import { programPayload, releasesPayload } from '../../harness/kernel/program-payload.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
 import { coreutilsSingle } from './coreutils-single.ts';
+import { emptyFileSystems } from './file-systems.ts';
 import { checkIncidentPage } from './incident-page.ts';
 import { withProgramsOf } from './other-compiler.ts';
-import { COREUTILS_SINGLE, RESTRICT_GUIDE } from './payload-files.ts';
+import { COREUTILS_SINGLE, FILE_SYSTEMS, RESTRICT_GUIDE } from './payload-files.ts';
 
 const GUEST_BUDGET_MS = 2_400_000;
 const TEST_BUDGET_MS = 600_000;
@@ -37,7 +38,7 @@ interface Boot {
 }
 
 /** The suites that the short form runs on each kernel. */
-const ON_EACH = ['decisions', 'containers'];
+const ON_EACH = ['decisions', 'containers', 'init-files'];
 /** The suites that the short form adds on the oldest kernel. Before Linux 6.2, the image check uses other code. */
 const ON_OLDEST = ['drift'];
 /** The test on the host compares the rules for all combinations, so the short form runs these on one kernel. */
@@ -130,7 +131,11 @@ const BOOTS: readonly Boot[] = [
  * a time; their results come in the order of BOOTS.
  */
 export const run: RunSuite = async (report, scope) => {
-  const payload = [...(await programPayload()), await imageLibbpf()];
+  const payload = [
+    ...(await programPayload()),
+    await imageLibbpf(),
+    { path: FILE_SYSTEMS, source: await emptyFileSystems() },
+  ];
   const title = process.env[BOOT_VARIABLE] ?? '';
   const wanted = process.env[SUITE_VARIABLE]?.split(',');
   if (scope === 'part') {
