@@ -31,3 +31,13 @@ it("escapes and shortens a tenant's paths in every label", async () => {
     String.raw`/tmp/\x3cb\x3e/${'x'.repeat(84)}…${'x'.repeat(91 - name.length)}/\x60${name}\x60`;
   expect(await cluster.alerts()).toMatchObject([{ executable: label('program'), caller: label('caller') }]);
 });
+
+it('does not call the file of an init container dropped', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run('protect cluster --yes');
+  await cluster.run('policy set only-images app initFiles=Deny --workload deploy/web --wait');
+  web.exec('/plugins/aws', { fileState: 'Volume', initFile: 'Left' });
+  await cluster.untilQuiet();
+  expect(await cluster.alerts()).toMatchObject([{ cause: 'other', severity: 'warning' }]);
+});

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { isImplicit, isProductPod, isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findDebugAccess } from '@runtime-enforcer/api/policy/debug-container';
+import { type InitSpec, readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
 import { describeLink, recordsOf } from '@runtime-enforcer/api/policy/links';
 import { toCallFacts, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -15,7 +16,7 @@ import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { describeVerdict, type ExecVerdict, judgeExec } from '@runtime-enforcer/api/status/exec-verdict';
 import { imagesOf, otherImageName } from '@runtime-enforcer/api/status/pod-containers';
 import type { PodWorkload, WorkloadReference } from '@runtime-enforcer/api/resources/workload';
-import type { JudgedExec } from '@runtime-enforcer/api/status/known-file';
+import type { JudgedExec, PodVolume } from '@runtime-enforcer/api/status/known-file';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { NamespaceEvidence, type ViolationEvidence } from '@runtime-enforcer/api/status/violation-evidence';
@@ -162,9 +163,20 @@ async function readExec(
     path,
     caller,
     command: command.length === 0 ? undefined : command,
-    volume: mountOf(pod.spec, container, path),
+    volume: volumeOf(pod, container, path),
     policies,
   };
+}
+
+function volumeOf({ spec }: Pod, container: string, path: string): PodVolume | undefined {
+  const mount = mountOf(spec, container, path);
+  if (mount === undefined) return undefined;
+  const { initContainers = [], volumes = [] } = spec as InitSpec;
+  const emptyDir = volumes.find(({ name }) => name === mount.volume)?.emptyDir;
+  const onDisk = { initContainers, volumes: emptyDir ? [{ name: mount.volume, emptyDir: {} }] : [] };
+  const medium = emptyDir?.medium ? 'memory' : 'disk';
+  const isFilled = readInitLayout(onDisk).volumes.length > 0;
+  return { isReadOnly: mount.isReadOnly, initMedium: isFilled ? medium : undefined };
 }
 
 async function findNextSteps(
@@ -237,6 +249,8 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   const { exec, verdict, evidence, nextSteps, allowCommands } = explanation;
   const { podName, container, path, policies } = exec;
   yield* remarksOn(verdict, path);
+  if (exec.volume?.initMedium === 'memory' && verdict.basis.objecting.length > 0)
+    yield 'note: init containers fill this volume, but initFiles covers only an emptyDir on disk; remove its medium';
   // A pod template and a deleted pod have no UID.
   const podExists = pod.metadata.uid !== undefined;
   if (verdict.outcome === 'denied' && podExists && mayBeKubectlExec(verdict.basis.file, pod)) {

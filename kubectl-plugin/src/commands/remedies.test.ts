@@ -155,6 +155,58 @@ describe('a library that Kafka unpacks to a volume, and deletes', () => {
   });
 });
 
+describe('a file on a volume that init containers fill', () => {
+  function clusterOf(violations: readonly object[], executables: object, emptyDir: object = {}) {
+    const made = clusterWith(violations, {
+      defaultRules: { executables: { ...IMAGE_ONLY, ...executables } },
+    });
+    const volumeMounts = [{ name: 'plugins', mountPath: '/plugins' }];
+    made.cluster.put(PODS, {
+      metadata: { name: 'web-0' },
+      spec: {
+        initContainers: [{ name: 'copy', volumeMounts }],
+        containers: [{ name: 'app', volumeMounts }],
+        volumes: [{ name: 'plugins', emptyDir }],
+      },
+    });
+    return made;
+  }
+  const EXPLAIN = 'explain web-0 /plugins/aws';
+  const found = (initFile: string) => [record('/plugins/aws', { fileState: 'Volume', initFile })];
+
+  it.each([EXPLAIN, 'violations -o wide', 'policy show images'])('gets initFiles from "%s"', async (line) => {
+    const { cluster, spec } = clusterOf(found('Left'), {});
+    const { stdout, stderr } = await cluster.run(line);
+    expect(stdout + stderr).not.toMatch(/may have written|payload/);
+    expect(stderr).toContain('policy set images app initFiles=Allow');
+    await follow(cluster, stderr);
+    expect(JSON.stringify(spec())).not.toContain('/plugins');
+    expect((await cluster.run(EXPLAIN)).code).toBe(0);
+  });
+
+  it('is explained with what the answer depends on', async () => {
+    const { cluster } = clusterOf([], { initFiles: 'Allow' });
+    expect((await cluster.run(EXPLAIN)).stdout).toContain(
+      'is allowed, if an earlier init container left it, and no other container has changed it.',
+    );
+    expect((await cluster.run(`${EXPLAIN} --changed`)).code).toBe(3);
+  });
+
+  it.each([
+    ['Changed', {}, 'so initFiles does not cover it'],
+    ['Unknown', {}, 'a new pod cures that'],
+    [undefined, { medium: 'Memory' }, 'initFiles covers only an emptyDir on disk'],
+  ])('is denied with its cause, if it is %s on %j', async (initFile, emptyDir, cause) => {
+    const { cluster } = clusterOf(
+      initFile === undefined ? [] : found(initFile),
+      { initFiles: 'Allow' },
+      emptyDir,
+    );
+    const { code, stderr } = await cluster.run(EXPLAIN);
+    expect([code, stderr]).toEqual([3, expect.stringContaining(cause)]);
+  });
+});
+
 describe('an entry that cannot help', () => {
   const NO_SHELLS = { defaultRules: { executables: { ...IMAGE_ONLY, shells: 'Deny' } } };
   const OF_BUSYBOX = { image: 'docker.io/library/busybox:1', fileState: 'Image' };

@@ -196,10 +196,17 @@ export function adviseOnViolations(steps: readonly PolicyStep[], offered: readon
     dropped = [],
     suspect = [],
     narrow = [],
-  } = Object.groupBy(resolvable, ({ exec, suspicion }) => {
+    ofInit = [],
+  } = Object.groupBy(resolvable, ({ exec, suspicion, need }) => {
     if (mayBeDropped(exec)) return 'dropped';
-    return suspicion === undefined ? 'narrow' : 'suspect';
+    if (suspicion !== undefined) return 'suspect';
+    return need.kind === 'change' && need.settings.initFiles !== undefined ? 'ofInit' : 'narrow';
   });
+  if (ofInit.length > 0)
+    advice.push({
+      text: `Init containers left ${listPaths(ofInit)}. To allow what they leave, until another container changes it:`,
+      commands: [...new Set(ofInit.flatMap((step) => listAllowCommands([step])))],
+    });
   if (dropped.length > 0)
     advice.push({
       text: `The container may have written ${listPaths(dropped)}. If you recognise such a file, "explain" shows how to allow it.`,

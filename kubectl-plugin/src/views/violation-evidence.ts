@@ -1,5 +1,5 @@
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
-import type { FileState } from '@runtime-enforcer/api/resources/file-state';
+import { type FileState, INIT_FILE_WORDS } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { earlier } from '@runtime-enforcer/api/schema/timestamp';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
@@ -66,10 +66,13 @@ export function describeNearby(nearby: readonly ViolationRecord[]): string[] {
   );
 }
 
-function describeFile({ fileState, readOnlyVolume }: ViolationRecord): string | undefined {
+function describeFile(record: ViolationRecord): string | undefined {
+  const { fileState, readOnlyVolume, initFile, sharedMapping } = record;
   if (fileState === undefined) return undefined;
+  if (sharedMapping === true) return 'a memory file, mapped shared';
   const words = readOnlyVolume === true ? 'on a read-only volume' : FILE_STATES.get(fileState);
-  return words === undefined ? fileState : `${words} (${fileState})`;
+  if (words === undefined) return fileState;
+  return `${[words, initFile && INIT_FILE_WORDS[initFile]].filter(Boolean).join(', ')} (${fileState})`;
 }
 
 /** `denied 3 times, ran 1 time` */

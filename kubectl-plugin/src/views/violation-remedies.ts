@@ -288,7 +288,7 @@ export function allowCommand(
         [{ kind: 'change', settings }, scope],
       ),
   );
-  const isListing = LISTING_OPTIONS.has(Object.keys(settings).join());
+  const isListing = LISTING_OPTIONS.has(Object.keys(settings).join()) || settings.initFiles !== undefined;
   if (record !== undefined && !isListing && consentFor(settings) !== 'unavailable')
     return fromViolationsCommand(policy, findSiblings(policy, record), consentFor(settings));
   const joined = withSiblingPatterns(policy, exec, withTwin(settings, exec.executablePath, twin));

@@ -1,4 +1,5 @@
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
+import { nameFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { type PolicyViolation, withRecordedArguments } from '@runtime-enforcer/api/status/violation-rows';
@@ -41,10 +42,7 @@ export function violationColumns(
     {
       title: 'WHY',
       wide: true,
-      cell: ({ record }) =>
-        [record.reason, record.readOnlyVolume === true ? 'ReadOnlyVolume' : record.fileState]
-          .filter(Boolean)
-          .join(),
+      cell: ({ record }) => [record.reason ?? [], nameFileFacts(record)].flat().join(),
     },
     { title: 'ORIGIN', wide: true, cell: ({ record }) => record.origin ?? '' },
     { title: 'PARENT', wide: true, cell: ({ record }) => record.parentName ?? '' },

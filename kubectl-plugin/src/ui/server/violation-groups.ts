@@ -6,6 +6,7 @@ import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { describeShellMismatch } from '@runtime-enforcer/api/policy/shell-mismatch';
 import { describeCosts } from '@runtime-enforcer/api/policy/remedy';
+import { nameFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import {
   mergeViolation,
   type ViolationRecord,
@@ -36,8 +37,8 @@ type Row = ReturnType<typeof distinctViolations>[number];
 /** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. Ranks them. */
 export function groupViolations(policies: readonly WorkloadPolicy[]): readonly ViolationGroup[] {
   const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) => {
-    const { containerName, executablePath, action, reason, fileState, origin, caller } = record;
-    const exec = [containerName, executablePath, action, reason, fileState, origin, caller];
+    const { containerName, executablePath, action, reason, origin, caller } = record;
+    const exec = [containerName, executablePath, action, reason, nameFileFacts(record), origin, caller];
     return JSON.stringify([
       namespace,
       policy,
@@ -106,6 +107,7 @@ function toGroup(
     /** The arguments of the latest exec, quoted for a shell, if the policy records them. */
     command: recorded.arguments && formatArguments(recorded),
     signs: findAlarmSigns(merged),
+    fileFacts: nameFileFacts(merged),
     /** What else its containers tried at that time. */
     nearby: describeNearby(evidence?.nearby ?? []),
     /** What to do if it is an attack, and if the workload needs it. Empty if the policies allow it now. */

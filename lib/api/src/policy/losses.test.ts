@@ -3,6 +3,8 @@ import { API_VERSION, POLICY_LABEL } from '../resources/api-names.ts';
 import { policyWith } from '../testing/rules-example.ts';
 import { readClusterPolicy } from './cluster-policy.ts';
 import { describeClusterLosses, describePodLosses, describePolicyLosses } from './losses.ts';
+import { pathWarnings } from './path-warnings.ts';
+import { comparePolicies } from './policy-difference.ts';
 
 const [NOON, NIGHT] = ['2026-01-31T12:00:00Z', '2026-01-31T23:00:00Z'];
 const WEB = { kind: 'Deployment', name: 'web' };
@@ -74,4 +76,19 @@ it('names what a workload loses by an exception of the policy that it is bound t
   const lossesOf = (name: string) =>
     describePodLosses(bound('strict'), bound('web'), [{ container: 'app', workload: { ...WEB, name } }], 0);
   expect([lossesOf('web'), lossesOf('other')]).toEqual([[`container app: ${REPORTED}`], []]);
+});
+
+it('counts a written memoryFiles: Deny as stricter than an absent one', () => {
+  const absent = policyWith({ executables: { drift: 'Deny' } }).spec;
+  const written = policyWith({ executables: { drift: 'Deny', memoryFiles: 'Deny' } }).spec;
+  expect(describePolicyLosses(written, absent, 0)).toEqual([
+    'container app: shared mappings of memory files may hold code (memoryFiles)',
+  ]);
+  expect(describePolicyLosses(absent, written, 0)).toEqual([]);
+  expect(comparePolicies(written, absent, 0)).toMatchObject([
+    { memoryFiles: 'Deny, except shared mappings' },
+  ]);
+  expect(comparePolicies(absent, written, 0)).toMatchObject([{ memoryFiles: 'Deny' }]);
+  const defaultRules = written.rulesByContainer.get('app') ?? expect.fail();
+  expect([...pathWarnings({ ...absent, defaultRules })].join()).toContain('drops memoryFiles: Deny');
 });

@@ -229,6 +229,8 @@ function findLosses(before: readonly Guard[], after: readonly Guard[]): string[]
   const losses: string[] = [];
   if (stopsDenying) losses.push('violations are only reported, and no longer denied');
   for (const name of switches) losses.push(`${SWITCHES[name].opens} (${name})`);
+  if (!switches.includes('memoryFiles') && isOpened((settings) => settings?.memoryFiles === 'Deny'))
+    losses.push('shared mappings of memory files may hold code (memoryFiles)');
   if (denied.length > 0) losses.push(`denied no longer has ${listSome(denied)}`);
   if (freed.length > 0) losses.push(`the application may start ${listSome(freed)} (allowedInScripts)`);
   return losses;

@@ -99,7 +99,8 @@ function findDropped({ executables: own }: ContainerRules, defaults: ContainerRu
       SWITCHES[name].effect === 'restricts' &&
       base?.[name] === SWITCHES[name].on &&
       own[name] === undefined &&
-      !isEnabled(own, name),
+      // Only a written `memoryFiles` denies shared mappings.
+      (name === 'memoryFiles' || !isEnabled(own, name)),
   ).map((name) => `${name}: ${SWITCHES[name].on}`);
   const denied = new Set(own.denied);
   if (entriesOf(base, 'denied').some((entry) => !denied.has(entry))) dropped.push('denied');

@@ -66,7 +66,11 @@ describe('findRemedy', () => {
     ['/builds/48213/run', {}, { allowed: ['/builds/48213/run'] }],
     ['/tmp/a.so (deleted)', { ...library, reason: 'Unlinked' }, { allowedLibraries: ['/tmp/a.so'] }],
     ['/memfd:vmem', { ...library, fileState: 'Volume', reason: 'Memfd' }, { memoryFiles: 'Allow' }],
-    [`/${'x'.repeat(240)}.so`, library, { libraries: 'Allow', memoryFiles: 'Deny' }],
+    [`/${'x'.repeat(240)}.so`, library, { libraries: 'Allow' }],
+    [`/${'x'.repeat(240)}.so`, { ...library, initFile: 'Left', fileState: 'Volume' }, { initFiles: 'Allow' }],
+    ['/plugins/aws', { fileState: 'Volume', initFile: 'Left' }, { initFiles: 'Allow' }],
+    ['/plugins/aws', { fileState: 'Volume', initFile: 'Changed' }, 'initFiles does not cover it'],
+    ['/plugins/aws', { fileState: 'Volume', initFile: 'Unknown' }, 'a new pod cures that'],
     ['/bin/ip', { reason: 'ForeignMount', foreignRoot: true }, { foreignRoot: 'Allow' }],
     ['/app/run', { reason: 'Changed' }, { allowed: ['/app/run'], allowedDrift: ['/app/run'] }],
     ['/memfd:x', { reason: 'Memfd' }, 'no rule can allow it'],
@@ -199,6 +203,16 @@ it.each([
   ['/app/server', 'Modified', 'when you build the image'],
 ] as const)('knows how to change the application that loads %s', (executablePath, fileState, advice) => {
   expect(findAdvice({ containerName: 'app', executablePath, fileState })).toContain(advice);
+});
+
+it('advises removing a written memoryFiles: Deny for a shared mapping, and names what libraries: Allow opens', () => {
+  const load = { containerName: 'app', loadedAs: 'Library', fileState: 'Volume' } as const;
+  const shared = { ...load, executablePath: '/memfd:jit', reason: 'Memfd', sharedMapping: true } as const;
+  expect(describeRemedy(shared, rulesIn(specOf({ drift: 'Deny', memoryFiles: 'Deny' })))).toMatch(
+    /remove memoryFiles: Deny from the policy.*otherwise, add memoryFiles: Allow/,
+  );
+  const long = { ...load, executablePath: `/${'x'.repeat(240)}.so`, fileState: 'Created' } as const;
+  expect(describeRemedy(long, rulesIn(IMAGE_ONLY))).toContain(SWITCHES.memoryFiles.opens);
 });
 
 it('names no change for a dropped library in an Event', () => {

@@ -11,6 +11,7 @@ import { isChanged } from '../resources/file-state.ts';
 import { toOperand } from '../resources/shell-commands.ts';
 import { isConditionReason } from '../resources/violation.ts';
 import {
+  allowsSharedMappings,
   entriesOf,
   hasConditions,
   isEnabled,
@@ -47,6 +48,7 @@ export type Remedy =
   /** `why` is a clause. */
   | { readonly kind: 'none'; readonly why: string };
 
+const LEFT_BY_INIT = 'an init container left it on a volume';
 const PROGRAM_LISTS = ['allowed', 'allowedPatterns', 'allowedInScripts'] as const;
 
 interface KnownCause {
@@ -57,6 +59,20 @@ interface KnownCause {
 
 /** The suite of real applications shows each piece of advice to work. */
 const KNOWN_CAUSES: readonly KnownCause[] = [
+  {
+    matches: ({ initFile }) => initFile === 'Changed',
+    advice:
+      'it was written while another container could write the volume, or by the init container that runs it, so initFiles does not cover it; leave it to an earlier init container',
+  },
+  {
+    matches: ({ initFile }) => initFile === 'Unknown',
+    advice:
+      "initFiles covers only a file that the node can date; a new pod cures that, unless the node's file system is neither ext4 nor XFS",
+  },
+  {
+    matches: ({ sharedMapping }) => sharedMapping === true,
+    advice: "remove memoryFiles: Deny from the policy, because a compiler's shared mapping passes without it",
+  },
   {
     matches: named(/^\/memfd:doublemapper\b/),
     advice: '.NET needs no memory file with the environment variable DOTNET_EnableWriteXorExecute=0',
@@ -139,11 +155,9 @@ function candidates(
 ): Settings[] {
   const listings =
     current && hasConditions(current) ? conditionalCandidates(exec, current, plain, similar) : plain;
-  // An absent `libraries` follows `drift`, and an absent `memoryFiles` follows `libraries`. Both must keep their effect.
+  // An absent `libraries` follows `drift`, and must keep its effect.
   const drift: Writable<Settings> = { drift: 'Allow' };
   if (current?.libraries === undefined && isEnabled(current, 'libraries')) drift.libraries = 'Deny';
-  const libraries: Writable<Settings> = { libraries: 'Allow' };
-  if (current?.memoryFiles === undefined) libraries.memoryFiles = 'Deny';
   const path = listablePath(exec) ?? '';
   const [pattern] = plain.flatMap(({ allowedPatterns = [] }) => allowedPatterns);
   // In allowedDrift a star is always a wildcard.
@@ -153,10 +167,11 @@ function candidates(
   // A listed file needs only the exemption, unless its next name is generated.
   const exemptAlone = pattern === undefined ? exempt : [];
   return [
+    ...initCandidates(exec, current, similar),
     ...listings,
     { memoryFiles: 'Allow' },
     { foreignRoot: 'Allow' },
-    libraries,
+    { libraries: 'Allow' },
     ...exemptAlone,
     ...listings.flatMap((listing) => exempt.map((each) => ({ ...listing, ...each }))),
     ...exempt,
@@ -164,6 +179,19 @@ function candidates(
     ...listings.map((listing) => ({ ...listing, ...drift })),
     { otherMountNamespaces: 'unchecked' },
   ];
+}
+
+/** An entry for the path of an init container's file would also allow what another container writes there. */
+function initCandidates(
+  exec: RecordedExec,
+  current: ExecutableRules | undefined,
+  similar: readonly WorkloadExec[],
+): Settings[] {
+  if (exec.initFile !== 'Left' || isEnabled(current, 'initFiles')) return [];
+  const initFiles = { initFiles: 'Allow' } as const;
+  const hasBoth = current !== undefined && hasConditions(current) && isEnabled(current, 'imageFiles');
+  const calls = hasBoth ? conditionalCandidates(exec, current, [], similar) : [];
+  return [initFiles, ...calls.flatMap((call) => [call, { ...call, ...initFiles }])];
 }
 
 /** What allows every library in the directory of one that the container wrote, if that helps. Only a person chooses it. */
@@ -175,7 +203,7 @@ export function findDirectoryRemedy(rules: EffectiveRules, exec: RecordedExec): 
 
 function libraryEntriesOf(exec: RecordedExec) {
   const path = listablePath(exec);
-  return path && findLibraryEntries(path, exec);
+  return path && exec.initFile !== 'Left' ? findLibraryEntries(path, exec) : undefined;
 }
 
 /**
@@ -187,6 +215,7 @@ export function mayBeDropped(exec: RecordedExec): boolean {
   if (foreignRoot === true || reason === 'OtherMountNamespace') return false;
   if (reason === 'Changed' || reason === 'Memfd' || reason === 'Unlinked') return true;
   if (fileState === undefined) return isWorldWritable(executablePath);
+  if (exec.initFile === 'Left') return false;
   return isChanged(fileState) || isOnWritableVolume(exec);
 }
 
@@ -323,7 +352,8 @@ export function allowsAnyText(settings: Settings): boolean {
 
 /** How to change the application instead of the policy, if the cause is a known one. */
 export function findAdvice(exec: RecordedExec): string | undefined {
-  return KNOWN_CAUSES.find(({ matches }) => matches(exec))?.advice;
+  const known = KNOWN_CAUSES.filter(({ matches }) => matches(exec));
+  return known.length === 0 ? undefined : known.map(({ advice }) => advice).join('; ');
 }
 
 /**
@@ -337,17 +367,22 @@ export function describeRemedy(
 ): string | undefined {
   // Without the rules, only the cause is named. The remedy depends on the policy, and would put arguments into an Event.
   if (known === undefined && isConditionReason(exec.reason)) return describeCondition(exec, exec.reason);
+  if (known === undefined && exec.initFile === 'Left') return LEFT_BY_INIT;
   const rules = known ?? impliedRules(exec);
   if (listablePath(exec) === undefined && (exec.reason ?? 'Unlisted') === 'Unlisted') return undefined;
   const remedy = findRemedy(rules, exec, others);
   if (remedy.kind === 'allowed') return undefined;
   if (remedy.kind === 'none') return remedy.why;
-  if (Object.keys(remedy.settings).join() === 'allowed') return undefined;
   const advice = findAdvice(exec);
+  if (Object.keys(remedy.settings).join() === 'allowed')
+    return exec.initFile === undefined ? undefined : advice;
   const cause = describeCause(rules, exec, remedy.settings);
   if (known === undefined && mayBeDropped(exec))
     return [cause, describeWritable(exec, remedy.settings), advice].filter(Boolean).join('; ');
   const costs = [...describeCosts(remedy.settings), describeWritable(exec, remedy.settings) ?? []].flat();
+  // An absent `memoryFiles` follows `libraries`. Writing it would also deny the shared mappings that pass today.
+  if (remedy.settings.libraries === 'Allow' && allowsSharedMappings(rules.executables))
+    costs.push(SWITCHES.memoryFiles.opens);
   const change = `${formatSettings(remedy.settings)}${costs.length > 0 ? `, at the cost that ${costs.join(' and ')}` : ''}`;
   if (allowsAnyText(remedy.settings)) {
     const similar = others.filter((other) => isOfSameContainer(other, exec));
@@ -362,6 +397,7 @@ function describeCause(rules: EffectiveRules, exec: RecordedExec, settings: Sett
   const decision = decideRecorded(rules, asViolation(exec));
   if (decision.outcome === 'violation' && isConditionReason(decision.reason))
     return describeCondition(exec, decision.reason, rules.executables);
+  if (settings.initFiles !== undefined) return LEFT_BY_INIT;
   if (settings.foreignRoot !== undefined) return 'it is a host file';
   if (settings.otherMountNamespaces !== undefined) return 'it ran in another mount namespace';
   if (reason === 'Memfd') return 'it is a memory file mapped as executable';

@@ -6,7 +6,9 @@ import {
   type ContainerRules,
 } from '../resources/container-rules.ts';
 import {
+  allowsSharedMappings,
   entriesOf,
+  isEnabled,
   LIST_NAMES,
   SWITCH_NAMES,
   switchValue,
@@ -71,6 +73,10 @@ export function compareRules(from: RulesByContainer, to: RulesByContainer): read
     const settings = Object.entries(settingsOf(after ?? before)).filter(
       ([name, value]) => previous[name] !== value,
     );
+    const shares = allowsSharedMappings(after?.executables);
+    const keepsDenying = [before, after].every((rules) => isEnabled(rules?.executables, 'memoryFiles'));
+    if (keepsDenying && shares !== allowsSharedMappings(before?.executables))
+      settings.push(['memoryFiles', shares ? 'Deny, except shared mappings' : 'Deny']);
     const hasPatterns = patterns.added.length + patterns.removed.length > 0;
     const differs = added.length + removed.length + settings.length > 0 || hasPatterns;
     if (container === 'both' && !differs) return [];

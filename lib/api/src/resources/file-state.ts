@@ -25,6 +25,13 @@ export const FILE_USES = ['Program', 'Interpreter', 'Library', 'Script'] as cons
 export type InitFile = (typeof INIT_FILES)[number];
 export const INIT_FILES = ['Left', 'Changed', 'Unknown'] as const;
 
+/** Each continues "on a volume, ". */
+export const INIT_FILE_WORDS: Readonly<Record<InitFile, string>> = {
+  Left: 'left by an init container',
+  Changed: 'written after the init containers',
+  Unknown: 'of a date that the node cannot judge',
+};
+
 /** Reported only under rules that compare files with the image. */
 export interface FileFacts {
   readonly fileState?: FileState;
@@ -46,6 +53,16 @@ export const FILE_FACT_FIELDS = {
 
 export function isChanged(state: FileState | undefined): boolean {
   return state !== undefined && state !== 'Image' && state !== 'Volume';
+}
+
+/** The facts of a file as names, for a table: `Volume`, `InitLeft`. */
+export function nameFileFacts({ fileState, readOnlyVolume, initFile, sharedMapping }: FileFacts): string[] {
+  const names = [
+    readOnlyVolume === true ? 'ReadOnlyVolume' : fileState,
+    initFile && `Init${initFile}`,
+    sharedMapping === true ? 'SharedMapping' : undefined,
+  ];
+  return names.filter((name) => name !== undefined);
 }
 
 /** Copies the fields that have a known value. */

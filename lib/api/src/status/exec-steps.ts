@@ -1,7 +1,7 @@
 // The steps that `explain` prints below its answer: one question for each decision that the kernel takes.
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { describeCaller } from '../resources/exec-origin.ts';
-import { isChanged } from '../resources/file-state.ts';
+import { INIT_FILE_WORDS, isChanged } from '../resources/file-state.ts';
 import {
   comparesWithImage,
   hasConditions,
@@ -187,12 +187,15 @@ function* fileSteps(rules: ExecutableRules, known: KnownFile): Generator<Explain
     yield { question: 'Is it an unchanged file of the image?', answer: describeFileState(known) };
 }
 
-function describeFileState({ file: { fileState, readOnlyVolume }, stateRecord }: KnownFile): string {
+function describeFileState({ file, stateRecord }: KnownFile): string {
+  const { fileState, readOnlyVolume, initFile } = file;
   if (fileState === undefined) return 'assumed to be; --changed shows the other case';
   const source = describeSource(stateRecord);
   if (isChanged(fileState)) return `no: its state is ${fileState}${source}`;
   if (fileState !== 'Volume') return `yes${source}`;
-  return `no: it is on a ${readOnlyVolume === true ? 'read-only ' : ''}volume${source}`;
+  const place = `no: it is on a ${readOnlyVolume === true ? 'read-only ' : ''}volume`;
+  if (initFile === undefined) return place + source;
+  return `${place}, ${INIT_FILE_WORDS[initFile]}${source || ', as is assumed'}`;
 }
 
 function* settingSteps(

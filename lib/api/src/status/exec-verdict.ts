@@ -1,7 +1,7 @@
 // The answer of `explain` and of the browser page: whether one exec runs in a pod, and how certain that is.
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { describeCaller, RUNTIME } from '../resources/exec-origin.ts';
-import { toFileFacts } from '../resources/file-state.ts';
+import { type FileFacts, toFileFacts } from '../resources/file-state.ts';
 import { isConditionReason, type ViolationReason } from '../resources/violation.ts';
 import type { NodeIssue } from '../resources/workload-policy-status.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
@@ -87,7 +87,7 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
       findFormerProblem(enforcement));
   const nodeEffect = nodeEffectOf(exec, enforcementProblem);
 
-  const fileAssumption = findFileAssumption(known, applied);
+  const fileAssumption = findFileAssumption(known, exec, applied);
   const callerAssumption = exec.caller === undefined ? findCallerAssumption(file, applied) : undefined;
   const assumptions = [findLinkAssumption(exec, link, file, applied), fileAssumption, callerAssumption];
   return {
@@ -247,11 +247,29 @@ function findLinkAssumption(
   return file.executablePath === path ? `it is not a link to ${other}` : `${path} is a link to it`;
 }
 
-/** A file that was recorded as unchanged may have changed since, so its state stays an assumption. */
-function findFileAssumption({ file }: KnownFile, applied: readonly AppliedPolicy[]): string | undefined {
-  if ((file.fileState ?? 'Image') !== 'Image') return undefined;
-  const isAssumed = severityOf({ ...file, fileState: 'Modified' }, applied) > severityOf(file, applied);
-  return isAssumed ? 'it is an unchanged file of the image' : undefined;
+/** A file may have changed since its record, and a new pod has new volumes, so its state stays an assumption. */
+function findFileAssumption(
+  { file, stateRecord }: KnownFile,
+  { volume }: JudgedExec,
+  applied: readonly AppliedPolicy[],
+): string | undefined {
+  const dependsOn = (other: FileFacts) =>
+    severityOf({ ...file, ...other }, applied) !== severityOf(file, applied);
+  if (file.reason === 'Memfd')
+    return dependsOn({ sharedMapping: file.sharedMapping !== true })
+      ? `it is mapped ${file.sharedMapping === true ? 'shared, as by a compiler' : 'privately, as by a loader'}`
+      : undefined;
+  if ((file.fileState ?? 'Image') === 'Image')
+    return dependsOn({ fileState: 'Modified' }) ? 'it is an unchanged file of the image' : undefined;
+  if (file.initFile === 'Left')
+    return dependsOn({ initFile: 'Changed' })
+      ? 'an earlier init container left it, and no other container has changed it'
+      : undefined;
+  const mayBeLeft = file.initFile !== undefined || volume?.initMedium === 'disk';
+  if (!mayBeLeft || !dependsOn({ initFile: 'Left' })) return undefined;
+  return stateRecord === undefined
+    ? 'it was changed after the init containers'
+    : `it is still as violation ${stateRecord.id} shows`;
 }
 
 function findCallerAssumption(file: RecordedExec, applied: readonly AppliedPolicy[]): string | undefined {

@@ -37,10 +37,16 @@ export interface JudgedExec extends FileFacts, EnforcementFacts {
   readonly caller?: ExecCaller | undefined;
   readonly command?: readonly string[] | undefined;
   /** The volume that the pod's spec mounts at the path. */
-  readonly volume?: { readonly isReadOnly: boolean } | undefined;
+  readonly volume?: PodVolume | undefined;
   /** The policies of the pod's namespace. */
   readonly policies: readonly WorkloadPolicy[];
   readonly nowMs: number;
+}
+
+export interface PodVolume {
+  readonly isReadOnly: boolean;
+  /** Set if it is an `emptyDir` that init containers fill. `initFiles` covers only one on disk. */
+  readonly initMedium?: 'disk' | 'memory' | undefined;
 }
 
 /** What is known of a file and its call, and the violations that show it. */
@@ -62,7 +68,9 @@ const OTHER_USES = new Set<string | undefined>(['Library', 'Interpreter', 'Scrip
 export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
   const { caller, command } = exec;
   const records = findOwnRecords(exec, path).filter(
-    ({ fileState }) => exec.fileState === undefined || (isChanged(exec.fileState) && isChanged(fileState)),
+    ({ fileState, initFile }) =>
+      exec.fileState === undefined ||
+      (isChanged(exec.fileState) && (isChanged(fileState) || initFile === 'Changed')),
   );
   const asProgram = records.find(({ loadedAs }) => !OTHER_USES.has(loadedAs));
   const asLibrary = records.find(({ loadedAs }) => loadedAs === 'Library');
@@ -114,7 +122,10 @@ function isOfCall(record: ViolationRecord, { caller, command }: JudgedExec): boo
 
 /** From a violation, or else from the pod's volumes, or else from the question. */
 function toFileState(exec: JudgedExec, stateRecord: ViolationRecord | undefined): FileFacts {
-  const mounted = exec.volume && { fileState: 'Volume', readOnlyVolume: exec.volume.isReadOnly };
+  const { volume } = exec;
+  const assumed = isChanged(exec.fileState) ? 'Changed' : 'Left';
+  const initFile = volume?.initMedium === 'disk' ? assumed : undefined;
+  const mounted = volume && { fileState: 'Volume', readOnlyVolume: volume.isReadOnly, initFile };
   const { loadedAs: _loadedAs, ...state } = toFileFacts(stateRecord ?? mounted ?? exec);
   return state;
 }

@@ -135,7 +135,7 @@ function Details({ group }: { group: ViolationGroup }) {
               `${describeCaller(caller)}${record.callerChanged === true ? ', changed in the container' : ''}`,
             Reason:
               record.reason &&
-              `${REASON_NAMES[record.reason]} (${[record.reason, record.fileState].filter(Boolean).join(', ')})`,
+              `${REASON_NAMES[record.reason]} (${[record.reason, ...group.fileFacts].join(', ')})`,
             Count: record.occurrences.toLocaleString('en'),
             'First seen': <Ago time={record.firstObservedTimestamp} />,
             'Last seen': <Ago time={record.lastObservedTimestamp} />,
