@@ -2,6 +2,7 @@
 // lacks. So a command is printed only for a release of this chart itself, and only if no other tool controls that release.
 import { ROOT_CHART_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { type Stored, textsOf } from '../base/kube-types.ts';
+import { PRODUCT_SELECTOR } from '../cluster/components.ts';
 import { findTool } from '../cluster/git-managers.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type Cause, type ClusterFacts, itemsOf } from './facts.ts';
@@ -16,18 +17,24 @@ interface ChartValues {
   readonly text: string;
 }
 
-/** The problem with a Helm command that repairs it, or else with the values to set. */
-export function withChartRepair(facts: ClusterFacts, problem: string, values?: ChartValues): Cause {
+/** The problem with a Helm command that repairs it. Or else with the values to set, and a command that only reads. */
+export function withChartRepair(
+  facts: ClusterFacts,
+  problem: string,
+  values?: ChartValues,
+): Cause & { repair: string } {
   const upgrade = findUpgradeCommand(facts);
-  if (values === undefined) {
-    if (upgrade !== undefined) return { message: problem, repair: upgrade };
-    return { message: `${problem}; apply the chart again, with the tool that installed it` };
+  if (upgrade !== undefined) {
+    const options = values && ` --reset-then-reuse-values ${values.option} ${shellWord(values.text)}`;
+    return { message: problem, repair: `${upgrade}${options ?? ''}` };
   }
-  const { option, text } = values;
-  if (upgrade !== undefined)
-    return { message: problem, repair: `${upgrade} --reset-then-reuse-values ${option} ${shellWord(text)}` };
-  const named = option === '-f' ? `of ${text}` : text;
-  return { message: `${problem}; set the chart's values ${named}, with the tool that installed it` };
+  let remedy = 'apply the chart again';
+  if (values !== undefined)
+    remedy = `set the chart's values ${values.option === '-f' ? 'of ' : ''}${values.text}`;
+  return {
+    message: `${problem}; ${remedy}, with the tool that installed it, which its annotations name`,
+    repair: `kubectl get deployments,daemonsets -A -l ${PRODUCT_SELECTOR} -o ${shellWord('jsonpath={.items[*].metadata.annotations}')}`,
+  };
 }
 
 /** CRDs outlast their release, and tenants can forge objects in namespaces. So neither kind counts. */

@@ -43,8 +43,7 @@ export function checkImages(facts: ClusterFacts): readonly Finding[] {
     const message = describePullFailure(failure);
     if (isLocal(failure.image)) {
       const cause = withChartRepair(facts, message, { option: '-f', text: PUSHED_VALUES });
-      const repair = cause.repair === undefined ? PUSH_COMMAND : chainCommands(PUSH_COMMAND, cause.repair);
-      return { ...base, ...cause, repair };
+      return { ...base, ...cause, repair: chainCommands(PUSH_COMMAND, cause.repair) };
     }
     return {
       ...base,
