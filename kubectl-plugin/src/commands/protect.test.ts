@@ -1,6 +1,7 @@
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { describe, expect, it } from 'vitest';
 import { CLUSTER_POLICIES, clusterPolicyOf, PODS, POLICIES } from '../cluster/objects.ts';
@@ -229,6 +230,20 @@ describe('the preview', () => {
       'own pods in security are exempt',
     );
     expect((await cluster.run('protect namespace shop --dry-run')).stderr).not.toContain('exempt');
+  });
+
+  it('says that it lacks what was learned, after one refused request', async () => {
+    const cluster = createFakeCluster();
+    for (const name of ['shop', 'lab']) cluster.put(NAMESPACES, { metadata: { name } });
+    let refused = 0;
+    cluster.api.intercept = (_moment, { path }) => {
+      if (!path.endsWith('/workloadpolicyproposals')) return;
+      refused++;
+      throw new ApiError(path, 403, { reason: 'Forbidden' });
+    };
+    const { code, stderr } = await cluster.run('protect cluster --dry-run');
+    expect([code, refused]).toEqual([0, 1]);
+    expect(stderr).toContain('so the preview lacks what was learned');
   });
 
   it('is cautious about kube-system', async () => {

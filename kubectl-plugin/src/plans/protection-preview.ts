@@ -126,22 +126,21 @@ function findSharedVolumes(
     .map(({ volume }) => volume);
 }
 
-/** By namespace. Empty if the user may not list them. */
-export async function listProposals(
-  client: ApiClient,
-  targets: readonly PreviewTarget[],
-): Promise<ReadonlyMap<string, readonly WorkloadPolicyProposal[]>> {
-  const namespaces = [...new Set(targets.map(({ policy }) => policy.metadata.namespace))];
-  const list = (namespace: string | undefined) =>
-    listObjects(client, PROPOSALS, namespace).catch(ignoreForbidden);
-  let objects = namespaces.length > 1 ? await list(undefined) : undefined;
-  // A user can have rights in several namespaces, and none in the cluster.
-  if (objects === undefined) {
-    const lists = [];
-    for (const namespace of namespaces) lists.push((await list(namespace)) ?? []);
-    objects = lists.flat();
-  }
-  return Map.groupBy(objects.map(orError(proposalOf)).filter(isParsed), ({ metadata }) => metadata.namespace);
+/** `isComplete` is false if the user may not list some of them. */
+export async function listProposals(client: ApiClient, targets: readonly PreviewTarget[]) {
+  const isOfCluster = targets.length > 1 && targets.some(({ policy }) => managerOf(policy) !== undefined);
+  // The user of `protect namespace` may have rights only in the named namespaces.
+  const scopes = isOfCluster ? [undefined] : targets.map(({ policy }) => policy.metadata.namespace);
+  const lists = [];
+  for (const scope of scopes) lists.push(await listObjects(client, PROPOSALS, scope).catch(ignoreForbidden));
+  const proposals = lists
+    .flatMap((list) => list ?? [])
+    .map(orError(proposalOf))
+    .filter(isParsed);
+  return {
+    byNamespace: Map.groupBy(proposals, ({ metadata }) => metadata.namespace),
+    isComplete: !lists.includes(undefined),
+  };
 }
 
 /** The workloads that run Node.js, as far as learning, their commands or the names of their images show it. */

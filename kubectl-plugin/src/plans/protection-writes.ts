@@ -11,7 +11,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { confirm, type Note } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { listObjects, type ObjectHandle, POLICIES, withSpec } from '../cluster/objects.ts';
+import { listObjects, type ObjectHandle, POLICIES, PROPOSALS, withSpec } from '../cluster/objects.ts';
 import { shortList } from '../output/named.ts';
 import type { ClusterRequest } from '../rules/cluster-trial.ts';
 import { findAgents, parsePolicies } from '../views/protection-facts.ts';
@@ -229,12 +229,15 @@ async function previewWrites(
   const gaps = targets
     .filter(({ forbidden }) => forbidden.length > 0)
     .map(({ forbidden }) => `you may not list ${forbidden.join(', ')}, so the preview is incomplete`);
+  const proposals = await listProposals(client, targets);
+  if (!proposals.isComplete)
+    gaps.push(`you may not list ${PROPOSALS.plural}, so the preview lacks what was learned`);
   const applies = writes
     .filter(({ verb }) => verb === 'update')
     .flatMap(({ handle, current, change }) => describeNextApply(handle, current, change(current)));
   const tasks = previewTasks(targets, {
     productNamespaces,
-    proposals: await listProposals(client, targets),
+    proposals: proposals.byNamespace,
     offersInitFiles: initFilesObstacle === undefined,
     offersShells: shellTargets !== undefined,
   });

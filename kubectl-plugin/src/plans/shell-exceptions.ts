@@ -98,7 +98,7 @@ export async function offerShellExceptions(
   { targets, isAccepted }: OfferRequest,
   makePlan: (exceptions: readonly PolicyException[]) => Promise<Plan>,
 ): Promise<Plan> {
-  const [proposals, { productNamespaces }, deniesWithEacces] = await Promise.all([
+  const [{ byNamespace: proposals }, { productNamespaces }, deniesWithEacces] = await Promise.all([
     listProposals(client, targets),
     findAgents(client),
     hasAgentArgument(client, '--denial-error=EACCES'),
