@@ -202,12 +202,24 @@ it('shows the same to a tenant who can list neither nodes nor agents', async () 
 
 it('lets the plugin of 0.3.0, which does not know such nodes, call none of their pods protected', async () => {
   const plugin = await releasedPlugin(UNTAGGED_RELEASES[3]);
-  const json = await runHostCommand([process.execPath, plugin, 'workloads', '-o', 'json'], { env: tenant });
-  expect(statesIn(json)).toMatchObject({
-    tools: 'protected: ',
-    windows: expect.stringMatching(/^unknown: .*Windows/) as string,
-    virtual: expect.stringMatching(/^unknown: .*virtual kubelet/) as string,
-  });
+  // That plugin cannot read a policy with a later setting.
+  for (const [policy, rules] of [
+    ['clusterworkloadpolicy only-images', '/spec'],
+    ['workloadpolicy only-images -n shop', '/spec/defaultRules'],
+  ]) {
+    const patch = JSON.stringify([{ op: 'remove', path: `${rules}/executables/initFiles` }]);
+    await run(`kubectl patch ${policy} --type=json -p '${patch}'`);
+  }
+  await run('kubectl runtime-enforcer protect cluster');
+  const workloads = () =>
+    runHostCommand([process.execPath, plugin, 'workloads', '-o', 'json'], { env: tenant });
+  await expect
+    .poll(async () => statesIn(await workloads()))
+    .toMatchObject({
+      tools: 'protected: ',
+      windows: expect.stringMatching(/^unknown: .*Windows/) as string,
+      virtual: expect.stringMatching(/^unknown: .*virtual kubelet/) as string,
+    });
 });
 
 /** The API server's answer to a kubelet that changes the labels of its node, in a dry run. */
