@@ -8,6 +8,7 @@ function source(more: Partial<MetricsSource> = {}): MetricsSource {
   return {
     outcomes: () => Promise.resolve({ denied: 3n, allowed: 2n ** 40n, violation_ring_full: 5n }),
     recursionMisses: () => 7n,
+    missesByProgram: () => new Map([['check_lsm', 7n]]),
     attachment: { kind: 'lsm', programs: 'check_lsm', adopted: 'fresh', kernel: '6.12.0' },
     degraded: false,
     override: () => 'none',
@@ -69,6 +70,7 @@ it('renders counters of the agent, of NRI and of the kernel', async () => {
     'runtime_enforcer_exec_outcomes_total{outcome="denied"} 3',
     'runtime_enforcer_exec_outcomes_total{outcome="allowed"} 1099511627776',
     'runtime_enforcer_recursion_misses_total 7',
+    'runtime_enforcer_program_misses_total{program="check_lsm"} 7',
     'runtime_enforcer_attachment_info{kind="lsm",programs="check_lsm",adopted="fresh",kernel="6.12.0"} 1',
     'runtime_enforcer_degraded 0',
     'runtime_enforcer_program_called 0',

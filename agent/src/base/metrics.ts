@@ -88,6 +88,7 @@ export interface UncheckedContainer {
 export interface MetricsSource {
   outcomes(): Promise<Readonly<Record<string, bigint>>>;
   recursionMisses(): bigint;
+  missesByProgram(): ReadonlyMap<string, bigint>;
   readonly attachment: Readonly<Record<'kind' | 'programs' | 'adopted' | 'kernel', string>>;
   readonly degraded: boolean;
   override(): string;
@@ -234,6 +235,12 @@ function observeEnforcer(add: AddMetric, source: MetricsSource): void {
   );
   add('recursion_misses_total', 'Skipped runs of the BPF program; each may be an unchecked exec.', [], () =>
     source.recursionMisses(),
+  );
+  add(
+    'program_misses_total',
+    'Skipped runs, by BPF program. An exec can be unchecked only if every check_ program was skipped.',
+    ['program'],
+    () => source.missesByProgram(),
   );
   add('attachment_info', 'How the program is attached.', ['kind', 'programs', 'adopted', 'kernel'], () => [
     [kind, programs, adopted, kernel, 1],

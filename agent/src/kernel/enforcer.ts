@@ -90,6 +90,8 @@ export interface KernelEnforcer {
   outcomes(): Promise<Readonly<Record<string, bigint>>>;
   /** How often the kernel skipped an agent program; on `fmod_ret` each may be an exec that passed. */
   recursionMisses(): bigint;
+  /** The same by program, without the skips of file checks that only learning needed. */
+  missesByProgram(): ReadonlyMap<string, bigint>;
   /** Exact totals of the slot's current container, even if records were dropped. */
   containerTotals(slot: number): { readonly violations: bigint; readonly learned: bigint };
   /** Returns at least the entries changed since the last call, and all at first. The map evicts by LRU. */

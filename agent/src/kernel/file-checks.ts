@@ -35,7 +35,7 @@ export function isFileHook(name: string): name is FileHook {
 
 export interface FileChecks {
   /** Replaces what `holder` needs. Programs are attached and detached in the background. */
-  require(holder: unknown, checks: readonly FlagSetting[] | undefined): void;
+  require(holder: unknown, checks: readonly FlagSetting[] | undefined, purpose?: 'policy' | 'learning'): void;
   /** Resolves when exactly the required programs are attached. Rejects with the kernel's error. */
   reconcile(): Promise<void>;
 }
@@ -45,6 +45,8 @@ export interface OwnedFileChecks extends FileChecks {
   prepare(next: PinDirectory, replaced: PinDirectory | undefined): Promise<void>;
   /** Declares that the maps are in effect. Until then, nothing is attached or detached. */
   start(live: PinDirectory): void;
+  /** The hooks that a policy has needed at any time since the previous call. */
+  takeEnforcedHooks(): ReadonlySet<FileHook>;
   /** Attached programs stay pinned. */
   stop(): Promise<void>;
 }
@@ -59,6 +61,8 @@ export function createFileChecks(parts: {
   const holders = new Map(FILE_HOOKS.map((hook) => [hook, new Set<unknown>()]));
   /** Attached by this agent. Programs of the previous one are replaced, because they may be of another build. */
   const attached = new Set<FileHook>();
+  const learners = new Set<unknown>();
+  let enforced = new Set<FileHook>();
   let directory: PinDirectory | undefined;
   let turn: Promise<unknown> = Promise.resolve();
   let queued: Promise<void> | undefined;
@@ -111,15 +115,22 @@ export function createFileChecks(parts: {
   };
 
   return {
-    require(holder, checks = []) {
+    require(holder, checks = [], purpose = 'policy') {
+      if (purpose === 'learning') learners.add(holder);
       for (const [hook, set] of holders) {
         const wasRequired = isRequired(hook);
         if (checks.some((check) => HOOKS_BY_CHECK[check].includes(hook))) set.add(holder);
         else set.delete(holder);
+        if (purpose === 'policy' && set.has(holder)) enforced.add(hook);
         if (isRequired(hook) !== wasRequired) void reconcile();
       }
     },
     reconcile,
+    takeEnforcedHooks() {
+      const taken = enforced;
+      enforced = new Set(FILE_HOOKS.filter((hook) => holders.get(hook)?.isSubsetOf(learners) === false));
+      return taken;
+    },
     async prepare(next, replaced) {
       const pinned = (replaced && (await listPins(replaced)))?.links ?? [];
       attached.clear();

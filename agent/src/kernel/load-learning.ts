@@ -16,7 +16,7 @@ export function createLoadLearning(fileChecks: FileChecks): LoadLearning {
   let sinceMs = Infinity;
   const learning: LoadLearning = {
     async attach() {
-      fileChecks.require(learning, LEARNED_CHECKS);
+      fileChecks.require(learning, LEARNED_CHECKS, 'learning');
       try {
         await fileChecks.reconcile();
         sinceMs = Math.min(sinceMs, Date.now());

@@ -85,7 +85,7 @@ export function formatStatus(status: AgentStatus): string {
     section('Outcomes', shownOutcomes, ([name, count]) => [name, String(count)]),
   );
   if (status.recursionMisses !== 0)
-    sections.push(`Execs that the kernel did not check: ${status.recursionMisses}\n`);
+    sections.push(`Skipped checks: ${status.recursionMisses}; each may be an exec that ran unchecked\n`);
   return sections.join('\n');
 }
 

@@ -178,6 +178,7 @@ export class NodeAgent {
     this.#parts.metrics.observe({
       outcomes: () => enforcer.outcomes(),
       recursionMisses: () => enforcer.recursionMisses(),
+      missesByProgram: () => enforcer.missesByProgram(),
       attachment: { ...enforcer.attachment, programs: enforcer.attachment.programs.join(',') },
       degraded: enforcer.attachment.degraded !== undefined,
       override: () => enforcer.override(),

@@ -105,7 +105,7 @@ describe('formatStatus', () => {
       'removed from this node',
       'boot with',
       'bound after they start',
-      'did not check: 7',
+      'Skipped checks: 7; each may be',
       'none',
     ]) {
       expect(worse).toContain(part);

@@ -235,6 +235,7 @@ export function createFakeKernel(): FakeKernel {
       settings: {} as KernelEnforcer['settings'],
       outcomes: () => Promise.resolve({ allowed: 5n, denied: 2n }),
       recursionMisses: () => 0n,
+      missesByProgram: () => new Map(),
       containerTotals: (slot) => ({ violations: fake.totals.get(slot) ?? 0n, learned: 0n }),
       seen: () => Promise.resolve(fake.seen),
       startEvents(_lookup, handlers) {

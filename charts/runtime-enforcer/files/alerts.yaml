@@ -117,10 +117,13 @@ groups:
             unless on (cluster, node, pod) runtime_enforcer_start_time_seconds
           )
       # The counters on which alerts rest. Those named kernel_… continue from one agent of a node to the next.
+      # An agent of 0.5.0 or earlier has only the sum of the misses of its programs.
       - record: runtime_enforcer:agent_events:total
         expr: |
           sum by (cluster, node, pod, event, place) (
-            label_replace(runtime_enforcer_recursion_misses_total, "event", "kernel_misses", "", "")
+            label_replace(label_replace(runtime_enforcer_program_misses_total{program=~"check_.*"}, "place", "$1", "program", "(.*)"), "event", "kernel_misses", "", "")
+            or label_replace(runtime_enforcer_program_misses_total{program!~"check_.*"}, "event", "file_misses", "", "")
+            or label_replace(runtime_enforcer_recursion_misses_total unless on (cluster, node, pod) runtime_enforcer_program_misses_total, "event", "kernel_misses", "", "")
             or label_replace(runtime_enforcer_drops_total{place=~"learning_ring|violation_ring"}, "event", "kernel_drops", "", "")
             or label_replace(runtime_enforcer_drops_total{place!~"learning_ring|violation_ring"}, "event", "drops", "", "")
             or label_replace(label_replace(runtime_enforcer_export_lost_records_total, "place", "export_$1", "reason", "(.*)"), "event", "drops", "", "")
@@ -268,15 +271,25 @@ groups:
         annotations:
           summary: Executions can run unchecked on node {{ $labels.node }}
           description: The kernel can preempt and skip the BPF program. Run "agent status" for the remedy.
+      # An exec is unchecked only if the kernel has skipped the program and each of its copies. A file check has no copy.
       - alert: RuntimeEnforcerExecChecksMissed
-        expr: sum by (cluster, node, pod) (runtime_enforcer:agent_events:increase10m{event="kernel_misses"})
+        expr: |
+          sum by (cluster, node, pod) (
+            min by (cluster, node, pod) (
+              runtime_enforcer:agent_events:increase10m{event="kernel_misses"}
+              or 0 * last_over_time(runtime_enforcer:agent_events:total{event="kernel_misses"}[10m])
+            ) > 0
+            or runtime_enforcer:agent_events:increase10m{event="file_misses"}
+          )
         keep_firing_for: 5m
         labels:
           severity: critical
           namespace: RELEASE-NAMESPACE
         annotations:
-          summary: The kernel skipped exec checks on node {{ $labels.node }}
-          description: Up to {{ printf "%.0f" $value }} executions passed unchecked within ten minutes.
+          summary: An exec may have run unchecked on node {{ $labels.node }}
+          description: >-
+            The kernel skipped checks. Within ten minutes, up to {{ printf "%.0f" $value }} execs or library loads may have been
+            unchecked. The kernel does not record whether they were in a container.
       - alert: RuntimeEnforcerContainersRefused
         expr: sum by (cluster, node, pod) (runtime_enforcer:agent_events:increase10m{event="refused"})
         keep_firing_for: 5m

@@ -102,6 +102,21 @@ function missesAfterRollout(count: number): SeriesValues {
   };
 }
 
+/** A degraded node on which the kernel skips these programs. The sum also rises for a check that only learning needs. */
+function missesOf(...skipped: readonly string[]): SeriesValues {
+  const programs = ['check_fmod_ret', 'check_copy', 'check_late_copy', 'mmap', 'mprotect'];
+  return {
+    ...OLD_AGENT,
+    [`runtime_enforcer_recursion_misses_total{${AGENT}}`]: '15x18 18',
+    ...Object.fromEntries(
+      programs.map((program) => [
+        `runtime_enforcer_program_misses_total{${AGENT}, program="${program}"}`,
+        skipped.includes(program) ? '3x18 4' : '3',
+      ]),
+    ),
+  };
+}
+
 /** The first case of each alert is also tested under every history. A series continues with its last sample. */
 export const ALERT_CASES: readonly AlertCase[] = [
   {
@@ -241,6 +256,23 @@ export const ALERT_CASES: readonly AlertCase[] = [
     fires: { [`runtime_enforcer_degraded{${AGENT}}`]: '1+0x20' },
     quiet: [{ [`runtime_enforcer_degraded{${AGENT}}`]: '0+0x20' }],
   },
+  {
+    alert: 'RuntimeEnforcerExecChecksMissed',
+    atMinute: 20,
+    fires: missesOf('check_fmod_ret', 'check_copy', 'check_late_copy'),
+    quiet: [
+      missesOf('check_fmod_ret', 'check_copy'),
+      missesOf('check_copy', 'check_late_copy'),
+      missesOf('check_fmod_ret'),
+      missesOf(),
+    ],
+  },
+  { alert: 'RuntimeEnforcerExecChecksMissed', atMinute: 20, fires: missesOf('mmap'), quiet: [missesOf()] },
+  // Before Linux 6.2, the kernel can skip the LSM program, which has no copy.
+  ...counter(
+    'RuntimeEnforcerExecChecksMissed',
+    `runtime_enforcer_program_misses_total{${AGENT}, program="check_lsm"}`,
+  ),
   ...counter('RuntimeEnforcerExecChecksMissed', `runtime_enforcer_recursion_misses_total{${AGENT}}`),
   ...counter('RuntimeEnforcerContainersRefused', `runtime_enforcer_containers_refused_total{${AGENT}}`),
   {

@@ -12,7 +12,7 @@ export interface History {
 }
 
 const NEXT_AGENT = 'node="n1", pod="agent-2"';
-const KERNEL_COUNTER = /recursion_misses|violation_ring/;
+const KERNEL_COUNTER = /recursion_misses|program="check_|violation_ring/;
 
 /** Reads promtool's notation. Each series continues with its last sample, until it has this many. */
 export function toSamples(series: SeriesValues, length: number): Samples {

@@ -44,6 +44,7 @@ const FILE_CHECKS = {
   reconcile: () => Promise.resolve(),
   prepare: () => Promise.resolve(),
   start: () => undefined,
+  takeEnforcedHooks: () => new Set<never>(),
   stop: () => Promise.resolve(),
 };
 
@@ -178,6 +179,7 @@ export class MemoryAgent {
       attached: () => Promise.resolve(true),
       selfTest: () => Promise.resolve(undefined),
       recursionMisses: () => 0n,
+      missesByProgram: () => new Map(),
     };
     this.#hasRun = true;
     const learning = this.#options.cluster?.learningSelector !== undefined;

@@ -21,6 +21,7 @@ export async function agentMetricsText(): Promise<string> {
     metrics.observe({
       outcomes: () => Promise.resolve({ denied: 3n, violation_ring_full: 1n }),
       recursionMisses: () => 7n,
+      missesByProgram: () => new Map([['check_lsm', 7n]]),
       attachment: { kind: 'lsm', programs: 'check_lsm', adopted: 'fresh', kernel: '6.12.0' },
       degraded: false,
       override: () => 'none',

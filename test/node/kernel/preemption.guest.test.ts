@@ -17,11 +17,24 @@ const SKIPPED_ROUND_S = 12;
 const NOISY_LOOPS = 48;
 const NOISY_S = 10;
 const QUIET_EXECS = 200;
+const MEASURED_S = 50;
+
+/** A loop that sleeps is what preempts the others, in the middle of a check. */
+const ATTACK = [...Array.from({ length: 4 }, () => `${FORBIDDEN}@200`), ALLOWED];
+/** Two builds keep the CPU busy. Two probes and a forbidden program start after pauses of up to 100 ms. */
+const ORDINARY = [ALLOWED, ALLOWED, `${ALLOWED}@100000`, `${ALLOWED}@100000`, `${FORBIDDEN}@100000`];
+const MEASURED_LOADS = [
+  { name: 'ordinary load', options: [], loops: ORDINARY },
+  { name: 'attack', options: [], loops: ATTACK },
+  { name: 'attack with real-time priority', options: ['--fifo', '1'], loops: ATTACK },
+];
 
 interface Storm {
   readonly forbidden: StormCounts;
   readonly allowed: StormCounts;
   readonly misses: bigint;
+  /** For each program of the attachment. */
+  readonly missesByProgram: readonly number[];
   readonly denied: number;
   readonly caught: number;
   /** Paths of all records. */
@@ -33,37 +46,29 @@ async function withPlace(
   kind: AttachmentKind,
   use: (
     kernel: Kernel,
-    storm: (options: readonly string[], seconds: number) => Promise<Storm>,
+    storm: (options: readonly string[], seconds: number, loops?: readonly string[]) => Promise<Storm>,
   ) => Promise<void>,
 ): Promise<void> {
   const kernel = await openKernel(kind);
   const place = await createPlace(kernel, `storm-${kind}`);
   const bound = await enforce(kernel, place, policyOf('storm', 'protect', LISTED));
   try {
-    await use(kernel, async (options, seconds) => {
+    await use(kernel, async (options, seconds, loops = ATTACK) => {
       const before = kernel.enforcer.recursionMisses();
+      const beforeByProgram = kernel.enforcer.missesByProgram();
       let counts: Awaited<ReturnType<typeof startStorm>> | undefined;
-      // A loop that sleeps is what preempts the others, in the middle of a check.
-      const sleeping = `${FORBIDDEN}@200`;
       const counted = await kernel.counted(async () => {
-        counts = await startStorm(
-          place,
-          seconds,
-          '--cpu',
-          '0',
-          ...options,
-          sleeping,
-          sleeping,
-          sleeping,
-          sleeping,
-          ALLOWED,
-        );
+        counts = await startStorm(place, seconds, '--cpu', '0', ...options, ...loops);
       });
+      const byProgram = kernel.enforcer.missesByProgram();
       if (counts === undefined) throw new Error('the storm did not end');
       return {
         forbidden: counts.of(FORBIDDEN),
         allowed: counts.of(ALLOWED),
         misses: kernel.enforcer.recursionMisses() - before,
+        missesByProgram: kernel.enforcer.attachment.programs.map((name) =>
+          Number((byProgram.get(name) ?? 0n) - (beforeByProgram.get(name) ?? 0n)),
+        ),
         denied: counted['denied'] ?? 0,
         caught: counted['caught_by_copy'] ?? 0,
         recorded: [...new Set(kernel.events.map(({ path }) => Buffer.from(path).toString('latin1')))],
@@ -135,6 +140,25 @@ describe('forbidden execs beside allowed ones, on one CPU', () => {
         }
         ok(misses > 0n, 'the kernel skipped nothing: this run proves nothing');
         match(kernel.enforcer.attachment.degraded ?? '', /\blsm=|Linux 6\.2 or later/);
+      });
+    });
+
+    // docs/reference/security.md publishes these figures. RuntimeEnforcerExecChecksMissed rests on the assertion.
+    it(`figures of skips: a forbidden exec runs only if every program of ${kind} is skipped`, async () => {
+      await withPlace(kind, async (_kernel, storm) => {
+        for (const { name, options, loops } of MEASURED_LOADS) {
+          const { forbidden, allowed, missesByProgram } = await storm(options, MEASURED_S, loops);
+          const tried = forbidden.ran + forbidden.denied;
+          console.log(
+            `${name}: ${tried + allowed.ran} execs, skips by program ${missesByProgram.join(' ')}, ` +
+              `${forbidden.ran} of ${tried} forbidden execs ran`,
+          );
+          ok(forbidden.denied > 0, `${name}: nothing was denied`);
+          ok(
+            forbidden.ran <= Math.min(...missesByProgram),
+            `${name}: an exec ran without a skip of each program`,
+          );
+        }
       });
     });
 

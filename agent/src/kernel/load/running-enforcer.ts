@@ -6,13 +6,14 @@ import { readU32, readU64, u32 } from '../bytes.ts';
 import type { EnforcerAttachment, KernelEnforcer } from '../enforcer.ts';
 import { readExecEvents } from '../exec-record.ts';
 import type { CountFailure } from '../failures.ts';
-import { FILE_HOOKS, type OwnedFileChecks } from '../file-checks.ts';
+import type { OwnedFileChecks } from '../file-checks.ts';
 import { CONTAINER_COUNTERS_LAYOUT } from '../gen/abi.ts';
 import type { KernelMaps } from '../maps.ts';
 import { isNativeError, type Native, type RecordReader } from '../native.ts';
 import { createNodeSettings } from '../node-settings.ts';
 import { readOutcomes } from '../outcomes.ts';
 import { listPins, removeAllPins, type PinDirectory } from './pins.ts';
+import { createMissReader } from './program-misses.ts';
 import { toSeenKey } from '../record-key.ts';
 import { createSeenReading } from '../seen-reading.ts';
 import { testProgram } from './self-test.ts';
@@ -38,8 +39,20 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
   const clock = createBootClock();
   const settings = createNodeSettings(maps.settings);
   let { commit } = parts;
-  /** By program ID, so that the sum does not fall when a program is detached. */
-  const misses = new Map<number, bigint>();
+  const readMisses = createMissReader({
+    execPrograms: attachment.programs,
+    takeEnforcedHooks: () => parts.fileChecks.takeEnforcedHooks(),
+    read(name) {
+      if (commit !== undefined) return undefined;
+      try {
+        const program = native.pinnedProgram(pins.program(name));
+        return { id: program.id, misses: program.info().recursionMisses };
+      } catch (error) {
+        if (!isNativeError(error) || error.code !== 'ENOENT') throw error;
+        return undefined;
+      }
+    },
+  });
   let reading: RecordReader | undefined;
   let marks: RecordReader | undefined;
 
@@ -49,19 +62,8 @@ export function createRunningEnforcer(parts: RunningEnforcerParts): KernelEnforc
     settings,
     fileChecks: parts.fileChecks,
     outcomes: () => readOutcomes(maps),
-    recursionMisses() {
-      // The open hook only reports, so skipping it allows nothing.
-      const denying = [...attachment.programs, ...FILE_HOOKS.filter((hook) => hook !== 'open')];
-      for (const name of commit === undefined ? denying : []) {
-        try {
-          const program = native.pinnedProgram(pins.program(name));
-          misses.set(program.id, program.info().recursionMisses);
-        } catch (error) {
-          if (!isNativeError(error) || error.code !== 'ENOENT') throw error;
-        }
-      }
-      return misses.values().reduce((sum, count) => sum + count, 0n);
-    },
+    recursionMisses: () => readMisses().total,
+    missesByProgram: () => readMisses().byProgram,
     containerTotals(slot) {
       const value = maps.containerCounters.lookup(u32(slot));
       if (value === undefined) return { violations: 0n, learned: 0n };
