@@ -8,6 +8,25 @@
 # - In a single cluster, only one of kube-state-metrics and the product may have that label. A clause with `cluster=""`
 #   then matches without the label.
 groups:
+  - name: runtime-enforcer.clusters
+    rules:
+      # 1 for a cluster that shows any part of the product.
+      - record: runtime_enforcer:product_seen:bool
+        expr: |
+          group by (cluster) (
+            runtime_enforcer_controller_leader
+            or runtime_enforcer_role
+            or kube_daemonset_status_number_unavailable{namespace="RELEASE-NAMESPACE", daemonset="AGENT-DAEMONSET"}
+            or up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE"}
+          )
+      # 1 for a named cluster that has shown no part for a day. If that is every cluster, also 1 without the label.
+      - record: runtime_enforcer:cluster_without_product:bool
+        expr: |
+          group by (cluster) (kube_node_info{cluster!=""})
+          unless on (cluster) last_over_time(runtime_enforcer:product_seen:bool[1d])
+          unless on () last_over_time(runtime_enforcer:product_seen:bool{cluster=""}[1d])
+          or absent_over_time(runtime_enforcer:product_seen:bool[1d]) and on () kube_node_info{cluster!=""}
+
   - name: runtime-enforcer.violations
     rules:
       # While no controller serves the violations, the rule repeats its previous result. So an outage ends no alert,
@@ -181,6 +200,7 @@ groups:
       - alert: RuntimeEnforcerNodeWithoutAgent
         expr: |
           max by (cluster, node) (kube_node_info)
+          unless on (cluster) runtime_enforcer:cluster_without_product:bool
           unless on (cluster, node)
           max by (cluster, node) (kube_pod_info{namespace="RELEASE-NAMESPACE", created_by_kind="DaemonSet", created_by_name="AGENT-DAEMONSET"})
           unless on (cluster, node)
@@ -386,10 +406,13 @@ groups:
     rules:
       - alert: RuntimeEnforcerNoController
         expr: |
-          group by (cluster) (kube_node_info{cluster!=""})
-          unless on (cluster) runtime_enforcer_controller_leader == 1
-          unless on () runtime_enforcer_controller_leader{cluster=""} == 1
-          or on () absent(runtime_enforcer_controller_leader == 1)
+          (
+            group by (cluster) (kube_node_info{cluster!=""})
+            unless on (cluster) runtime_enforcer_controller_leader == 1
+            unless on () runtime_enforcer_controller_leader{cluster=""} == 1
+            or on () absent(runtime_enforcer_controller_leader == 1)
+          )
+          unless on (cluster) runtime_enforcer:cluster_without_product:bool
         for: 5m
         keep_firing_for: 5m
         labels:
@@ -455,10 +478,13 @@ groups:
     rules:
       - alert: RuntimeEnforcerViolationMetricsMissing
         expr: |
-          group by (cluster) (kube_node_info{cluster!=""})
-          unless on (cluster) runtime_enforcer_controller_violations_synced == 1
-          unless on () runtime_enforcer_controller_violations_synced{cluster=""} == 1
-          or on () absent(runtime_enforcer_controller_violations_synced == 1)
+          (
+            group by (cluster) (kube_node_info{cluster!=""})
+            unless on (cluster) runtime_enforcer_controller_violations_synced == 1
+            unless on () runtime_enforcer_controller_violations_synced{cluster=""} == 1
+            or on () absent(runtime_enforcer_controller_violations_synced == 1)
+          )
+          unless on (cluster) runtime_enforcer:cluster_without_product:bool
         for: 10m
         keep_firing_for: 5m
         labels:
@@ -485,10 +511,13 @@ groups:
           description: No alert on the enforcement of their nodes can fire. Check the PodMonitor and networkPolicy.metricsFrom.
       - alert: RuntimeEnforcerKubeStateMetricsMissing
         expr: |
-          group by (cluster) (runtime_enforcer_controller_leader{cluster!=""})
-          unless on (cluster) (kube_node_info and on (cluster) kube_pod_status_ready{namespace="RELEASE-NAMESPACE"})
-          unless on () kube_node_info{cluster=""}
-          or on () group(absent(kube_node_info) or absent(kube_pod_status_ready{namespace="RELEASE-NAMESPACE"}))
+          (
+            group by (cluster) (runtime_enforcer_controller_leader{cluster!=""})
+            unless on (cluster) (kube_node_info and on (cluster) kube_pod_status_ready{namespace="RELEASE-NAMESPACE"})
+            unless on () kube_node_info{cluster=""}
+            or on () group(absent(kube_node_info) or absent(kube_pod_status_ready{namespace="RELEASE-NAMESPACE"}))
+          )
+          unless on (cluster) runtime_enforcer:cluster_without_product:bool
         for: 15m
         keep_firing_for: 5m
         labels:
@@ -499,10 +528,13 @@ groups:
           description: RuntimeEnforcerAgentDown and RuntimeEnforcerNodeWithoutAgent cannot fire.
       - alert: RuntimeEnforcerCollectorDown
         expr: |
-          group by (cluster) (kube_node_info{cluster!=""})
-          unless on (cluster) up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE"} == 1
-          unless on () up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE", cluster=""} == 1
-          or on () group(absent(up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE"} == 1))
+          (
+            group by (cluster) (kube_node_info{cluster!=""})
+            unless on (cluster) up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE"} == 1
+            unless on () up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE", cluster=""} == 1
+            or on () group(absent(up{namespace="RELEASE-NAMESPACE", service="COLLECTOR-SERVICE"} == 1))
+          )
+          unless on (cluster) runtime_enforcer:cluster_without_product:bool
         for: 10m
         keep_firing_for: 5m
         labels:

@@ -10,13 +10,22 @@ import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
-import { ALERT_CASES, type AlertCase, type SeriesValues, SYNCED, violation } from './alert-cases.ts';
+import {
+  ALERT_CASES,
+  type AlertCase,
+  DAEMON_SET,
+  type SeriesValues,
+  SYNCED,
+  violation,
+} from './alert-cases.ts';
 import { HISTORIES, type Samples, toSamples } from './alert-histories.ts';
 import { renderChart } from '../../harness/chart/render-chart.ts';
 
 const ALERTS = join(CHART, 'files/alerts.yaml');
 const DENIED = 'RuntimeEnforcerExecutableDenied';
 const LEADER = 'runtime_enforcer_controller_leader{pod="witness"}';
+const NODE = 'kube_node_info{node="witness"}';
+const AGENTS = `kube_daemonset_status_number_unavailable{${DAEMON_SET}}`;
 /** How long an alert is watched after an event has begun. */
 const WATCHED_MINUTES = 5;
 
@@ -80,16 +89,23 @@ function inCluster(cluster: string, series: SeriesValues, names = /^/): SeriesVa
   return Object.fromEntries(entries);
 }
 
-/** Runs tests with one alert, and the recording rules that it reads. */
-async function runTests(alert: string, tests: readonly object[]): Promise<void> {
-  const group = file.groups.find(({ rules }) => rules.some((rule) => rule.alert === alert));
-  const usesRecords = alertsOf(file).some((rule) => rule.alert === alert && rule.expr.includes('enforcer:'));
-  const rules = group?.rules.filter(
-    (rule) => rule.alert === alert || (usesRecords && rule.alert === undefined),
-  );
+/** Runs tests with some alerts, and the recording rules of the groups that they read from. */
+async function runTests(
+  tested: string | readonly string[],
+  tests: readonly object[],
+  interval = '1m',
+): Promise<void> {
+  const own = alertsOf(file).filter(({ alert = '' }) => [tested].flat().includes(alert));
+  const isRead = ({ record }: Rule) => record !== undefined && own.some(({ expr }) => expr.includes(record));
+  const records = file.groups
+    .filter(({ rules }) => rules.some(isRead))
+    .flatMap(({ rules }) => rules.filter(({ record }) => record !== undefined));
   const name = join(directory, randomUUID());
-  await writeFile(`${name}.rules`, JSON.stringify({ groups: [{ ...group, rules }] }));
-  await writeFile(name, JSON.stringify({ rule_files: [`${name}.rules`], evaluation_interval: '1m', tests }));
+  await writeFile(`${name}.rules`, JSON.stringify({ groups: [{ name, rules: [...records, ...own] }] }));
+  await writeFile(
+    name,
+    JSON.stringify({ rule_files: [`${name}.rules`], evaluation_interval: interval, tests }),
+  );
   await runHostCommand([promtool, 'test', 'rules', name]);
 }
 
@@ -144,8 +160,8 @@ describe('the alerts', () => {
     async (alert, cases) => {
       const { expr = '' } = alertsOf(file).find((rule) => rule.alert === alert) ?? {};
       // An alert on missing metrics knows a cluster from the other source.
-      const witness = expr.includes('absent(kube_') ? LEADER : 'kube_node_info{node="witness"}';
-      const known = expr.includes('absent(') ? { [witness]: '1' } : {};
+      const witnesses = expr.includes('absent(kube_') ? { [LEADER]: '1' } : { [NODE]: '1', [AGENTS]: '0' };
+      const known = expr.includes('absent(') ? witnesses : {};
       const tests = cases.flatMap((each, index) =>
         each.quiet.map((quiet, position) => {
           const series = {
@@ -161,6 +177,32 @@ describe('the alerts', () => {
       await runTests(alert, tests);
     },
   );
+
+  it('are silent for a cluster that has shown no part of the product for a day', async () => {
+    const ofAbsence = ['NodeWithoutAgent', 'NoController', 'ViolationMetricsMissing', 'CollectorDown'];
+    const tested = [...ofAbsence, 'KubeStateMetricsMissing'].map((name) => `RuntimeEnforcer${name}`);
+    const inDev = 'count(ALERTS{alertstate="firing", cluster="dev"})';
+    const test = (name: string, series: SeriesValues, minute: number, expected: Record<string, number>) =>
+      testOf(name, toSamples(series, minute + 1), minute, expected);
+    const dev = (series: SeriesValues = {}) => inCluster('dev', { [NODE]: '1', ...series });
+    const prod = inCluster('prod', { [LEADER]: '1', [SYNCED]: '1' });
+    const removed = dev({ [LEADER]: '1x5 stale' });
+    await runTests(tested, [
+      test('beside one with the product', { ...dev(), ...prod }, 20, { [inDev]: 0 }),
+      test('alone', dev(), 20, { [EVER_FIRED]: 0 }),
+      test('only the DaemonSet', { ...dev({ [AGENTS]: '0' }), ...prod }, 20, { [inDev]: ofAbsence.length }),
+      test('only an agent', dev({ 'runtime_enforcer_role{role="owner"}': '1' }), 20, {
+        [inDev]: ofAbsence.length,
+      }),
+      // These rules came with the chart, so a cluster without a name has the product.
+      test('without a name', { [NODE]: '1' }, 20, { [`count(${FIRING})`]: tested.length }),
+    ]);
+    const afterRemoval = [
+      test('23 hours after its removal', removed, 23 * 60, { [inDev]: ofAbsence.length }),
+      test('26 hours after its removal', removed, 26 * 60, { [`count(${FIRING})`]: 0 }),
+    ];
+    await runTests(tested, afterRemoval, '1h');
+  });
 
   it('keep the label cluster in every aggregation and every match', () => {
     for (const { alert, record, expr } of file.groups.flatMap(({ rules }) => rules)) {
