@@ -9,6 +9,7 @@ import { renderChart } from '../../harness/chart/render-chart.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
+import { attempt } from '../../harness/controller/attempt.ts';
 import { createAll } from '../../harness/controller/chart-objects.ts';
 import {
   type ControllerFixture,
@@ -105,6 +106,48 @@ const start = async (name: string, args: readonly string[] = []) =>
       ...args,
     ],
   });
+
+describe("the controller's token", () => {
+  const hook = '/webhooks/0';
+  const ofSecrets = { apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['secrets'] };
+  const further = { name: 'a.example.org', admissionReviewVersions: ['v1'], sideEffects: 'None' };
+  const FORBIDDEN_EDITS = [
+    { op: 'add', path: `${hook}/rules/-`, value: ofSecrets },
+    { op: 'add', path: `${hook}/clientConfig/service/name`, value: 'other' },
+    { op: 'add', path: `${hook}/clientConfig`, value: { url: 'https://127.0.0.1:1' } },
+    { op: 'add', path: `${hook}/failurePolicy`, value: 'Ignore' },
+    { op: 'add', path: `${hook}/objectSelector`, value: { matchLabels: { a: 'b' } } },
+    { op: 'remove', path: '/webhooks/2/matchConditions' },
+    { op: 'add', path: '/webhooks/-', value: { ...further, clientConfig: { url: 'https://127.0.0.1:1' } } },
+    { op: 'remove', path: hook },
+    { op: 'remove', path: '/webhooks' },
+    { op: 'move', from: hook, path: '/webhooks/1' },
+    { op: 'add', path: '/metadata/finalizers', value: ['example.org/stay'] },
+    { op: 'remove', path: '/metadata/labels' },
+  ];
+
+  it.each(['mutating', 'validating'])('can change only the caBundle of the %s webhooks', async (type) => {
+    const { client } = await plane.serviceAccount(NAMESPACE, 'runtime-enforcer-controller');
+    const path = `/apis/admissionregistration.k8s.io/v1/${type}webhookconfigurations/runtime-enforcer-${type}-webhook-configuration`;
+    const query = { dryRun: 'All' };
+    // The controller may not patch, so the administrator computes each result.
+    const update = async (edit: object) => {
+      const patchType = 'application/json-patch+json';
+      const body = await plane.admin.client.request({
+        method: 'PATCH',
+        path,
+        query,
+        patchType,
+        body: [edit],
+      });
+      return await attempt(client, { method: 'PUT', path, query, body });
+    };
+    const refusal = { code: 403, serverMessage: expect.stringContaining('only the caBundle') as string };
+    for (const edit of FORBIDDEN_EDITS)
+      await expect.poll(() => update(edit), { message: JSON.stringify(edit) }).toEqual(refusal);
+    expect(await update({ op: 'add', path: `${hook}/clientConfig/caBundle`, value: 'eA==' })).toBe('done');
+  });
+});
 
 describe('generated certificates', () => {
   it('rotate with their authority while the webhooks stay trusted', async () => {
