@@ -65,7 +65,7 @@ describe('the number of workloads by state', () => {
     await counts.toEqual({ monitored: 1, withoutPolicy: 1 });
 
     cluster.api.put('/api/v1/namespaces/shop/events/sandboxed', {
-      source: { component: AGENT_COMPONENT },
+      source: { component: AGENT_COMPONENT, host: 'n1' },
       reason: CONTAINER_EVENT.notEnforceable,
       involvedObject: { namespace: 'shop', name: 'web-abcdefgh-000n1', fieldPath: 'spec.containers{app}' },
     });

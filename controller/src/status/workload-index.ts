@@ -99,7 +99,11 @@ export function createWorkloadIndex(
     const nowMs = Date.now();
     return (pod) => {
       const { name, nodeName, traits } = pod;
-      const ownEvents = eventsOfPod(pod, toContainerEvents(events.byIndex('pod', `${namespace}/${name}`)));
+      const ownEvents = eventsOfPod(
+        pod,
+        nodeName,
+        toContainerEvents(events.byIndex('pod', `${namespace}/${name}`)),
+      );
       const node = {
         name: nodeName,
         hasReadyAgent: fleet().nodes().byName.get(nodeName)?.isReady() === true,
@@ -179,7 +183,13 @@ export function createWorkloadIndex(
 
 /** Undefined for an Event that is not about the binding of a container. */
 function toAgentEvent(object: KubeObject): AgentEvent | undefined {
-  const { reason = '', message = '', lastTimestamp = '', involvedObject } = object as KubeObject & AgentEvent;
-  const event = { reason, message, lastTimestamp, involvedObject };
+  const {
+    reason = '',
+    message = '',
+    lastTimestamp = '',
+    source = {},
+    involvedObject,
+  } = object as KubeObject & AgentEvent;
+  const event = { reason, message, lastTimestamp, source, involvedObject };
   return isContainerEvent(event) ? event : undefined;
 }

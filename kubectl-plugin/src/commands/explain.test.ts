@@ -100,11 +100,22 @@ describe('what the node has confirmed', () => {
       const involvedObject = { namespace: 'shop', name: 'web-0', fieldPath: 'spec.containers{app}' };
       cluster.put(EVENTS, {
         metadata: { name: 'web-0.1' },
-        source: { component: AGENT_COMPONENT },
+        source: { component: AGENT_COMPONENT, host: 'node-1' },
         involvedObject,
         reason,
         message,
       });
+      // The agent of another node can neither hide the Event, nor replace it.
+      for (const other of [CONTAINER_EVENT.notEnforceable, CONTAINER_EVENT.bound]) {
+        cluster.put(EVENTS, {
+          metadata: { name: `web-0.${other.toLowerCase()}` },
+          source: { component: AGENT_COMPONENT, host: 'node-2' },
+          involvedObject,
+          reason: other,
+          message: 'Forged.',
+          lastTimestamp: '2999-01-01T00:00:00Z',
+        });
+      }
       const { code, stdout } = await cluster.run('explain web-0 /bin/sh -c app');
       expect(stdout).toContain(`Runs: /bin/sh is not checked. ${message}`);
       expect(code).toBe(0);

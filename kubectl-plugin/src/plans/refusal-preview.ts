@@ -90,7 +90,7 @@ async function readCauses(client: ApiClient, targets: readonly PreviewTarget[]) 
   return ({ metadata, spec }: Pod): string | undefined => {
     const name = spec?.runtimeClassName ?? '';
     if (SANDBOX_NAME.test(handlers.get(name) ?? name)) return `RuntimeClass ${name} has a kernel of its own`;
-    return eventsOfPod(metadata, unenforceable.get(metadata.name) ?? [])[0]?.message;
+    return eventsOfPod(metadata, spec?.nodeName, unenforceable.get(metadata.name) ?? [])[0]?.message;
   };
 }
 

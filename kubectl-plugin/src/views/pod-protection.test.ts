@@ -107,7 +107,7 @@ describe('podProtections', () => {
 
   it('uses the latest agent Event of each container', () => {
     const running = { name: 'app', state: { running: { startedAt: '2026-01-01T00:00:00Z' } } };
-    const found = (reason: string, status: object, podUid = 'u1') => {
+    const found = (reason: string, status: object, podUid = 'u1', nodeName = 'n1') => {
       const labelled = pod({ label: 'web' });
       const [only] = podProtections({
         policies: new Map([['shop/web', policy(ready)]]),
@@ -118,6 +118,7 @@ describe('podProtections', () => {
             podNamespace: 'shop',
             podName: 'web-0',
             podUid,
+            nodeName,
             fieldPath: 'spec.containers{app}',
             reason,
             message: 'Container app runs unchecked.',
@@ -130,6 +131,8 @@ describe('podProtections', () => {
     for (const reason of ['ContainerNotEnforceable', 'ContainerUnchecked', 'ContainerUnenforced'])
       expect(found(reason, status)).toBe('notEnforced');
     expect(found('ContainerNotEnforceable', status, 'of another pod')).toBe('enforced');
+    for (const node of ['n2', ''])
+      expect(found('ContainerNotEnforceable', status, 'u1', node)).toBe('enforced');
     expect(found('ContainerBoundLate', status)).toBe('enforced');
     expect(found('ContainerRefused', status)).toBe('enforced');
     const failing = { phase: 'Running', containerStatuses: [{ name: 'app', state: { waiting: {} } }] };

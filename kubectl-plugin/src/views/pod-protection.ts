@@ -103,7 +103,10 @@ export function judgePods(facts: ProtectionFacts): readonly JudgedPod[] {
         node: nodeName === '' ? undefined : { name: nodeName, hasReadyAgent, isAgentDown },
         selectedExclusion: findSelectedExclusion(pod),
         former: former.get(namespace),
-        problem: findPodProblem(containers, containerEvents && eventsOfPod(pod.metadata, containerEvents)),
+        problem: findPodProblem(
+          containers,
+          containerEvents && eventsOfPod(pod.metadata, nodeName, containerEvents),
+        ),
         outage,
         nowMs,
       },
@@ -165,7 +168,7 @@ export function countPodsByPolicy(pods: readonly JudgedPod[]): ReadonlyMap<Polic
 
 /** The agent's message if it reports that a container runs unchecked. */
 export function uncheckedReason(pod: Pod, container: string, events: readonly ContainerEvent[] = []) {
-  return eventsOfPod(pod.metadata, events).find(
+  return eventsOfPod(pod.metadata, pod.spec?.nodeName, events).find(
     (event) => event.fieldPath === containerFieldPath(container) && isUnchecked(event),
   )?.message;
 }

@@ -8,6 +8,7 @@ import {
   WORKLOAD_POLICIES,
   WORKLOAD_POLICY_PROPOSALS,
 } from '@runtime-enforcer/api/resources/api-paths';
+import { AGENT_COMPONENT, CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import {
@@ -18,7 +19,7 @@ import {
   PODS,
   type Resource,
 } from '@runtime-enforcer/kube/resource-path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
@@ -30,6 +31,7 @@ import {
   createControllerFixture,
 } from '../../harness/controller/controller-process.ts';
 import { objectOf } from '../../harness/controller/proposals.ts';
+import { createPluginRunner } from '../../harness/plugin/plugin-runner.ts';
 
 const ACCOUNT = 'runtime-enforcer-agent';
 const SESSIONS = 'runtime-enforcer-sessions';
@@ -252,6 +254,13 @@ describe("an agent's token can", () => {
     ).toBe('done');
   });
 
+  it('keep any proposal from being deleted', async () => {
+    const known = await post(WORKLOAD_POLICY_PROPOSALS, proposal());
+    const body = { ...known, metadata: { ...known.metadata, finalizers: ['example.org/stay'] } };
+    const path = at(WORKLOAD_POLICY_PROPOSALS, known.metadata.name);
+    expect(await attempt(thief, { method: 'PUT', path, body })).toBe('done');
+  });
+
   it('read any policy, any proposal, the names of namespaces, and any pod whose name it knows', async () => {
     for (const resource of [WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS, NAMESPACES]) {
       expect(await attempt(thief, { path: collectionPath(resource) })).toBe('done');
@@ -264,5 +273,75 @@ describe("an agent's token can", () => {
     const body = { metadata: { name: 'x' }, involvedObject, reason: 'ExecutableDenied', type: 'Warning' };
     const path = collectionPath(EVENTS, TENANT);
     expect(await attempt(thief, { method: 'POST', path, body })).toBe('done');
+  });
+});
+
+describe("an Event of the agent's component", () => {
+  const involvedObject = { kind: 'Pod', namespace: TENANT, name: 'vault-1' };
+  const event = (fields: object): Request => ({
+    method: 'POST',
+    path: collectionPath(EVENTS, TENANT),
+    body: {
+      metadata: { name: `e${++made}` },
+      involvedObject,
+      reason: CONTAINER_EVENT.notEnforceable,
+      ...fields,
+    },
+  });
+  const from = (host: string) => ({ source: { component: AGENT_COMPONENT, host } });
+  const refusal = { code: 403, serverMessage: expect.stringContaining('only from the node') as string };
+
+  it('can be written only from the node that it names', async () => {
+    const { client } = plane.admin;
+    await createAll(client, await chartObjects('admission/agent-events.yaml'));
+    const spec = { ...POD_SPEC, nodeName: 'n1', serviceAccountName: ACCOUNT };
+    const pod = { metadata: { name: 'agent-1' }, spec };
+    await client.request({ method: 'POST', path: collectionPath(PODS, CONTROLLER_NAMESPACE), body: pod });
+    const { status } = (await client.request({
+      method: 'POST',
+      path: own(ACCOUNTS, ACCOUNT, 'token'),
+      body: { spec: { boundObjectRef: { kind: 'Pod', name: 'agent-1' } } },
+    })) as { status: { token: string } };
+    const account = await plane.serviceAccount(CONTROLLER_NAMESPACE, ACCOUNT);
+    await account.renewToken(status.token);
+    const agent = account.client;
+
+    await expect.poll(() => attempt(agent, event(from('n2')))).toEqual(refusal);
+    const disguised = { source: { host: 'n2' }, reportingComponent: AGENT_COMPONENT };
+    expect(await attempt(agent, event(disguised))).toEqual(refusal);
+    const create = async (by: ApiClient, fields: object) =>
+      at(EVENTS, ((await by.request(event(fields))) as KubeObject).metadata.name);
+    const ownEvent = await create(agent, from('n1'));
+    expect(await attempt(agent, change(ownEvent, { count: 2 }))).toBe('done');
+    expect(await attempt(agent, change(ownEvent, from('n2')))).toEqual(refusal);
+    const foreign = await create(client, from('n2'));
+    for (const edit of [{ reason: CONTAINER_EVENT.bound }, from('n1'), { source: null }])
+      expect(await attempt(agent, change(foreign, edit))).toEqual(refusal);
+  });
+
+  it('cannot be forged by a kubelet through either API, which both accept other Events', async () => {
+    const shell = await createPluginRunner(plane, TENANT);
+    onTestFinished(() => shell.stop());
+    const create = async (fields: object): Promise<string> => {
+      const manifest = JSON.stringify({ kind: 'Event', metadata: { name: `e${++made}` }, ...fields });
+      const as = '--as system:node:n1 --as-group system:masters';
+      const { code, stderr } = await shell.command(`echo '${manifest}' | kubectl create ${as} -f -`);
+      return code === 0 ? 'done' : stderr;
+    };
+    const core = { apiVersion: 'v1', involvedObject };
+    expect(await create({ ...core, ...from('n2') })).toContain('only from the node');
+    expect(await create({ ...core, ...from('n1') })).toBe('done');
+    expect(await create({ ...core, source: { component: 'kubelet', host: 'n2' } })).toBe('done');
+    const newer = {
+      apiVersion: 'events.k8s.io/v1',
+      regarding: involvedObject,
+      eventTime: '2026-01-01T00:00:00.000000Z',
+      type: 'Normal',
+      reason: 'Scheduled',
+      action: 'Binding',
+      reportingInstance: 'n2',
+    };
+    expect(await create({ ...newer, reportingController: 'default-scheduler' })).toBe('done');
+    expect(await create({ ...newer, reportingController: AGENT_COMPONENT })).toContain('only from the node');
   });
 });

@@ -201,7 +201,7 @@ async function isSandboxCounted(): Promise<boolean> {
   await send('POST', `/api/v1/namespaces/${namespace}/pods`, { metadata, spec: { ...POD, nodeName: 'n1' } });
   await send('POST', `/api/v1/namespaces/${namespace}/events`, {
     metadata: { name: 'web' },
-    source: { component: AGENT_COMPONENT },
+    source: { component: AGENT_COMPONENT, host: 'n1' },
     reason: CONTAINER_EVENT.notEnforceable,
     involvedObject: { kind: 'Pod', namespace, name: 'web' },
   });

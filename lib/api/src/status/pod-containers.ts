@@ -44,6 +44,7 @@ export interface AgentEvent {
   readonly reason?: string;
   readonly message?: string;
   readonly lastTimestamp?: string;
+  readonly source?: { readonly host?: string };
   readonly involvedObject: Readonly<Partial<Record<'namespace' | 'name' | 'uid' | 'fieldPath', string>>>;
 }
 
@@ -54,6 +55,8 @@ export interface ContainerEvent {
   /** Empty for a static pod. */
   readonly podUid: string;
   readonly fieldPath: string;
+  /** The node whose agent recorded it. An admission policy keeps a node from naming another. */
+  readonly nodeName: string;
   readonly reason: string;
   readonly message: string;
 }
@@ -116,7 +119,7 @@ export function otherImageName(pod: PodWithContainers, container: string): strin
   return repositoryOf(shown) === repositoryOf(written) ? undefined : shown;
 }
 
-/** Keeps the latest of the agents' Events for each container, oldest first. */
+/** Keeps the latest of each agent's Events for each container, oldest first. */
 export function toContainerEvents(events: readonly AgentEvent[]): readonly ContainerEvent[] {
   const timeOf = ({ lastTimestamp = '' }: AgentEvent): number => Date.parse(lastTimestamp) || 0;
   const newest = new Map<string, ContainerEvent>();
@@ -128,9 +131,10 @@ export function toContainerEvents(events: readonly AgentEvent[]): readonly Conta
       uid: podUid = '',
       fieldPath = '',
     } = involvedObject;
-    const key = JSON.stringify([podNamespace, podName, podUid, fieldPath]);
+    const nodeName = event.source?.host ?? '';
+    const key = JSON.stringify([podNamespace, podName, podUid, fieldPath, nodeName]);
     newest.delete(key);
-    newest.set(key, { podNamespace, podName, podUid, fieldPath, reason, message });
+    newest.set(key, { podNamespace, podName, podUid, fieldPath, nodeName, reason, message });
   }
   return [...newest.values()];
 }
@@ -144,13 +148,20 @@ export function isUnchecked({ reason }: ContainerEvent): boolean {
   return UNCHECKED_REASONS.has(reason);
 }
 
+/** Only the agent of a pod's node can know the state of its containers. */
 export function eventsOfPod(
   pod: { readonly name: string; readonly namespace?: string | undefined; readonly uid?: string | undefined },
+  nodeName: string | undefined,
   events: readonly ContainerEvent[],
 ): readonly ContainerEvent[] {
   const { name, namespace = '', uid = '' } = pod;
+  if (nodeName === undefined || nodeName === '') return [];
   return events.filter(
-    (event) => event.podName === name && event.podNamespace === namespace && ['', uid].includes(event.podUid),
+    (event) =>
+      event.nodeName === nodeName &&
+      event.podName === name &&
+      event.podNamespace === namespace &&
+      ['', uid].includes(event.podUid),
   );
 }
 
