@@ -55,7 +55,8 @@ export function toComponents(labelled: readonly Pod[], configurations: readonly 
   // A controller that runs outside the cluster has neither a pod nor a Service.
   const isExpected = controller.length > 0 || homes.length > 0;
   let outage: string | undefined;
-  if (agent.length + controller.length === 0)
+  // After an uninstallation, kubelet can report the pods as ready for minutes.
+  if ([...agent, ...controller].every(isTerminating))
     outage = 'the cluster has no agent and no controller of Runtime Enforcer';
   else if (isExpected && !controller.some(isReady))
     outage = 'no controller is ready, so the statuses of policies may be out of date';
@@ -98,6 +99,10 @@ export function imagesOf(pods: readonly Pod[]): readonly string[] {
 
 export function isReady(pod: KubeObject): boolean {
   return activeCondition(pod, 'Ready') !== undefined;
+}
+
+export function isTerminating({ metadata }: KubeObject): boolean {
+  return metadata['deletionTimestamp'] !== undefined;
 }
 
 export function nodeOf(pod: Pod): string {

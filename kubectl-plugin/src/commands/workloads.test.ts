@@ -1,9 +1,11 @@
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
+import { toComponents } from '../cluster/components.ts';
 import { PODS, POLICIES, PROPOSALS } from '../cluster/objects.ts';
 import { parseWorkload } from '../cluster/workloads.ts';
 import { componentPod } from '../testing/component-pod.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
+import { toAgentFacts } from '../views/protection-facts.ts';
 
 const RULES = { rulesByContainer: { app: { executables: { allowed: ['/app'] } } } };
 const VIOLATION = {
@@ -155,6 +157,19 @@ it('calls no workload protected after the product was uninstalled', async () => 
   const { stdout, stderr } = await cluster.run('workloads -o csv');
   expect(stdout).toContain('cart,0,unknown');
   expect(stderr).toContain('no agent and no controller');
+});
+
+it('calls no workload protected while its agent is terminating, although that is still ready', async () => {
+  const cluster = createShop();
+  const agent = componentPod('agent');
+  const terminating = { ...agent, metadata: { ...agent.metadata, deletionTimestamp: '2026-01-01T00:00:00Z' } };
+  cluster.put(PODS, terminating);
+  const uninstalled = await cluster.run('workloads -o csv');
+  expect(uninstalled.stdout).not.toContain(',protected');
+  expect(uninstalled.stderr).toContain('no agent and no controller');
+
+  const agents = [terminating, componentPod('agent', { nodeName: 'another' })];
+  expect(toAgentFacts(toComponents(agents, [])).agentNodes).toEqual(new Set(['another']));
 });
 
 it.each([

@@ -18,7 +18,7 @@ import {
   podProtections,
   type ProtectionFacts,
 } from './pod-protection.ts';
-import { type Components, findComponents, isReady, nodeOf } from '../cluster/components.ts';
+import { type Components, findComponents, isReady, isTerminating, nodeOf } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
   ignoreForbidden,
@@ -132,7 +132,7 @@ export async function findAgents(client: Connection['client']): Promise<AgentFac
 export function toAgentFacts(components: Components | undefined): AgentFacts {
   const { agent: agents, outage, installedNodes } = components ?? {};
   return {
-    agentNodes: agents && new Set(agents.filter(isReady).map(nodeOf)),
+    agentNodes: agents && new Set(agents.filter((pod) => isReady(pod) && !isTerminating(pod)).map(nodeOf)),
     productNamespaces: agents && new Set(agents.map(({ metadata }) => metadata.namespace ?? '')),
     outage,
     installedNodes,
