@@ -9,6 +9,8 @@
 {{- if regexMatch "^([^/]*[.:][^/]*|localhost)/" $name }}{{ $name }}
 {{- else if $registry }}{{ trimSuffix "/" $registry }}/{{ $name }}
 {{- else if eq $name $mirrored }}localhost/runtime-enforcer/{{ index . 2 }}
+{{- /* CRI-O refuses a name without a registry. In the default values, the host would overrule every registry value. */}}
+{{- else if eq $name "otel/opentelemetry-collector-contrib" }}docker.io/{{ $name }}
 {{- else }}{{ $name }}
 {{- end }}
 {{- end }}

@@ -55,6 +55,15 @@ describe('diagnose', () => {
     ]);
   });
 
+  it('reports an image name that CRI-O refuses', async () => {
+    const waiting = { reason: 'ImageInspectError', message: 'short name mode is enforcing' };
+    const containerStatuses = [{ image: 'team/collector:1', state: { waiting } }];
+    const pendingPods = known([pod('a', 'n1', { phase: 'Pending', containerStatuses })]);
+    expect(await findings({ pendingPods })).toMatchObject([
+      { check: 'images', message: expect.stringContaining(waiting.message) as string },
+    ]);
+  });
+
   it('prints repairs for Windows PowerShell, which has neither && nor grep', async () => {
     const { platform } = process;
     onTestFinished(() => void Object.defineProperty(process, 'platform', { value: platform }));

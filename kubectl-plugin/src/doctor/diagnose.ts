@@ -48,7 +48,7 @@ const NOT_INSTALLED: Finding = {
   check: 'installation',
   severity: 'error',
   subject: 'Runtime Enforcer',
-  message: `it is not installed; push its images with "${PUSH_COMMAND}", and then install the chart`,
+  message: `it is not installed (if a node still denies, see docs/operate/upgrade.md#clear-a-node-that-still-denies); push its images with "${PUSH_COMMAND}", and then install the chart`,
   repair: `helm install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace -f ${PUSHED_VALUES} --set certificates.mode=generated`,
 };
 

@@ -8,7 +8,13 @@ import { groupsOf } from '../base/groups.ts';
 export const PUSH_COMMAND = 'npm run images -- --push REGISTRY/PATH';
 /** The values file that selects the images which `npm run images` has pushed. */
 export const PUSHED_VALUES = 'images/dist/values.yaml';
-const PULL_FAILURES = new Set(['ErrImagePull', 'ImagePullBackOff', 'ErrImageNeverPull', 'InvalidImageName']);
+const PULL_FAILURES = new Set([
+  'ErrImagePull',
+  'ImagePullBackOff',
+  'ErrImageNeverPull',
+  'InvalidImageName',
+  'ImageInspectError',
+]);
 
 interface PullFailure {
   readonly pod: Pod;

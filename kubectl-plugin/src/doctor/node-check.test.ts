@@ -47,14 +47,6 @@ it.each([
     'on EKS with Graviton',
   ],
   ['nri', 'a', 'Bottlerocket OS 1.42.0 (aws-k8s-1.32)', '6.1.140', 'arm64', 'use a Bottlerocket variant'],
-  [
-    'nri',
-    'cloud.google.com/gke-nodepool',
-    'Container-Optimized OS from Google',
-    '6.1.100+',
-    'amd64',
-    'on GKE',
-  ],
   ['lockdown', 'a', 'Talos (v1.13.2)', '6.18.9-talos', 'amd64', 'upgrade Talos'],
   [
     'hook',

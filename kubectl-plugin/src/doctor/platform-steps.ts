@@ -28,12 +28,6 @@ const STEPS: readonly PlatformStep[] = [
     system: /^Bottlerocket/,
     step: 'use a Bottlerocket variant for Kubernetes 1.33 or later',
   },
-  {
-    checks: ['nri'],
-    label: 'cloud.google.com/gke-nodepool',
-    system: /^/,
-    step: 'on GKE, upgrade the node pool to 1.33 or later',
-  },
   { checks: ['nri', 'lockdown'], system: /^Talos /, step: 'upgrade Talos to 1.14 or later' },
   {
     checks: ['hook'],

@@ -74,6 +74,11 @@ it.each<[object, string, string]>([
     'needs the label app.kubernetes.io/name=x',
     SHOW,
   ],
+  [
+    { ruleNamespaceSelector: { matchLabels: { 'openshift.io/cluster-monitoring': 'true' } } },
+    "PrometheusRule: it monitors only OpenShift's own namespaces; set enableUserWorkload: true",
+    SHOW,
+  ],
   [{ ruleSelector: { matchLabels: { a: 'b,agent.nriFailopen=true' } } }, 'not a label selector', SHOW],
   [
     {

@@ -28,6 +28,11 @@ const SELECTED_KINDS: readonly SelectedKind[] = [
 /** Values cannot change these labels. */
 const CHART_LABEL = /^(helm\.sh\/chart|app\.kubernetes\.io\/(name|instance|version|managed-by|part-of))$/;
 
+/** Red Hat reserves this label for the namespaces of the platform. */
+const OPENSHIFT_PLATFORM_LABEL = 'openshift.io/cluster-monitoring';
+const OPENSHIFT_STEP =
+  "it monitors only OpenShift's own namespaces; set enableUserWorkload: true in the key config.yaml of the ConfigMap openshift-monitoring/cluster-monitoring-config";
+
 /** Why a server does not select an object. */
 interface Obstacle {
   readonly text: string;
@@ -96,6 +101,8 @@ function findObstacles(
     const { name } = namespace.metadata;
     if (isJsonObject(namespaceSelector)) {
       const unmet = findUnmet(namespaceSelector, namespace);
+      if (unmet.some(({ key, operator }) => key === OPENSHIFT_PLATFORM_LABEL && operator === 'In'))
+        return [{ text: OPENSHIFT_STEP, values: [] }];
       if (unmet.length > 0)
         obstacles.push({ text: `the namespace ${name} ${describeUnmet(unmet)}`, values: [] });
     } else if (name !== server.metadata.namespace) {

@@ -132,7 +132,13 @@ export const LAYER_CASES: readonly ValueCase[] = [
     'a repository on Docker Hub, which stays there',
     { ...DEBUGGER, agent: { image: { repository: 'team/agent' } } },
     (all) => imagesOf(all).map((image) => image.split('/')[0]),
-    ['team', 'localhost', 'localhost', 'otel'],
+    ['team', 'localhost', 'localhost', 'docker.io'],
+  ],
+  [
+    "the collector's registry, which replaces Docker Hub",
+    { telemetry: { defaultCollector: { image: { registry: 'r.example', tag: '1' } } } },
+    (all) => workloadOf(all, 'otel-collector').container.image,
+    'r.example/otel/opentelemetry-collector-contrib:1',
   ],
   [
     'the default path in a registry, and the previous default repository without one',

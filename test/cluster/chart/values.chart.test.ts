@@ -81,8 +81,8 @@ describe('values', () => {
     const values = { debugger: { enabled: true }, monitoring: { prometheusRule: { enabled: true } } };
     const text = JSON.stringify(await renderChart({ values }));
     expect(Array.from(text.matchAll(/"image":"([^"]+):/g), ([, name]) => name ?? '').toSorted()).toEqual([
+      'docker.io/otel/opentelemetry-collector-contrib',
       ...['agent', 'controller', 'debugger'].map((name) => `localhost/runtime-enforcer/${name}`),
-      'otel/opentelemetry-collector-contrib',
     ]);
     expect(text).not.toContain('runbook_url');
     expect(text.match(/https?:\/\/[^"/]+/g)?.filter((url) => !url.includes('.svc')) ?? []).toEqual([]);

@@ -1,15 +1,16 @@
 {{- $timeout := (.Values.controller.webhook).timeoutSeconds | default 10 }}
 {{- $exempt := concat (list "kube-system" .Release.Namespace) (.Values.admission.exemptNamespaces | default list) | uniq }}
-{{- $injection := dict }}
+{{- /* AKS would edit each namespaceSelector, and Helm 4 then fails every upgrade on that conflict. */}}
+{{- $more := dict "annotations" (dict "admissions.enforcer/disabled" "true") }}
 {{- if eq .Values.certificates.mode "cert-manager-csi" }}
 {{- $authority := printf "%s/%s-ca" .Release.Namespace (include "runtime-enforcer.fullname" .) }}
-{{- $injection = dict "annotations" (dict "cert-manager.io/inject-ca-from" $authority) }}
+{{- $_ := set $more.annotations "cert-manager.io/inject-ca-from" $authority }}
 {{- end }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
   name: {{ include "runtime-enforcer.fullname" . }}-mutating-webhook-configuration
-  {{- include "runtime-enforcer.metadata" (list . "controller" $injection) | nindent 2 }}
+  {{- include "runtime-enforcer.metadata" (list . "controller" $more) | nindent 2 }}
 webhooks:
   # Check every new proposal, because a complete owner reference may be forged.
   - name: mutate-workloadpolicyproposals.rancher.io
@@ -103,7 +104,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
   name: {{ include "runtime-enforcer.fullname" . }}-validating-webhook-configuration
-  {{- include "runtime-enforcer.metadata" (list . "controller" $injection) | nindent 2 }}
+  {{- include "runtime-enforcer.metadata" (list . "controller" $more) | nindent 2 }}
 webhooks:
   - name: validate-workloadpolicyproposals.rancher.io
     admissionReviewVersions: [v1]
