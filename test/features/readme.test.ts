@@ -2,16 +2,22 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { expect, it } from 'vitest';
 import { REPOSITORY } from '../../tools/host/repository.ts';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
 import { missingLine, parseSections } from '../harness/whole-cluster/played-document.ts';
 
 const PLUGIN = 'kubectl runtime-enforcer ';
-const SESSION = parseSections(readFileSync(join(REPOSITORY, 'README.md'), 'utf8'))
+const README = readFileSync(join(REPOSITORY, 'README.md'), 'utf8');
+const SESSION = parseSections(README)
   .flatMap(({ parts }) => parts)
   .filter((part) => typeof part !== 'string')
   .filter(({ command }) => command.startsWith(PLUGIN));
+
+it('checks the nodes with the image of this version', () => {
+  expect(README).toContain(`doctor --nodes --image "$REGISTRY/agent:${PRODUCT_VERSION}"`);
+});
 
 it('prints the lines that the README shows, and no others', async () => {
   const cluster = await startCluster({ learning: true });

@@ -98,7 +98,7 @@ it("installs with the README's command, and puts an agent only on the Linux node
   const values = join(shell.directory, 'values.yaml');
   const settings = { agent: { metricsPort: metrics.port }, startupTaint: { enabled: true } };
   await writeFile(values, JSON.stringify(settings));
-  const install = README.flat().find((line) => line.startsWith('helm install')) ?? '';
+  const install = README.flat().find((line) => line.startsWith('helm upgrade --install')) ?? '';
   expect(install).toContain('--wait');
   await run(install.replace('images/dist/values.yaml', values));
   const agents = 'kubectl -n runtime-enforcer get pods -l app.kubernetes.io/component=agent';

@@ -1,13 +1,16 @@
-// The README on the usual managed cluster: GKE's rule for FlowSchemas, the selectors of kube-prometheus-stack, a release of
-// Helm 4 that owns a policy, a gVisor pod and a lost node. The control plane, Helm, the controller, the plugin and
-// Prometheus are real. Kubelets and the agent are simulated, so no command runs in a container.
+// The README on the usual managed cluster: Pod Security, GKE's rule for FlowSchemas, AKS's edit of webhooks, the selectors
+// of kube-prometheus-stack, a release of Helm 4 that owns a policy, a gVisor pod and a lost node. The control plane, Helm,
+// the controller, the plugin and Prometheus are real. Kubelets and the agent are simulated, so no command runs in a
+// container.
 
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtempDisposable, readFile, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { editWebhooksAsAks } from '../../harness/chart/aks-webhook-edit.ts';
 import { enforceGkeRule } from '../../harness/chart/flow-schema-rule.ts';
 import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
 import { documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
@@ -30,6 +33,22 @@ const PLUGIN = 'kubectl runtime-enforcer';
 const NODE = 'steady';
 const LOST_NODE = 'spot';
 const CONTAINERS = [{ name: 'app', image: 'app' }];
+/** As Talos configures its API server. */
+const ADMISSION = {
+  apiVersion: 'apiserver.config.k8s.io/v1',
+  kind: 'AdmissionConfiguration',
+  plugins: [
+    {
+      name: 'PodSecurity',
+      configuration: {
+        apiVersion: 'pod-security.admission.config.k8s.io/v1',
+        kind: 'PodSecurityConfiguration',
+        defaults: { enforce: 'baseline' },
+        exemptions: { namespaces: ['kube-system'] },
+      },
+    },
+  ],
+};
 
 const cleanUp = new AsyncDisposableStack();
 const unplayed = new Map(parseSections(README).map(({ title, parts }) => [title, parts]));
@@ -39,7 +58,12 @@ let kubelets: FakeKubelets;
 let components: ReleaseComponents;
 
 beforeAll(async () => {
-  plane = await startControlPlane();
+  const admission = join(
+    cleanUp.use(await mkdtempDisposable(join(tmpdir(), 'usual-'))).path,
+    'admission.json',
+  );
+  await writeFile(admission, JSON.stringify(ADMISSION));
+  plane = await startControlPlane({ apiServerArguments: [`--admission-control-config-file=${admission}`] });
   cleanUp.defer(() => plane.stop());
   const { client } = plane.admin;
   await installForeignResources(client, printProgress);
@@ -111,14 +135,34 @@ async function releaseApi(...allowed: string[]): Promise<unknown> {
   return JSON.parse(await run("kubectl -n shop get workloadpolicy api -o 'jsonpath={.spec}'"));
 }
 
-it('installs', async () => {
+/** Runs the README's commands from the namespace to the release. Simulated nodes have no images to push or check. */
+async function install(flags = '') {
+  const block = documentBlocks(README).find(({ text }) => text.includes('helm upgrade --install '));
+  const [namespace, helm] = typedCommands(block ?? expect.fail('no installation')).slice(-2);
+  const values = join(shell.directory, 'images.json');
+  return await shell.command(`${namespace} && ${helm?.replace('images/dist/values.yaml', values)} ${flags}`);
+}
+
+it('installs where Pod Security refuses a pod of the host elsewhere', async () => {
   expect(await run('helm version --short')).toMatch(/^v4\./);
-  const commands = documentBlocks(README).flatMap(typedCommands);
-  const install = commands.find((line) => line.startsWith('helm install ')) ?? expect.fail('no installation');
-  const { code, stderr } = await shell.command(
-    install.replace('images/dist/values.yaml', join(shell.directory, 'images.json')),
-  );
+  const { code, stderr } = await install();
   expect(code, stderr).toBe(0);
+  const ofHost = await shell.command(`kubectl run host --image app --overrides '{"spec":{"hostPID":true}}'`);
+  expect(ofHost.stderr).toContain('violates PodSecurity "baseline');
+  const statuses = "kubectl get validatingadmissionpolicies -o 'jsonpath={..typeChecking}'";
+  await expect.poll(() => run(statuses)).toMatch(/^[{} ]+$/);
+});
+
+it("repeats the installation after AKS's edit of webhooks, which an earlier release must overrule once", async () => {
+  const { client } = plane.admin;
+  const configurations = 'mutatingwebhookconfigurations,validatingwebhookconfigurations';
+  await run(`kubectl annotate ${configurations} -l app.kubernetes.io/part-of admissions.enforcer/disabled-`);
+  expect(await editWebhooksAsAks(client)).toContain('runtime-enforcer-mutating-webhook-configuration');
+  expect((await install()).stderr).toContain('conflicts with "admissionsenforcer"');
+  expect(await install('--force-conflicts')).toMatchObject({ code: 0 });
+
+  expect((await editWebhooksAsAks(client)).join()).not.toContain('runtime-enforcer');
+  expect(await install()).toMatchObject({ code: 0 });
   components = await startComponents(plane, NODE);
   cleanUp.defer(() => components.stop());
 });

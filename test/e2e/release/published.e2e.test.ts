@@ -24,6 +24,7 @@ import { cosignBinary } from './cosign-binary.ts';
 const REGISTRY = `${HOST_ADDRESS}:5000`;
 const README = await readFile(join(REPOSITORY, 'README.md'), 'utf8');
 const LIMIT_MS = 600_000;
+const INSTALLATION = /^helm (install|upgrade --install) /;
 /** Docker Hub is unreachable, so the node has stand-ins under these names. */
 const STAND_INS = {
   'docker.io/library/busybox:stable': TOOLBOX_IMAGE,
@@ -87,7 +88,7 @@ function forEmulatedNode(line: string): string {
   const limits = ['agent', 'controller', 'telemetry.defaultCollector'].map(
     (key) => `${key}.resources.limits.cpu=2`,
   );
-  if (line.startsWith('helm install ')) return `${line} --set ${limits.join(',')} --timeout 9m`;
+  if (INSTALLATION.test(line)) return `${line} --set ${limits.join(',')} --timeout 9m`;
   return line.startsWith('kubectl runtime-enforcer protect ') ? `${line} --timeout 5m` : line;
 }
 
@@ -125,11 +126,14 @@ async function expectPulledAgent(repository: string): Promise<string> {
 
 it("plays the README's installation, from the plugin and the images to a ready release", async () => {
   const blocks = documentBlocks(README).map(typedCommands);
-  const commands = blocks.find((block) => block.some((line) => line.startsWith('helm install'))) ?? [];
+  const commands = blocks.find((block) => block.some((line) => INSTALLATION.test(line))) ?? [];
   expect(commands.length).toBeGreaterThan(2);
   expect(commands.length).toBeLessThanOrEqual(5);
-  await removeProductImages();
-  for (const command of commands) await run(command);
+  for (const command of commands) {
+    // The check of the nodes has pulled the agent's image by then.
+    if (INSTALLATION.test(command)) await removeProductImages();
+    await run(command);
+  }
   await expectPulledAgent(`${REGISTRY}/readme`);
 });
 
