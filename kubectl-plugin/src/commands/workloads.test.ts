@@ -162,7 +162,10 @@ it('calls no workload protected after the product was uninstalled', async () => 
 it('calls no workload protected while its agent is terminating, although that is still ready', async () => {
   const cluster = createShop();
   const agent = componentPod('agent');
-  const terminating = { ...agent, metadata: { ...agent.metadata, deletionTimestamp: '2026-01-01T00:00:00Z' } };
+  const terminating = {
+    ...agent,
+    metadata: { ...agent.metadata, deletionTimestamp: '2026-01-01T00:00:00Z' },
+  };
   cluster.put(PODS, terminating);
   const uninstalled = await cluster.run('workloads -o csv');
   expect(uninstalled.stdout).not.toContain(',protected');
