@@ -16,6 +16,11 @@ import {
 import { createSimulatedAgent, type SimulatedAgent } from '../../harness/controller/simulated-agents.ts';
 
 const YEAR_MS = 365 * 86_400_000;
+/** What Helm adds to each object. doctor reads the release from it. */
+const OF_RELEASE = {
+  'meta.helm.sh/release-name': 'runtime-enforcer',
+  'meta.helm.sh/release-namespace': 'runtime-enforcer',
+};
 
 interface ComponentPod {
   readonly metadata: { readonly name: string };
@@ -78,9 +83,10 @@ export async function startComponents(plane: ControlPlane, nodeName: string): Pr
   // doctor checks the expiry of the first authority, and that of the control plane is short-lived.
   const lasting = await createAuthority({ commonName: 'lasting', now: new Date(), validForMs: YEAR_MS });
   const bundle = `${lasting.certificate}\n${authority.certificate}`;
-  const webhooks = (await chartObjects('controller/webhooks.yaml')).map((each) =>
-    withWebhooksAt(each, controller.webhookPort, bundle),
-  );
+  const webhooks = (await chartObjects('controller/webhooks.yaml')).map((each) => {
+    const metadata = { ...each.metadata, annotations: { ...each.metadata.annotations, ...OF_RELEASE } };
+    return withWebhooksAt({ ...each, metadata }, controller.webhookPort, bundle);
+  });
   const removeWebhooks = async (): Promise<void> => {
     for (const type of ['mutating', 'validating']) {
       const path = `/apis/admissionregistration.k8s.io/v1/${type}webhookconfigurations`;
