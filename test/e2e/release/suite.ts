@@ -7,12 +7,24 @@ import { nodeRuntime } from '../../../tools/release/images/node-runtime.ts';
 import { registryTool } from '../../cluster/registry/registry-server.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
 import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
-import { runWholeCluster } from '../../harness/whole-cluster/cluster-run.ts';
+import { SCOPE_VARIABLE } from '../../harness/runner/scope.ts';
+import {
+  prepareWholeCluster,
+  runClusterFile,
+  runWholeCluster,
+} from '../../harness/whole-cluster/cluster-run.ts';
 import { cosignBinary } from './cosign-binary.ts';
-import { UNTAGGED_RELEASES } from '../../../tools/release/version.ts';
+import { RELEASE_VARIABLE } from './start-release.ts';
+import { UNTAGGED_RELEASES, type UntaggedRelease } from '../../../tools/release/version.ts';
 
-/** The test file of each release, in their order. */
-const UPGRADES = ['from-first', 'from-second', 'from-third', 'from-fourth', 'from-fifth'];
+/** The test file of each version. `rollback` also upgrades. RUNTIME_ENFORCER_SUITE selects one as `from-RELEASE`. */
+const UPGRADES: Readonly<Record<UntaggedRelease['version'], 'upgrade' | 'rollback'>> = {
+  '0.1.0': 'upgrade',
+  '0.2.0': 'upgrade',
+  '0.3.0': 'upgrade',
+  '0.4.0': 'rollback',
+  '0.5.0': 'rollback',
+};
 
 /** The README's installation, `npm run release`, upgrades from each release, and the build of the images in a container. */
 export const run: RunSuite = async (report) => {
@@ -21,10 +33,14 @@ export const run: RunSuite = async (report) => {
   const files = ['builder', 'signing'].filter(isSelected);
   const publishes = isSelected('published');
   if (publishes || files.length > 0) await preparePublishing();
-  const released = UNTAGGED_RELEASES.filter((_, index) => publishes || isSelected(UPGRADES[index] ?? ''));
-  for (const name of ['published', ...UPGRADES]) {
-    // These files have no slow tests to omit. The scope gives the node one CPU, with which it starts on a busy host.
-    await runWholeCluster(name, report, { released, scope: 'part' });
+  const upgraded = UNTAGGED_RELEASES.filter(({ name }) => isSelected(`from-${name}`));
+  // These files have no slow tests to omit. The scope gives the node one CPU, with which it starts on a busy host.
+  const needs = { released: publishes ? UNTAGGED_RELEASES : upgraded, scope: 'part' } as const;
+  await runWholeCluster('published', report, needs);
+  for (const { name, version } of upgraded) {
+    const environment = { ...(await prepareWholeCluster(needs)), [SCOPE_VARIABLE]: needs.scope };
+    report.heading(`from ${name}`);
+    await runClusterFile(UPGRADES[version], report, { ...environment, [RELEASE_VARIABLE]: name });
   }
   if (files.length === 0) return report.result();
   return await runVitestSuite(report, ['--config', join(import.meta.dirname, 'vitest.config.ts'), ...files]);

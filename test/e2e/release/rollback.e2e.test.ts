@@ -1,19 +1,25 @@
 import { expect, it } from 'vitest';
-import { UNTAGGED_RELEASES } from '../../../tools/release/version.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
 import type { ForbiddenLoop } from '../../harness/whole-cluster/forbidden-loop.ts';
 import { STARTS, STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
 import { createPolicyObject } from '../../harness/whole-cluster/policy-object.ts';
 import { createBoundPod, SHELL, SLEEP } from '../../harness/whole-cluster/workload.ts';
+import { readStartRelease } from './start-release.ts';
 import { expectRollbackTo, expectUpgradeFrom } from './upgrade.ts';
 
-const RELEASE = UNTAGGED_RELEASES[4];
+/** For each release, an entry that it has added, and a setting that it cannot read. */
+const CASES: Readonly<Record<string, { readonly entry: string; readonly later: object }>> = {
+  '0.4.0': { entry: 'true {}', later: { allowedShellCommands: ['ping -c1 {}{}'] } },
+  '0.5.0': { entry: 'true {}{}', later: { initFiles: 'Allow' } },
+};
+const RELEASE = readStartRelease();
+const { entry, later } = CASES[RELEASE.name] ?? expect.fail(`no case for ${RELEASE.name}`);
 const WITHIN = { timeout: 120_000, interval: 2_000 };
 const AWK = '/usr/bin/awk';
 const RULES = {
   defaultRules: {
-    executables: { allowed: [AWK, SLEEP], allowedInScripts: [SHELL], allowedShellCommands: ['true {}'] },
+    executables: { allowed: [AWK, SLEEP], allowedInScripts: [SHELL], allowedShellCommands: [entry] },
   },
 };
 /** awk is the application. Each line of the log has the results of a listed text and of an injection. */
@@ -54,22 +60,22 @@ async function expectApplicationsUnchanged(): Promise<readonly string[]> {
   return listed;
 }
 
-it('upgrades from 0.4.0, with no forbidden start, and keeps an opening and a shell command', async () => {
+it(`upgrades from ${RELEASE.name}, with no forbidden start, and keeps an opening and a shell command`, async () => {
   loop = await expectUpgradeFrom(RELEASE, started(), startApplications);
   expect(new Set(await expectApplicationsUnchanged())).toEqual(new Set(['ran denied']));
 });
 
-it('rolls back to 0.4.0 as the manual says, and keeps both', async () => {
+it(`rolls back to ${RELEASE.name} as the manual says, and keeps both`, async () => {
   const { cluster, tenant } = started();
-  const exceptions = [{ container: 'main', executables: { allowedShellCommands: ['ping -c1 {}{}'] } }];
+  const exceptions = [{ container: 'main', executables: later }];
   await tenant.kubectl(
     'apply -f -',
     JSON.stringify(createPolicyObject('texts', {}, { ...RULES, exceptions })),
   );
-  const doctor = 'kubectl runtime-enforcer doctor --rollback-to 0.4.0';
+  const doctor = `kubectl runtime-enforcer doctor --rollback-to ${RELEASE.name}`;
   expect((await cluster.user.command(doctor, { limitMs: STARTS_MS })).code).toBe(3);
-  await tenant.plugin('policy prune --rollback-to 0.4.0 --yes');
-  await tenant.plugin('doctor --rollback-to 0.4.0');
+  await tenant.plugin(`policy prune --rollback-to ${RELEASE.name} --yes`);
+  await tenant.plugin(`doctor --rollback-to ${RELEASE.name}`);
 
   await expectRollbackTo(RELEASE, started(), loop);
   await expectApplicationsUnchanged();
