@@ -240,7 +240,7 @@ export const ROOT: CommandSpec = {
         { flags: '-l, --selector <selector>', help: 'with --nodes: check only the nodes with these labels' },
         {
           flags: '--rollback-to <version>',
-          help: 'only name the fields and entries that this release cannot read',
+          help: 'only name what this release cannot read, or would deny again',
         },
         outputOption(...DATA_FORMATS, 'wide'),
       ],

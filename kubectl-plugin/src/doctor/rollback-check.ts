@@ -6,7 +6,10 @@ import {
 } from '@runtime-enforcer/api/resources/violation';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { storedExceptionsOf } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import {
+  readStoredExceptions,
+  storedExceptionsOf,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { labelsOf, listOf, uncheckedPolicy } from '../base/kube-types.ts';
@@ -25,6 +28,7 @@ import { isOfException, kubectlTarget, valuesAt } from './field-paths.ts';
 import { ignoreMissingKind } from './gather-facts.ts';
 import { FIELD_VERSIONS } from './gen/field-versions.ts';
 import { findRefusedEntries, pruneCommand } from './rollback-entries.ts';
+import { findDeniedFiles } from './rollback-files.ts';
 
 /** A field or value that the first release does not have. The path `spec` stands for a whole kind. */
 export interface NewField {
@@ -47,8 +51,8 @@ export function fieldsAfter(version: string): readonly NewField[] {
 }
 
 /**
- * Finds the objects of all namespaces that use one of the fields or an entry that the version refuses, and the statuses
- * of which it loses a part.
+ * Finds the objects of all namespaces that use one of the fields or an entry that the version refuses, the statuses of
+ * which it loses a part, and the files that it denies again.
  */
 export async function checkRollback(
   client: ApiClient,
@@ -69,11 +73,13 @@ export async function checkRollback(
     findings.push(
       findUnreadable(object),
       findNewFields(object, ofKind),
+      findTemporaryInitFiles(object, version),
       ...findRefusedEntries(object, version),
     );
   }
   for (const policy of objects.filter(({ kind }) => kind === WORKLOAD_POLICY_KIND))
     findings.push(findStatusLoss(policy, version));
+  findings.push(...(await findDeniedFiles(client, version, objects)));
   return findings.filter((finding) => finding !== undefined);
 }
 
@@ -99,6 +105,24 @@ const TEMPORARY_SINCE = '0.4.0';
 export function lacksTemporaryExceptions(version: string): boolean {
   const { versions } = FIELD_VERSIONS;
   return versions.indexOf(version.replace(/^v/, '')) < versions.indexOf(TEMPORARY_SINCE);
+}
+
+export function lacksInitFiles(version: string): boolean {
+  return fieldsAfter(version).some(({ path }) => path.endsWith('.initFiles'));
+}
+
+/** No CRD drops an unknown field from the annotation, so the release rejects the whole list. */
+function findTemporaryInitFiles(policy: KubeObject, version: string): Finding | undefined {
+  if (lacksTemporaryExceptions(version) || !lacksInitFiles(version)) return undefined;
+  const { exceptions } = readStoredExceptions(policy.metadata);
+  if (exceptions.every(({ executables }) => executables?.initFiles === undefined)) return undefined;
+  return {
+    check: 'rollback',
+    severity: 'error',
+    subject: `${policy.kind ?? ''} ${objectKey(policy)}`,
+    message: `${version} refuses initFiles in a temporary exception. It then ignores all temporary exceptions and openings of the policy`,
+    repair: pruneCommand(version),
+  };
 }
 
 /** The positions in `spec.exceptions` of the entries that use one of the fields. */

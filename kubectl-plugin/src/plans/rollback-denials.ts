@@ -26,6 +26,7 @@ import { clusterNowMs } from '../base/cluster-clock.ts';
 import type { Note } from '../base/terminal.ts';
 import { fieldsAfter, lacksTemporaryExceptions } from '../doctor/rollback-check.ts';
 import { isRefusedEntry } from '../doctor/rollback-entries.ts';
+import { exemptionCommand } from '../doctor/rollback-files.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { narrowestScope, workloadOperand } from '../rules/policy-exceptions.ts';
 import type { CheckedContainer } from '../views/exception-coverage.ts';
@@ -138,8 +139,13 @@ function offerSubstitutes(outlook: Outlook, lost: Settings): Line[] {
   }
   const isIncomplete =
     wanted.length > Object.keys(expressible).length || (entries.length > 0 && hasNoSettings(settings));
-  if (isIncomplete || before.mode === 'monitor')
+  const exemption = hasField(version, 'workload') ? exemptionCommand(outlook.checked) : undefined;
+  if (lost.initFiles !== undefined && exemption !== undefined) {
+    const text = `${version} has no initFiles. Exempt the workload until you have allowed its violations:`;
+    lines.push({ text, command: exemption });
+  } else if (isIncomplete || before.mode === 'monitor') {
     lines.push(`${version} cannot express all of it. Only monitor mode for the policy avoids the denials.`);
+  }
   return lines;
 }
 

@@ -1,8 +1,15 @@
+import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { withdrawSettings } from '@runtime-enforcer/api/policy/exception-edits';
 import { describeScope, exceptionKey } from '@runtime-enforcer/api/policy/exceptions';
 import { describeException } from '@runtime-enforcer/api/policy/remedy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import { isEnabled, SWITCH_NAMES, SWITCHES } from '@runtime-enforcer/api/resources/rule-settings';
+import {
+  hasNoSettings,
+  isEnabled,
+  type Settings,
+  SWITCH_NAMES,
+  SWITCHES,
+} from '@runtime-enforcer/api/resources/rule-settings';
 import { isTemporary, storedExceptionsOf } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
@@ -14,6 +21,7 @@ import {
   fieldsAfter,
   findNewExceptions,
   findUnreadable,
+  lacksInitFiles,
   lacksTemporaryExceptions,
   type NewField,
 } from '../doctor/rollback-check.ts';
@@ -33,15 +41,15 @@ import { describeDenials } from './rollback-denials.ts';
 /**
  * Removes each exception that an earlier release would not read as it is. The definitions of that release drop unknown
  * fields, and an exception without its workload, image or end covers more. So an exception with such a field is only
- * removed whole. A shell command that the release lacks or refuses is removed alone. The preview names the running
- * containers that will be denied.
+ * removed whole. `initFiles`, and a shell command that the release lacks or refuses, are removed alone. The preview
+ * names the running containers that will be denied.
  */
 export async function planRollback(
   connection: Connection,
   version: string,
   terminal: Terminal,
 ): Promise<Plan> {
-  const fields = fieldsAfter(version).filter(({ path }) => !path.endsWith('.allowedShellCommands'));
+  const fields = fieldsAfter(version).filter(({ path }) => !/\.(allowedShellCommands|initFiles)$/.test(path));
   const pruned = new Map<string, KubeObject>();
   const lines: string[] = [];
   const warnings: string[] = [];
@@ -72,20 +80,22 @@ export async function planRollback(
         (each) => `  remove ${describeScope(each)}: ${describeException(each)}`,
       ),
     );
-    for (const each of removed.filter(restricts))
+    for (const each of [...removed, ...refused].filter(restricts))
       warnings.push(
         `${describeScope(each)} loses a restriction of ${target.title}: ${describeException(each)}`,
       );
     const keys = new Set(removed.map(exceptionKey));
     const allowedShellCommands = [...new Set(refused.flatMap(shellCommandsOf))];
     const change = toExceptionChange((all) => {
-      const kept = all.filter((each) => !keys.has(exceptionKey(each)));
-      return withdrawSettings(kept, { allowedShellCommands }, () => true);
+      let kept = all.filter((each) => !keys.has(exceptionKey(each)));
+      for (const { executables = {} } of refused) kept = withdrawSettings(kept, executables, () => true);
+      return kept;
     });
     pruned.set(objectKey(object), change(object) ?? object);
     const parts: string[] = [];
     if (removed.length > 0) parts.push(counted(removed.length, 'exception'));
-    if (refused.length > 0) parts.push(counted(allowedShellCommands.length, 'shell command'));
+    if (allowedShellCommands.length > 0) parts.push(counted(allowedShellCommands.length, 'shell command'));
+    if (refused.some(({ executables }) => executables?.initFiles !== undefined)) parts.push('initFiles');
     const what = `${parts.join(' and ')} from ${target.title}`;
     steps.push({ write: async () => await target.update(change), ...reporting('Removed', 'remove', what) });
   }
@@ -139,7 +149,7 @@ function findRemoved(object: KubeObject, version: string, fields: readonly NewFi
   return all.filter((each) => unreadable.includes(each) || limits.some((limit) => narrows(limit, each)));
 }
 
-/** The remaining exceptions with a shell command that the release refuses, each reduced to those commands. */
+/** The remaining exceptions with settings that the release lacks or refuses, each reduced to those settings. */
 function findRefused(
   object: KubeObject,
   version: string,
@@ -149,7 +159,11 @@ function findRefused(
   const remaining = exceptionsOf(object).filter((each) => !keys.has(exceptionKey(each)));
   return remaining.flatMap(({ mode: _mode, ...exception }) => {
     const allowedShellCommands = shellCommandsOf(exception).filter((entry) => isRefusedEntry(entry, version));
-    return allowedShellCommands.length === 0 ? [] : [{ ...exception, executables: { allowedShellCommands } }];
+    const initFiles = exception.executables?.initFiles;
+    const executables: Writable<Settings> = {};
+    if (allowedShellCommands.length > 0) executables.allowedShellCommands = allowedShellCommands;
+    if (initFiles !== undefined && lacksInitFiles(version)) executables.initFiles = initFiles;
+    return hasNoSettings(executables) ? [] : [{ ...exception, executables }];
   });
 }
 

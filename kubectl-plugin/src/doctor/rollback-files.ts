@@ -1,0 +1,184 @@
+// The files that this version lets pass, and 0.5.0 denies again: those that init containers left, and shared mappings
+// of memory files. The second has no field, so no object shows it.
+import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
+import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import {
+  allowsSharedMappings,
+  isEnabled,
+  type Settings,
+} from '@runtime-enforcer/api/resources/rule-settings';
+import {
+  parseWorkloadPolicyProposal,
+  type WorkloadPolicyProposalStatus,
+} from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import { clusterNowMs } from '../base/cluster-clock.ts';
+import { labelsOf, recordOf } from '../base/kube-types.ts';
+import { PROPOSALS } from '../cluster/objects.ts';
+import { shortList } from '../output/named.ts';
+import { shellWord } from '../output/shell-word.ts';
+import { narrowestScope, workloadOperand } from '../rules/policy-exceptions.ts';
+import { type CheckedContainer, fetchCheckedContainers } from '../views/exception-coverage.ts';
+import type { Finding } from './facts.ts';
+import { valuesAt } from './field-paths.ts';
+import { FIELD_VERSIONS } from './gen/field-versions.ts';
+
+/** Earlier releases deny the same, but only the rollback to this one is prepared. */
+const RELEASE = '0.5.0';
+
+/** Where each kind has an `executables`. */
+const RULE_PLACES = FIELD_VERSIONS.fields
+  .filter(({ path }) => path.endsWith('.initFiles'))
+  .map(({ kind, path }) => ({ kind, path: path.replace(/\.initFiles$/, '') }));
+
+/**
+ * A note for each kind of file, with the policies that allow it, and a warning for each protected workload that uses one.
+ * @param objects all policies, cluster policies and proposals
+ */
+export async function findDeniedFiles(
+  client: ApiClient,
+  version: string,
+  objects: readonly KubeObject[],
+): Promise<Finding[]> {
+  if (version.replace(/^v/, '') !== RELEASE) return [];
+  const findings = describePolicies(objects);
+  const containers = await fetchCheckedContainers(client, undefined);
+  if (containers === undefined) {
+    const message = 'you may not list pods, so it is not known which workloads will be denied';
+    return [...findings, { check: 'rollback', severity: 'note', subject: 'Workloads', message }];
+  }
+  const mapping = findMappingContainers(objects);
+  const warnings = new Map<string, Finding>();
+  for (const checked of [...containers.values()].flat()) {
+    if (!isReadable(checked.policy)) continue;
+    const { mode, executables } = resolveRules(checked.policy.spec, checked, clusterNowMs());
+    if (mode !== 'protect') continue;
+    const found: (Finding | undefined)[] = [];
+    if (isEnabled(executables, 'initFiles')) found.push(findInitFiles(checked));
+    if (allowsSharedMappings(executables)) found.push(findSharedMappings(checked, mapping));
+    for (const each of found) if (each !== undefined) warnings.set(JSON.stringify(each), each);
+  }
+  return [...warnings.values(), ...findings];
+}
+
+function describePolicies(objects: readonly KubeObject[]): Finding[] {
+  const policies = objects.filter(
+    (object) => object.kind !== PROPOSALS.kind && !labelsOf(object).has(CLUSTER_POLICY_LABEL),
+  );
+  const findings: Finding[] = [];
+  const add = (subject: string, holds: (settings: Settings) => boolean, text: (titles: string) => string) => {
+    const titles = policies
+      .filter((policy) => settingsOf(policy).some(holds))
+      .map((policy) => `${policy.kind ?? ''} ${objectKey(policy)}`);
+    if (titles.length > 0)
+      findings.push({ check: 'rollback', severity: 'note', subject, message: text(shortList(titles)) });
+  };
+  add(
+    'Files of init containers',
+    (settings) => isEnabled(settings, 'initFiles'),
+    (titles) =>
+      `${RELEASE} denies them again under ${titles}. That starts when you remove initFiles, so repair the workloads first`,
+  );
+  add(
+    'Shared mappings of memory files',
+    allowsSharedMappings,
+    (titles) =>
+      `${RELEASE} denies them again under ${titles}, where memoryFiles is absent. .NET and Erlang then need memoryFiles: Allow. ` +
+      'Only a running workload that was learned with such a mapping gets a warning',
+  );
+  return findings;
+}
+
+function settingsOf(policy: KubeObject): Settings[] {
+  const places = RULE_PLACES.filter(({ kind }) => kind === policy.kind);
+  return places.flatMap(({ path }) => valuesAt(policy, path).map(({ value }) => recordOf(value)));
+}
+
+/** A pod's spec does not show whether the files are code, so this also names workloads that only read them. */
+function findInitFiles(checked: CheckedContainer): Finding | undefined {
+  const { volumes } = readInitLayout(checked.pod.spec ?? {});
+  if (volumes.length === 0) return undefined;
+  const names = shortList(volumes.map(({ name }) => name));
+  return {
+    check: 'rollback',
+    severity: 'warning',
+    subject: titleOf(checked),
+    message:
+      `${RELEASE} denies the programs and libraries that its init containers leave in ${names}. ` +
+      'If there are any, exempt it until you have allowed its violations',
+    repair: exemptionCommand(checked),
+  };
+}
+
+function findSharedMappings(checked: CheckedContainer, mapping: ReadonlySet<string>): Finding | undefined {
+  const { policy, workload, container } = checked;
+  const key = [policy.metadata.namespace, workload?.kind, workload?.name, container].join('/');
+  if (!mapping.has(key) && !containersWithMappings(readLearnedCalls(policy)).includes(container))
+    return undefined;
+  return {
+    check: 'rollback',
+    severity: 'warning',
+    subject: `${titleOf(checked)}, container ${container}`,
+    message: `${RELEASE} denies its shared mappings of memory files. The repair also lets it load libraries from memory files`,
+    repair: policyCommand('set', checked, [container, 'memoryFiles=Allow']),
+  };
+}
+
+/** As `NAMESPACE/KIND/NAME/CONTAINER`. */
+function findMappingContainers(objects: readonly KubeObject[]): ReadonlySet<string> {
+  const keys = new Set<string>();
+  for (const object of objects.filter(({ kind }) => kind === PROPOSALS.kind)) {
+    const parsed = parseWorkloadPolicyProposal(object);
+    const workload = parsed.ok ? proposalWorkload(parsed.value) : undefined;
+    if (!parsed.ok || workload === undefined) continue;
+    for (const container of containersWithMappings(parsed.value.status))
+      keys.add([object.metadata.namespace, workload.kind, workload.name, container].join('/'));
+  }
+  return keys;
+}
+
+function containersWithMappings(learned: WorkloadPolicyProposalStatus | undefined): string[] {
+  return (learned?.observations ?? [])
+    .filter(({ loads }) => loads?.files?.some(({ sharedMapping }) => sharedMapping === true))
+    .map(({ containerName }) => containerName);
+}
+
+function titleOf({ pod, workload = { kind: 'Pod', name: pod.metadata.name } }: CheckedContainer): string {
+  return `${workload.kind} ${pod.metadata.namespace ?? ''}/${workload.name}`;
+}
+
+/** Switches the workload of a container to monitor mode. */
+export function exemptionCommand(checked: CheckedContainer): string | undefined {
+  return policyCommand('monitor', checked, []);
+}
+
+/** A command of the policy that checks a container, for the narrowest scope that covers its next pod, if it has one. */
+function policyCommand(
+  verb: string,
+  checked: CheckedContainer,
+  operands: readonly string[],
+): string | undefined {
+  const { policy, workload, image = '' } = checked;
+  const manager = managerOf(policy);
+  const words = [
+    'policy',
+    verb,
+    manager === undefined ? policy.metadata.name : `cwp/${manager}`,
+    ...operands,
+  ];
+  const scope = narrowestScope({
+    workloadKind: workload?.kind ?? '',
+    workloadName: workload?.name ?? '',
+    image,
+  });
+  if (scope === undefined) return undefined;
+  if (scope.workload !== undefined) words.push('--workload', workloadOperand(scope.workload));
+  if (scope.image !== undefined) words.push('--image', scope.image);
+  return `kubectl runtime-enforcer ${[...words, '-n', policy.metadata.namespace].map(shellWord).join(' ')}`;
+}
