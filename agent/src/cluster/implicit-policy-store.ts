@@ -5,7 +5,8 @@ import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { parsePolicyInSteps, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { ImplicitPolicies } from '../containers/policy-choice.ts';
@@ -96,7 +97,7 @@ export function createImplicitPolicyStore(parts: {
 async function readPolicy(file: string): Promise<WorkloadPolicy> {
   const read = await readBoundedFile(file, MAX_FILE_BYTES);
   if (!read.ok) throw new Error(read.problem);
-  const parsed = parseWorkloadPolicy(JSON.parse(new TextDecoder().decode(read.content)));
+  const parsed = await runInSlices(parsePolicyInSteps(JSON.parse(new TextDecoder().decode(read.content))));
   if (!parsed.ok) throw new Error(parsed.errors.map(formatFieldError).join('; '));
   return parsed.value;
 }

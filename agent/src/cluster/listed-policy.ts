@@ -1,5 +1,6 @@
 // The agent watches one table row for each policy of the cluster, and gets a whole policy only where its node needs it.
 // Both become a `ListedPolicy`, so that their versions can be compared.
+import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { findOldest } from '@runtime-enforcer/api/policy/binding';
 import type { ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
 import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
@@ -12,7 +13,8 @@ import {
   WORKLOAD_POLICY_KIND,
 } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
-import { type WorkloadPolicy, parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { type WorkloadPolicy, parsePolicyInSteps } from '@runtime-enforcer/api/resources/workload-policy';
+import { readAcceptance } from '@runtime-enforcer/api/status/acceptance';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { TableView } from '@runtime-enforcer/kube/table';
 import type { PathSharing } from '../policies/path-interner.ts';
@@ -84,11 +86,11 @@ export const POLICY_ROWS: TableView = {
  * Converts a row or a whole policy. It parses a whole one on receipt, because raw objects take several times the memory.
  * Returns `cached` if nothing relevant changed.
  */
-export function toListedPolicy(
+export function* toListedPolicy(
   object: KubeObject,
   cached: ListedPolicy | undefined,
   share: PathSharing,
-): ListedPolicy {
+): Steps<ListedPolicy> {
   const { name, namespace = '', uid, generation, labels, creationTimestamp } = object.metadata;
   const spec = isJsonObject(object['spec']) ? object['spec'] : {};
   const binding = isJsonObject(spec['binding']) ? spec['binding'] : {};
@@ -110,7 +112,7 @@ export function toListedPolicy(
   const isRow = object.kind === ROW_KIND;
   const wasRow = cached?.reading === undefined;
   if (cached !== undefined && isRow === wasRow && isSameRow(cached, listed)) return cached;
-  return isRow ? listed : { ...listed, reading: read(object, listed, share) };
+  return isRow ? listed : { ...listed, reading: yield* read(object, listed, share) };
 }
 
 /** For an implicit policy that was stored on the node. */
@@ -196,7 +198,7 @@ function workloadOf(policyName: string, { workload }: Readonly<Record<string, un
   return typeof name === 'string' ? name : workloadOfProposal(policyName)?.name;
 }
 
-function read(object: KubeObject, listed: ListedPolicy, share: PathSharing): PolicyReading {
+function* read(object: KubeObject, listed: ListedPolicy, share: PathSharing): Steps<PolicyReading> {
   const { name, namespace, uid, generation, promotedFrom, manager, temporaryDigest } = listed;
   const labels = toLabels(promotedFrom, manager, temporaryDigest);
   const exceptions = object.metadata.annotations?.[TEMPORARY_EXCEPTIONS_KEY];
@@ -209,13 +211,9 @@ function read(object: KubeObject, listed: ListedPolicy, share: PathSharing): Pol
     annotations: exceptions === undefined ? {} : { [TEMPORARY_EXCEPTIONS_KEY]: exceptions },
   };
   if (Object.keys(labels).length > 0) metadata['labels'] = labels;
-  const parsed = parseWorkloadPolicy({
-    apiVersion: API_VERSION,
-    kind: WORKLOAD_POLICY_KIND,
-    metadata,
-    spec: object['spec'],
-  });
-  if (parsed.ok) return { ok: true, policy: share(parsed.value) };
+  const input = { apiVersion: API_VERSION, kind: WORKLOAD_POLICY_KIND, metadata, spec: object['spec'] };
+  const parsed = yield* parsePolicyInSteps(input, readAcceptance(object['status'], generation));
+  if (parsed.ok) return { ok: true, policy: yield* share(parsed.value) };
   const errors = parsed.errors.slice(0, MAX_REPORTED_ERRORS).map(formatFieldError);
   if (parsed.errors.length > errors.length) errors.push(`and ${parsed.errors.length - errors.length} more`);
   return { ok: false, problem: errors.join('; ') };

@@ -6,6 +6,7 @@ import { parsePolicyKey, type PolicyIdentity } from '@runtime-enforcer/api/resou
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { readObject } from '@runtime-enforcer/kube/read-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { BackOffSettings } from '@runtime-enforcer/kube/back-off';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -78,7 +79,7 @@ export class PolicyFetcher {
   ): Promise<ListedPolicy | undefined> {
     const path = objectPath({ resource: WORKLOAD_POLICIES, namespace, name });
     const object = await readObject(this.#parts.client, { path, timeoutMs: TIMEOUT_MS, ...request });
-    return object && toListedPolicy(object, undefined, this.#parts.share);
+    return object && (await runInSlices(toListedPolicy(object, undefined, this.#parts.share)));
   }
 
   stop(): Promise<void> {

@@ -7,6 +7,7 @@
 // them count as fetched.
 
 import { describeError } from '@runtime-enforcer/api/base/errors';
+import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { toRevision } from '@runtime-enforcer/api/policy/policy-digest';
 import { MANAGED_POLICY_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
@@ -105,7 +106,7 @@ export class PolicyWatch implements PolicySource {
     this.#parts = parts;
     this.#needs = new PolicyNeeds((namespace) => this.#select(namespace), parts.now);
     this.#rows = createObjectStore<ListedPolicy, RowIndex>({
-      transform: (object) => toListedPolicy(object, this.#rows.get(objectKey(object)), share),
+      transform: (object) => finishSteps(toListedPolicy(object, this.#rows.get(objectKey(object)), share)),
       indexes: {
         promotedFrom: ({ namespace, promotedFrom }) =>
           promotedFrom === undefined ? [] : [`${namespace}/${promotedFrom}`],

@@ -2,8 +2,9 @@
 // again.
 
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { findPathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ContainerBinder, LateContainer, ReconcileReport } from '../containers/container-binder.ts';
@@ -94,7 +95,7 @@ export function createPolicyApplier(parts: {
           reportChange(key, policy.spec);
         }
         // One line per policy, however many paths a tenant lists.
-        const [problem] = pathWarnings(policy.spec);
+        const [problem] = await runInSlices(findPathWarnings(policy.spec, 1));
         if (problem !== undefined)
           log.warn({ policy: key, ...origin, problem }, 'the policy may not do what is intended');
       });

@@ -1,11 +1,13 @@
 // The allow-lists of the node. Equal allow-lists are stored once and reference-counted, and each has an ID while it is
 // in the kernel.
 
+import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { withoutDatedDirectory } from '@runtime-enforcer/api/paths/dated-directory';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { listDigest } from '@runtime-enforcer/api/policy/policy-digest';
+import { listDigest, type NodeRule } from '@runtime-enforcer/api/policy/policy-digest';
 import type { ShellTable } from '@runtime-enforcer/api/shell/shell-table';
+import { createPacer } from '../base/pacer.ts';
 import type { GracePeriod } from '../kernel/grace-period.ts';
 import type { AllowedTables, ListPaths } from './allowed-tables.ts';
 import type { PathInterner } from './path-interner.ts';
@@ -37,6 +39,8 @@ export interface AllowLists {
     patterns?: readonly PathPattern[],
     shellTable?: ShellTable,
   ): AllowList;
+  /** Like `take`, and counts the entries for the tables in a further step: a policy's share counts all its lists at once. */
+  takeInSteps(rule: Pick<NodeRule, 'paths' | 'patterns' | 'shellTable'>): Steps<AllowList>;
   share(list: AllowList): AllowList;
   /** Registers an allow-list that the previous agent loaded. */
   adopt(
@@ -63,6 +67,7 @@ export function createAllowLists(
 ): AllowLists {
   const byContent = new Map<string, MutableAllowList>();
   const idsInUse = new Set<number>();
+  const pace = createPacer();
   let lastId = 0;
 
   const mutable = (list: AllowList): MutableAllowList => list as MutableAllowList;
@@ -79,6 +84,7 @@ export function createAllowLists(
     given: readonly ExecutablePath[],
     unsorted = NO_PATTERNS,
     shellTable?: ShellTable,
+    short = finishSteps(shortenPaths(given)),
   ): MutableAllowList => {
     const patterns = unsorted.length === 0 ? NO_PATTERNS : [...new Set(unsorted)].sort();
     const sorted = given.toSorted();
@@ -97,7 +103,7 @@ export function createAllowLists(
       patterns,
       shellTable,
       paths: intern(texts),
-      shortened: intern(shortenedPaths(texts)),
+      shortened: intern(short),
     };
     if (known === undefined) byContent.set(contentKey(digest, texts), list);
     return list;
@@ -116,6 +122,14 @@ export function createAllowLists(
 
   return {
     take,
+    *takeInSteps(rule) {
+      const short = yield* shortenPaths(rule.paths);
+      yield;
+      const list = take(rule.paths, rule.patterns, rule.shellTable, short);
+      yield;
+      if (list.patterns.length > 0) tables.entriesOf(list);
+      return list;
+    },
     share(list) {
       mutable(list).uses++;
       return list;
@@ -159,6 +173,8 @@ export function createAllowLists(
       const isLoaded = list.id !== 0;
       if (isLoaded) {
         await grace.passed();
+        // All allow-lists of a policy wait for the same grace period, and the hints of patterns take time to compute.
+        if (list.patterns.length > 0) await pace();
         await unload(list);
       }
       list.paths.forEach((path) => paths.release(path));
@@ -177,8 +193,14 @@ function contentKey(digest: string, entries: ArrayLike<unknown>): string {
 }
 
 /** The short paths of listed files in volumes, without those that are listed themselves. */
-function shortenedPaths(listed: readonly ExecutablePath[]): readonly ExecutablePath[] {
-  const short = listed.map(withoutDatedDirectory).filter((path) => path !== undefined);
+function* shortenPaths(listed: readonly ExecutablePath[]): Steps<readonly ExecutablePath[]> {
+  const short: ExecutablePath[] = [];
+  for (const path of listed) {
+    const shortened = withoutDatedDirectory(path);
+    if (shortened === undefined) continue;
+    short.push(shortened);
+    yield;
+  }
   if (short.length === 0) return short;
   const ordinary = new Set(listed);
   return Array.from(new Set(short)).filter((path) => !ordinary.has(path));

@@ -1,10 +1,11 @@
 // A container to which exceptions apply gets a rule of its own, which it shares with its replicas. The rule follows the
 // exceptions in place, so their end needs one write of a policy word, and no new binding. The end of monitor mode needs
 // not even that: the word holds protect mode, and the kernel monitors until the end of the opening.
+import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { monitorWindowOf } from '@runtime-enforcer/api/policy/binding';
 import {
   AFTER_ALL_ENDS,
-  resolveRules,
+  resolveInSteps,
   type EffectiveRules,
 } from '@runtime-enforcer/api/policy/effective-rules';
 import { nextEnd, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
@@ -15,20 +16,20 @@ import type { RuleVersion } from './policy-rule.ts';
 import type { KernelSettings } from './policy-words.ts';
 
 /** The rule of a container as it is now, with a reference to its allow-list. Undefined if the policy leaves it free. */
-export function takeExceptionRule(
+export function* takeExceptionRule(
   lists: AllowLists,
   spec: WorkloadPolicySpec,
   subject: ExceptionSubject,
-): RuleVersion | undefined {
+): Steps<RuleVersion | undefined> {
   const nowMs = Date.now();
-  const rules = resolveRules(spec, subject, nowMs);
+  const rules = yield* resolveInSteps(spec, subject, nowMs);
   if (!rules.isRestricted) return undefined;
-  const rule = toNodeRule(rules, monitorWindowOf(spec));
+  const rule = yield* toNodeRule(rules, monitorWindowOf(spec));
   let settings: KernelSettings = { ...rule.settings, hasExceptions: true };
-  const openUntilMs = findOpeningEnd(rules, resolveRules(spec, subject, AFTER_ALL_ENDS));
+  const openUntilMs = findOpeningEnd(rules, yield* resolveInSteps(spec, subject, AFTER_ALL_ENDS));
   if (openUntilMs !== undefined) settings = { ...settings, ownMode: 'protect', openUntilMs };
   return {
-    list: lists.take(rule.paths, rule.patterns, rule.shellTable),
+    list: yield* lists.takeInSteps(rule),
     mode: spec.mode,
     settings,
     resolution: { spec, fromMs: nowMs, untilMs: nextEnd(rules.exceptions, nowMs) },

@@ -1,6 +1,8 @@
 // Stores each path once, because most policies list the same paths.
 
+import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { executablePathBytes, type ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 
 /** Printable ASCII without escapes needs no decoding. */
@@ -69,7 +71,7 @@ export function createPathInterner(): PathInterner {
 /** The sharing cache is cleared at this size. */
 const MAX_PATHS = 100_000;
 
-export type PathSharing = (policy: WorkloadPolicy) => WorkloadPolicy;
+export type PathSharing = (policy: WorkloadPolicy) => Steps<WorkloadPolicy>;
 
 /**
  * Deduplicates the strings of parsed policies, most of which list the same paths. Strings are copied, because a V8
@@ -87,13 +89,16 @@ export function createPathSharing(): PathSharing {
     return own;
   };
 
-  return (policy) => {
-    const rulesByContainer = new Map(
-      Array.from(policy.spec.rulesByContainer, ([container, { executables, ...rules }]) => [
-        Buffer.from(container).toString(),
-        { ...rules, executables: { ...executables, allowed: executables.allowed.map(share) } },
-      ]),
-    );
+  return function* (policy) {
+    const rulesByContainer = new Map<string, ContainerRules>();
+    for (const [container, { executables, ...rules }] of policy.spec.rulesByContainer) {
+      yield;
+      const allowed = executables.allowed.map(share);
+      rulesByContainer.set(Buffer.from(container).toString(), {
+        ...rules,
+        executables: { ...executables, allowed },
+      });
+    }
     return { ...policy, spec: { ...policy.spec, rulesByContainer } };
   };
 }

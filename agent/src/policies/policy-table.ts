@@ -1,12 +1,14 @@
 // The policies in the kernel, by `namespace/name`. A policy source applies and removes policies; the binder acquires a
 // reference to a rule for each container. A rule stays in force for as long as a container refers to it.
 import { describeError, toError } from '@runtime-enforcer/api/base/errors';
+import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { truncate } from '@runtime-enforcer/api/base/truncate';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
 import { toNodeRules } from '@runtime-enforcer/api/policy/policy-digest';
 import { toListEntries } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createPacer } from '../base/pacer.ts';
 import type { CountFailure } from '../kernel/failures.ts';
@@ -29,7 +31,7 @@ import {
   type PolicyEntry,
   type WantedRule,
 } from './policy-entry.ts';
-import { modeAt, parseDigestName, type PolicyRule, type RuleScope } from './policy-rule.ts';
+import { modeAt, parseDigestName, type PolicyRule, type RuleScope, subjectKey } from './policy-rule.ts';
 import type { PolicyState, PolicyStates } from './policy-state.ts';
 import { createPolicyWords, type PolicyWords } from './policy-words.ts';
 import {
@@ -128,13 +130,8 @@ export class PolicyTable {
     const entry = this.#entries.ensure(`${metadata.namespace}/${metadata.name}`, spec.mode);
     return this.#entries.serialized(entry, async () => {
       await this.#pace();
-      const common = this.#takeCommonRules(spec);
-      if (common instanceof Error) return this.#entries.reject(entry, common, spec.mode);
-      const subjects = entry.rules.subjects();
-      entry.isManaged = managerOf(policy) !== undefined;
-      const needsSpec = (spec.exceptions ?? []).length > 0 || subjects.length > 0;
-      entry.spec = needsSpec ? spec : undefined;
-      this.#entries.setWanted(entry, spec.mode, common.concat(this.#takeExceptionRules(entry, subjects)));
+      const error = await runInSlices(this.#want(entry, policy));
+      if (error !== undefined) return this.#entries.reject(entry, error, spec.mode);
       const state = await this.#reconcile(entry);
       this.#retryWhenRoomIsFreed();
       return state;
@@ -183,7 +180,7 @@ export class PolicyTable {
     return await this.#entries.serialized(entry, async () => {
       if (entry.phase.kind !== 'applied') return this.#lookUp(entry, subject);
       if (findRule(entry, subject) === undefined && hasExceptions(entry, subject))
-        this.#wantExceptionRules(entry, [subject]);
+        await runInSlices(this.#wantExceptionRules(entry, () => [subject]));
       if (findRule(entry, subject)?.current === undefined) await this.#reconcile(entry, 'starting');
       const lookup = this.#lookUp(entry, subject);
       // A rule that did not fit must not keep the others from being loaded.
@@ -266,19 +263,34 @@ export class PolicyTable {
     this.#clock.stop();
   }
 
+  /** Makes a version the wanted one, in its last step. Returns an error instead if this kernel cannot hold it. */
+  *#want(entry: PolicyEntry, policy: WorkloadPolicy): Steps<Error | undefined> {
+    const { spec } = policy;
+    const common = yield* this.#takeCommonRules(spec);
+    if (common instanceof Error) return common;
+    const excepted = yield* this.#takeExceptionRules(entry, spec, () => entry.rules.subjects());
+    entry.isManaged = managerOf(policy) !== undefined;
+    const needsSpec = (spec.exceptions ?? []).length > 0 || entry.rules.subjects().length > 0;
+    entry.spec = needsSpec ? spec : undefined;
+    this.#entries.setWanted(entry, spec.mode, common.concat(excepted));
+    return undefined;
+  }
+
   /** The rules of the containers without exceptions, or an error if a path of the policy is too long for this kernel. */
-  #takeCommonRules(spec: WorkloadPolicySpec): WantedRule[] | Error {
+  *#takeCommonRules(spec: WorkloadPolicySpec): Steps<WantedRule[] | Error> {
     const rules: WantedRule[] = [];
     let error: Error | undefined;
-    for (const { container, paths, patterns, shellTable, settings } of toNodeRules(spec)) {
+    for (const rule of yield* toNodeRules(spec)) {
+      const { container, settings } = rule;
       const scope = parseDigestName(container);
-      const list = this.#lists.take(paths, patterns, shellTable);
+      const list = yield* this.#lists.takeInSteps(rule);
       const field = scope.kind === 'container' ? `rulesByContainer.${scope.name}` : 'defaultRules';
       error ??= this.#checkPathLengths(list, field);
       rules.push({ scope, version: { list, mode: spec.mode, settings } });
     }
     // The paths of an exception must fit too, before any container needs them.
     for (const [index, { executables = {} }] of (spec.exceptions ?? []).entries()) {
+      yield;
       const list = this.#lists.take(toListEntries(executables).paths);
       error ??= this.#checkPathLengths(list, `exceptions[${index}]`);
       this.#entries.releaseList(list);
@@ -299,25 +311,42 @@ export class PolicyTable {
     );
   }
 
-  /** The rules of these containers under the applied version. */
-  #takeExceptionRules(entry: PolicyEntry, subjects: readonly ExceptionSubject[]): WantedRule[] {
+  /** @param listSubjects containers are inherited and released between the steps, so the result is for its last answer */
+  *#takeExceptionRules(
+    entry: PolicyEntry,
+    spec: WorkloadPolicySpec,
+    listSubjects: () => readonly ExceptionSubject[],
+  ): Steps<WantedRule[]> {
+    const taken = new Map<string, WantedRule | undefined>();
+    const listMissing = () => listSubjects().filter((subject) => !taken.has(subjectKey(subject)));
+    for (let missing = listMissing(); missing.length > 0; missing = listMissing()) {
+      for (const subject of missing) {
+        const version = yield* takeExceptionRule(this.#lists, spec, subject);
+        taken.set(subjectKey(subject), version && { scope: { kind: 'excepted', subject }, version });
+      }
+    }
+    const present = new Set(listSubjects().map(subjectKey));
     const rules: WantedRule[] = [];
-    for (const subject of subjects) {
-      const version = entry.spec && takeExceptionRule(this.#lists, entry.spec, subject);
-      if (version !== undefined) rules.push({ scope: { kind: 'excepted', subject }, version });
+    for (const [key, rule] of taken) {
+      if (rule === undefined) continue;
+      if (present.has(key)) rules.push(rule);
+      else this.#entries.releaseList(rule.version.list);
     }
     if (rules.length > 0) this.#clock.watch(entry);
     return rules;
   }
 
-  #wantExceptionRules(entry: PolicyEntry, subjects: readonly ExceptionSubject[]): void {
-    for (const rule of this.#takeExceptionRules(entry, subjects)) this.#entries.setWantedRule(entry, rule);
+  /** Resolves the rules of these containers under the applied version. */
+  *#wantExceptionRules(entry: PolicyEntry, listSubjects: () => readonly ExceptionSubject[]): Steps {
+    if (entry.spec === undefined) return;
+    for (const rule of yield* this.#takeExceptionRules(entry, entry.spec, listSubjects))
+      this.#entries.setWantedRule(entry, rule);
   }
 
   /** Resolves the rules with exceptions again, under the applied version. */
   async #resolveAgain(entry: PolicyEntry): Promise<void> {
     if (entry.phase.kind !== 'applied' || entry.spec === undefined) return;
-    this.#wantExceptionRules(entry, entry.rules.subjects());
+    await runInSlices(this.#wantExceptionRules(entry, () => entry.rules.subjects()));
     await this.#reconcile(entry);
   }
 
@@ -341,7 +370,7 @@ export class PolicyTable {
     const { scope, current } = rule;
     if (scope.kind !== 'excepted' || current?.resolution === undefined) return;
     if (!isOutdated(current, Date.now())) return;
-    const version = takeExceptionRule(this.#lists, current.resolution.spec, scope.subject);
+    const version = await runInSlices(takeExceptionRule(this.#lists, current.resolution.spec, scope.subject));
     if (version === undefined) return;
     try {
       this.#fileChecks?.require(entry, version.settings.enabled);
@@ -389,7 +418,7 @@ export class PolicyTable {
         // A version that had to wait must not bring back an exception that has ended.
         const nowMs = Date.now();
         if (entry.rules.values().some(({ wanted }) => isOutdated(wanted, nowMs)))
-          this.#wantExceptionRules(entry, entry.rules.subjects());
+          await runInSlices(this.#wantExceptionRules(entry, () => entry.rules.subjects()));
         await this.#reconcile(entry);
       }),
     );

@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { finishSteps } from '@runtime-enforcer/api/base/steps';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { formatDocumentError } from '@runtime-enforcer/api/resources/policy-document';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
@@ -55,7 +56,7 @@ export function createPolicyLoader(parts: {
       return { file, policies: undefined };
     }
     const parsed = await parser.parse({ file: path, content: change.content });
-    if (parsed.ok) return { file, policies: parsed.values.map(share) };
+    if (parsed.ok) return { file, policies: parsed.values.map((policy) => finishSteps(share(policy))) };
     counters.add('policy_files_broken');
     log.error(
       {

@@ -1,12 +1,13 @@
+import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { rulesByContainer, containerRules } from '@runtime-enforcer/api/resources/container-rules';
-import { checkRuleLimits } from '@runtime-enforcer/api/resources/rule-limits';
+import { findLimitError } from '@runtime-enforcer/api/resources/rule-limits';
 import { LIST_NAMES, SETTINGS } from '@runtime-enforcer/api/resources/rule-settings';
-import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { type FieldError, formatFieldError } from '@runtime-enforcer/api/schema/field-error';
+import { findPathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import {
   isObject,
-  parseWith,
-  type Findings,
+  parseInSteps,
+  type Check,
   object as objectOf,
 } from '@runtime-enforcer/api/schema/validators';
 import { policyExceptions } from '@runtime-enforcer/api/resources/policy-exception';
@@ -34,26 +35,30 @@ const allRules = objectOf(
  * Denies invalid patterns and commands in a policy or proposal, and warns about paths that probably name no file. Their
  * limits exceed what the API server lets a schema check.
  */
-export function reviewAllowLists({
+export function* reviewAllowLists({
   object,
   oldObject,
-}: Pick<AdmissionRequest, 'object' | 'oldObject'>): AdmissionVerdict {
+}: Pick<AdmissionRequest, 'object' | 'oldObject'>): Steps<AdmissionVerdict> {
   const written = rulesIn(object);
-  const { rulesByContainer: rules, exceptions } = written;
-  if (!isObject(rules)) return ALLOWED;
-  const parsed = parseWith(allRules, written);
-  const findings: Findings = { errors: [] };
-  if (parsed.ok) {
-    checkRuleLimits(parsed.value, ['spec'], findings);
-    const [error] = findings.errors;
-    if (error !== undefined) return refused(422, formatFieldError(error), { field: error.path });
-    const warnings = withoutKnownWarnings(pathWarnings(parsed.value), () => {
-      const previous = parseWith(allRules, rulesIn(oldObject));
-      return oldObject !== undefined && previous.ok ? pathWarnings(previous.value) : [];
-    });
-    return { allowed: true, warnings };
+  if (!isObject(written.rulesByContainer)) return ALLOWED;
+  const parsed = yield* parseInSteps(allRules, written);
+  if (!parsed.ok) {
+    // Other errors are reported in the policy's status.
+    const checked = yield* parseInSteps(checkedFields, object);
+    return toVerdict(checked.ok ? undefined : checked.errors[0]);
   }
-  // Other errors are reported in the policy's status.
+  const error = yield* findLimitError(parsed.value);
+  if (error !== undefined) return toVerdict(error);
+  const warnings = yield* findPathWarnings(parsed.value, MAX_WARNINGS);
+  if (warnings.length === 0 || oldObject === undefined) return { allowed: true, warnings };
+  // An unrelated write repeats no warning.
+  const previous = yield* parseInSteps(allRules, rulesIn(oldObject));
+  const known = new Set(previous.ok ? yield* findPathWarnings(previous.value, Infinity) : []);
+  return { allowed: true, warnings: yield* findPathWarnings(parsed.value, MAX_WARNINGS, known) };
+}
+
+const checkedFields: Check<true> = (object, _at, findings) => {
+  const { rulesByContainer: rules, exceptions } = rulesIn(object);
   policyExceptions(exceptions, ['spec', 'exceptions'], findings);
   for (const place of [['defaultRules'], ...Object.keys(rules).map((name) => ['rulesByContainer', name])]) {
     for (const field of CHECKED_FIELDS) {
@@ -64,32 +69,16 @@ export function reviewAllowLists({
         findings,
       );
     }
-    const [error] = findings.errors;
-    if (error !== undefined) return refused(422, formatFieldError(error), { field: error.path });
   }
-  return ALLOWED;
+  return true;
+};
+
+function toVerdict(error: FieldError | undefined): AdmissionVerdict {
+  return error === undefined ? ALLOWED : refused(422, formatFieldError(error), { field: error.path });
 }
 
-/**
- * The first warnings that the previous version of an object did not cause, so that an unrelated write repeats none.
- * @param listKnown is called only if there is a warning
- */
-export function withoutKnownWarnings(
-  warnings: Iterable<string>,
-  listKnown: () => Iterable<string>,
-): string[] {
-  const introduced: string[] = [];
-  let known: ReadonlySet<string> | undefined;
-  for (const warning of warnings) {
-    known ??= new Set(listKnown());
-    if (!known.has(warning)) introduced.push(warning);
-    if (introduced.length === MAX_WARNINGS) break;
-  }
-  return introduced;
-}
-
-function rulesIn(object: AdmissionRequest['object']) {
-  const spec = object?.['spec'];
+function rulesIn(object: unknown) {
+  const spec = fieldOf(object, 'spec');
   return {
     rulesByContainer: fieldOf(spec, 'rulesByContainer') ?? {},
     defaultRules: fieldOf(spec, 'defaultRules') ?? {},

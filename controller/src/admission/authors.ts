@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import type { Steps } from '@runtime-enforcer/api/base/steps';
 import {
   ACKNOWLEDGED_BY_ANNOTATION_PREFIX,
   CHANGED_BY_ANNOTATION,
@@ -9,6 +10,7 @@ import {
 import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/authors';
 import { acknowledgementRequests, authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
 import { recordGrants } from '@runtime-enforcer/api/policy/exception-list';
+import { listExceptionKeys } from '@runtime-enforcer/api/policy/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';
@@ -18,7 +20,10 @@ import { exceptionsOf } from './exceptions.ts';
  * Records in annotations who changes the spec of a policy, who grants each exception and when, and who asks for each acknowledgement. Values that the
  * client has set are discarded.
  */
-export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now: Date): AdmissionVerdict {
+export function* recordAuthors(
+  { object, oldObject, user }: AdmissionRequest,
+  now: Date,
+): Steps<AdmissionVerdict> {
   if (object === undefined) return ALLOWED;
   const name = toUserName(user.username);
   const given = object.metadata.annotations ?? {};
@@ -38,10 +43,11 @@ export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now
     CHANGED_BY_ANNOTATION,
     isChanged ? JSON.stringify(change) : previous[CHANGED_BY_ANNOTATION],
   );
-  const before = { exceptions: grantedIn(oldObject), annotation: previous[GRANTED_BY_ANNOTATION] };
-  annotations.set(GRANTED_BY_ANNOTATION, recordGrants(before, grantedIn(object), name));
+  const granted = yield* grantedIn(object);
+  const before = { exceptions: yield* grantedIn(oldObject), annotation: previous[GRANTED_BY_ANNOTATION] };
+  annotations.set(GRANTED_BY_ANNOTATION, recordGrants(before, granted, name));
   // A temporary exception has its own `since`.
-  const ending = grantedIn(object).filter(({ since, until }) => until !== undefined && since === undefined);
+  const ending = granted.filter(({ since, until }) => until !== undefined && since === undefined);
   const times = { ...before, annotation: previous[GRANTED_AT_ANNOTATION] };
   annotations.set(GRANTED_AT_ANNOTATION, recordGrants(times, ending, change.time));
   return {
@@ -51,6 +57,9 @@ export function recordAuthors({ object, oldObject, user }: AdmissionRequest, now
 }
 
 /** Invalid ones are refused later. The exceptions of a managed policy have their users in the cluster policy. */
-function grantedIn(object: KubeObject | undefined): readonly PolicyException[] {
-  return object?.metadata.labels?.[CLUSTER_POLICY_LABEL] === undefined ? exceptionsOf(object) : [];
+function* grantedIn(object: KubeObject | undefined): Steps<readonly PolicyException[]> {
+  if (object?.metadata.labels?.[CLUSTER_POLICY_LABEL] !== undefined) return [];
+  const exceptions = yield* exceptionsOf(object);
+  yield* listExceptionKeys(exceptions);
+  return exceptions;
 }

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import type { Steps } from '@runtime-enforcer/api/base/steps';
 import {
   CLUSTER_WORKLOAD_POLICY_KIND,
   PLUGIN_MANAGER,
@@ -10,12 +11,10 @@ import {
   policyExceptions,
   type PolicyException,
 } from '@runtime-enforcer/api/resources/policy-exception';
-import {
-  readStoredExceptions,
-  storedExceptionsOf,
-} from '@runtime-enforcer/api/resources/temporary-exceptions';
-import { isObject, parseWith } from '@runtime-enforcer/api/schema/validators';
+import { readStoredInSteps, storedExceptionsOf } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { isObject, parseInSteps } from '@runtime-enforcer/api/schema/validators';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
 import { type AdmissionRequest, type Admit, ALLOWED, refused } from './admission-review.ts';
 import { findUnmatchableWorkloads } from '@runtime-enforcer/api/policy/exception-warnings';
 import {
@@ -39,16 +38,18 @@ export function createExceptionAdmission(reviewSpec: Admit): Admit {
       return await reviewSpec(request, signal);
     const stored = storedExceptionsOf(object.metadata);
     const isChanged = !isDeepStrictEqual(stored, oldObject && storedExceptionsOf(oldObject.metadata));
-    const { problem } = readStoredExceptions(object.metadata);
+    const { problem } = await runInSlices(readStoredInSteps(object.metadata));
     // Without the label, the annotation has no effect and is about to be removed.
     if (isChanged && problem !== undefined && stored?.digest !== '') return refused(422, problem);
     const isOnlyTemporary = isChanged && isDeepStrictEqual(object['spec'], oldObject?.['spec']);
     const verdict = isOnlyTemporary ? ALLOWED : await reviewSpec(request, signal);
     if (!verdict.allowed) return verdict;
-    const warnings = isChanged ? describeTemporaryChanges(request) : [];
-    const unmatchable = findUnmatchableWorkloads(exceptionsOf(object));
+    const warnings = isChanged ? await runInSlices(describeTemporaryChanges(request)) : [];
+    const unmatchable = findUnmatchableWorkloads(await runInSlices(exceptionsOf(object)));
     if (unmatchable.size > 0)
-      warnings.push(...unmatchable.difference(findUnmatchableWorkloads(exceptionsOf(oldObject))));
+      warnings.push(
+        ...unmatchable.difference(findUnmatchableWorkloads(await runInSlices(exceptionsOf(oldObject)))),
+      );
     return warnings.length === 0
       ? verdict
       : { ...verdict, warnings: [...warnings, ...(verdict.warnings ?? [])] };
@@ -56,16 +57,14 @@ export function createExceptionAdmission(reviewSpec: Admit): Admit {
 }
 
 /** A command states such a change itself. A file has one by accident, if it was saved during an opening. */
-function describeTemporaryChanges({
+function* describeTemporaryChanges({
   object,
   oldObject,
   namespace,
   fieldManager,
-}: AdmissionRequest): string[] {
+}: AdmissionRequest): Steps<string[]> {
   if (fieldManager === TEMPORARY_EXCEPTIONS_MANAGER || fieldManager === PLUGIN_MANAGER) return [];
-  const temporaryOf = (policy: KubeObject | undefined) =>
-    policy === undefined ? [] : readStoredExceptions(policy.metadata).exceptions;
-  const changes = findTemporaryChanges(temporaryOf(oldObject), temporaryOf(object), Date.now());
+  const changes = findTemporaryChanges(yield* temporaryOf(oldObject), yield* temporaryOf(object), Date.now());
   const warnings = changes
     .slice(0, SHOWN_CHANGES)
     .map(({ kind, exception }) => `this write ${kind} ${describeTemporary(exception, namespace)}`);
@@ -77,13 +76,18 @@ function describeTemporaryChanges({
 }
 
 /** The valid exceptions of a policy or cluster policy: of its spec, of its trial, and the temporary ones. */
-export function exceptionsOf(policy: KubeObject | undefined): readonly PolicyException[] {
+export function* exceptionsOf(policy: KubeObject | undefined): Steps<readonly PolicyException[]> {
   if (policy === undefined) return [];
-  const { spec, kind, metadata } = policy;
+  const { spec, kind } = policy;
   const check = kind === CLUSTER_WORKLOAD_POLICY_KIND ? clusterExceptions : policyExceptions;
-  const lasting = [spec, isObject(spec) ? spec['trial'] : undefined].flatMap((each) => {
-    const parsed = parseWith(check, (isObject(each) ? each['exceptions'] : undefined) ?? []);
-    return parsed.ok ? parsed.value : [];
-  });
-  return [...lasting, ...readStoredExceptions(metadata).exceptions];
+  const lasting: PolicyException[] = [];
+  for (const holder of [spec, isObject(spec) ? spec['trial'] : undefined]) {
+    const parsed = yield* parseInSteps(check, (isObject(holder) ? holder['exceptions'] : undefined) ?? []);
+    if (parsed.ok) lasting.push(...parsed.value);
+  }
+  return [...lasting, ...(yield* temporaryOf(policy))];
+}
+
+function* temporaryOf(policy: KubeObject | undefined): Steps<readonly PolicyException[]> {
+  return policy === undefined ? [] : (yield* readStoredInSteps(policy.metadata)).exceptions;
 }

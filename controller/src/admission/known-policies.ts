@@ -15,7 +15,7 @@ import {
   toKnownClusterPolicy,
   validPolicies,
 } from '../cluster-policies/known-cluster-policies.ts';
-import { asksToBeImplicit, toPolicy } from '../status/known-policy.ts';
+import { asksToBeImplicit, readAhead, readPolicy, toPolicy } from '../status/known-policy.ts';
 
 /** A cache of the names of all policies, and of the policies that apply without being named. */
 export interface KnownPolicies {
@@ -80,7 +80,14 @@ export function createKnownPolicies(options: {
     transform: (object) => toKnownClusterPolicy(object, clusterStore.get(objectKey(object))),
   });
   const common = { client, timings, onChange: () => undefined, onError };
-  const watch = createReflector({ ...common, resource: WORKLOAD_POLICIES, store });
+  const watch = createReflector({
+    ...common,
+    resource: WORKLOAD_POLICIES,
+    store,
+    async beforeStore(object) {
+      if (asksToBeImplicit(object)) await readAhead(object);
+    },
+  });
   const watches = [
     watch,
     createReflector({ ...common, resource: CLUSTER_WORKLOAD_POLICIES, store: clusterStore }),
@@ -116,7 +123,7 @@ export function createKnownPolicies(options: {
       (await get(namespace, name, signal)) !== undefined,
     async read(namespace, name, signal) {
       const object = await get(namespace, name, signal);
-      return object && toPolicy(object);
+      return object && (await readPolicy(object));
     },
   };
 }

@@ -1,9 +1,9 @@
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import { editedNamespaces, readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
-  describePodLosses,
-  describePolicyLosses,
   describeClusterLosses,
+  findPodLosses,
+  findPolicyLosses,
   type ClusterLoss,
   type PodContainer,
 } from '@runtime-enforcer/api/policy/losses';
@@ -18,15 +18,10 @@ import { isEnabled, type SettingName } from '@runtime-enforcer/api/resources/rul
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { toPolicy } from '../status/known-policy.ts';
-import {
-  type AdmissionRequest,
-  type AdmissionVerdict,
-  type Admit,
-  ALLOWED,
-  refused,
-} from './admission-review.ts';
-import { reviewAllowLists, withoutKnownWarnings } from './allow-lists.ts';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
+import { readPolicy } from '../status/known-policy.ts';
+import { type AdmissionVerdict, type Admit, ALLOWED, MAX_WARNINGS, refused } from './admission-review.ts';
+import { reviewAllowLists } from './allow-lists.ts';
 import type { KnownPolicies } from './known-policies.ts';
 import { parseClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 
@@ -36,22 +31,22 @@ const ALLOWS_NOTHING =
 
 /** Validates the rules of a policy, cluster policy or proposal, and warns if the change lowers protection. */
 export function createPolicyChangeAdmission(policies: Pick<KnownPolicies, 'implicitIn'>): Admit {
-  function review(request: AdmissionRequest): AdmissionVerdict {
+  return async (request) => {
     const { kind, namespace, object, oldObject } = request;
     if (object === undefined) return ALLOWED;
     if (kind === CLUSTER_WORKLOAD_POLICY_KIND) return reviewClusterPolicy(object, oldObject);
-    const verdict = reviewAllowLists(request);
-    const after = kind === WORKLOAD_POLICY_KIND && verdict.allowed ? toPolicy(object) : undefined;
+    const verdict = await runInSlices(reviewAllowLists(request));
+    const after = kind === WORKLOAD_POLICY_KIND && verdict.allowed ? await readPolicy(object) : undefined;
     if (after === undefined) return verdict;
-    const before = oldObject && toPolicy(oldObject);
+    const before = oldObject && (await readPolicy(oldObject));
     const startsBinding = after.spec.binding.autoBind && before?.spec.binding.autoBind !== true;
-    const losses = before === undefined ? [] : describePolicyLosses(before.spec, after.spec, Date.now());
+    const losses =
+      before === undefined ? [] : await runInSlices(findPolicyLosses(before.spec, after.spec, Date.now()));
     const warnings = losses.map(toLossWarning);
-    if (startsBinding) warnings.push(...autoBindLosses(after, policies.implicitIn(namespace)));
+    if (startsBinding) warnings.push(...(await autoBindLosses(after, policies.implicitIn(namespace))));
     warnings.push(...(verdict.warnings ?? []));
     return { allowed: true, warnings };
-  }
-  return (request) => Promise.resolve(review(request));
+  };
 }
 
 function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefined): AdmissionVerdict {
@@ -75,23 +70,31 @@ function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefin
   if (!ALLOWING.some((name) => isEnabled(executables, name))) warnings.add(ALLOWS_NOTHING);
   for (const loss of losses) warnings.add(toClusterLossWarning(loss));
   const edited = editedNamespaces(after.value, before);
-  const previousWarnings = () => (before ? clusterPolicyWarnings(before, edited) : []);
-  for (const warning of withoutKnownWarnings(clusterPolicyWarnings(after.value, edited), previousWarnings))
+  const present = clusterPolicyWarnings(after.value, edited);
+  // An unrelated write repeats no warning.
+  const known = new Set(before && present.length > 0 ? clusterPolicyWarnings(before, edited) : []);
+  for (const warning of present.filter((each) => !known.has(each)).slice(0, MAX_WARNINGS))
     warnings.add(warning);
   return { allowed: true, warnings: [...warnings] };
 }
 
 /** A bound pod leaves the namespace's default. */
-function autoBindLosses(policy: WorkloadPolicy, implicit: readonly WorkloadPolicy[]): string[] {
+async function autoBindLosses(
+  policy: WorkloadPolicy,
+  implicit: readonly WorkloadPolicy[],
+): Promise<string[]> {
   const { name } = policy.metadata;
   const { workload } = policy.spec.binding;
   const policies = [policy, ...implicit.filter(({ metadata }) => metadata.name !== name)];
-  return describePodLosses(
+  const losses = findPodLosses(
     { labels: new Map(), policies },
     { labels: new Map([[POLICY_LABEL, name]]), policies },
     Array.from(writtenRules(policy.spec).keys(), (container) => ({ container, workload })),
     Date.now(),
-  ).map((loss) => `binding pods to ${quote(name)} lowers protection: ${loss}`);
+  );
+  return (await runInSlices(losses)).map(
+    (loss) => `binding pods to ${quote(name)} lowers protection: ${loss}`,
+  );
 }
 
 /** The policy label of a pod or pod template. Undefined if it has none. */
@@ -120,7 +123,7 @@ export async function describeLabelLosses(
   };
   const [previous, next] = await Promise.all([situationOf(before), situationOf(after)]);
   const cause = after ? `binding pods to ${quote(after)}` : 'unbinding the pods';
-  return describePodLosses(previous, next, containers, Date.now()).map(
+  return (await runInSlices(findPodLosses(previous, next, containers, Date.now()))).map(
     (loss) => `${cause} lowers protection: ${loss}`,
   );
 }

@@ -13,7 +13,7 @@ import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { isJsonObject, isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { readObject } from '@runtime-enforcer/kube/read-object';
 import { collectionPath, NAMESPACES, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
-import { toPolicy } from '../status/known-policy.ts';
+import { readPolicy } from '../status/known-policy.ts';
 import { type Admit, ALLOWED, refused } from './admission-review.ts';
 import { findCoveringPolicies, type ImplicitPolicies } from './namespace-default.ts';
 
@@ -45,7 +45,7 @@ export function createPolicyDeletionAdmission(
     const name = oldObject?.metadata.name ?? requested;
     if (operation !== 'DELETE' || name === '') return ALLOWED;
     const isDeleted = createDeletionCheck({ client, types, namespace, signal });
-    const policy = oldObject && toPolicy(oldObject);
+    const policy = oldObject && (await readPolicy(oldObject));
     const others = implicitIn(namespace).filter(({ metadata }) => metadata.name !== name);
     const implicit = summarizePolicies(policy ? [policy, ...others] : others);
     const isDefault = implicit.namespaceDefault?.metadata.name === name;

@@ -1,6 +1,7 @@
 import type { AgentPlacement } from '@runtime-enforcer/api/status/agent-placement';
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
 import type { SessionStore } from '../status/session-store.ts';
 import type { Admit } from './admission-review.ts';
 import { recordAuthors } from './authors.ts';
@@ -50,7 +51,7 @@ export function createWebhooks(options: {
       '/mutate-managed-policy',
       withExclusionWarning(placed, createManagedPolicyAdmission({ client, policies, exemptNamespaces })),
     ],
-    ['/mutate-authors', (request) => Promise.resolve(recordAuthors(request, new Date()))],
+    ['/mutate-authors', (request) => runInSlices(recordAuthors(request, new Date()))],
     ['/validate-session', createSessionAdmission(client, options.sessions)],
     ['/validate-allow-lists', createExceptionAdmission(createPolicyChangeAdmission(policies))],
     [

@@ -3,15 +3,17 @@ import {
   acknowledgementRequests,
   type AcknowledgementRequest,
 } from '@runtime-enforcer/api/status/acknowledgement';
+import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/grants';
-import { policyDigest } from '@runtime-enforcer/api/policy/policy-digest';
+import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from '@runtime-enforcer/api/status/merge-status';
 import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/observed-rules';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
 import { statusMessage } from '@runtime-enforcer/api/status/status-message';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import {
+  parsePolicyInSteps,
   parseWorkloadPolicy,
   type WorkloadPolicy,
   type WorkloadPolicySpec,
@@ -22,6 +24,7 @@ import {
   withStoredExceptions,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { type KubeObject, withoutManagedFields, isJsonObject } from '@runtime-enforcer/kube/kube-object';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
 
 /** A policy in the cache. */
 export interface KnownPolicy {
@@ -40,11 +43,30 @@ export interface KnownPolicy {
   readonly createdAt: number;
 }
 
+type ReadSpec = Pick<KnownPolicy, 'reading' | 'policy' | 'digest'>;
+
+/** By the object of a watch event, which its store transforms next. */
+const readSpecs = new WeakMap<KubeObject, ReadSpec>();
+
+/** Does the work of {@link toKnownPolicy} and {@link toPolicy} in slices, so that a large policy holds up no review. */
+export async function readAhead(object: KubeObject, previous?: KnownPolicy): Promise<void> {
+  if (previous !== undefined && hasSameSpec(previous, object)) return;
+  // The transform meets the same error, and its store reports it.
+  const read = await runInSlices(readSpec(object)).catch(() => undefined);
+  if (read !== undefined) readSpecs.set(object, read);
+}
+
+function hasSameSpec(known: KnownPolicy, object: KubeObject): boolean {
+  return isDeepStrictEqual(specOf(known.object), specOf(object));
+}
+
 /** Keeps the parsed spec of `previous` if it is unchanged. Most updates of a policy are those of its status. */
 export function toKnownPolicy(object: KubeObject, previous?: KnownPolicy): KnownPolicy {
   const { generation, creationTimestamp, annotations } = object.metadata;
-  const isSame = previous !== undefined && isDeepStrictEqual(specOf(previous.object), specOf(object));
-  const { reading, policy, digest } = isSame ? previous : readSpec(object);
+  const isSame = previous !== undefined && hasSameSpec(previous, object);
+  const { reading, policy, digest } = isSame
+    ? previous
+    : (readSpecs.get(object) ?? finishSteps(readSpec(object)));
   return {
     object: withoutManagedFields(object),
     generation: typeof generation === 'number' ? generation : undefined,
@@ -66,11 +88,11 @@ function toPreviousVersion(
   return differsOnlyInExceptions(spec, next.spec) ? { spec, digest: known.digest } : undefined;
 }
 
-function readSpec(object: KubeObject): Pick<KnownPolicy, 'reading' | 'policy' | 'digest'> {
-  const parsed = parseWorkloadPolicy(specOf(object));
+function* readSpec(object: KubeObject): Steps<ReadSpec> {
+  const parsed = yield* parsePolicyInSteps(specOf(object));
   if (parsed.ok) {
     const { spec } = parsed.value;
-    return { reading: { ok: true, spec }, policy: parsed.value, digest: policyDigest(spec) };
+    return { reading: { ok: true, spec }, policy: parsed.value, digest: yield* digestInSteps(spec) };
   }
   const problem = statusMessage(parsed.errors.map(formatFieldError).join('; '));
   return { reading: { ok: false, problem }, policy: undefined, digest: '' };
@@ -88,7 +110,15 @@ export function storedPods({ status }: KubeObject): unknown {
 
 /** Undefined if the spec is invalid. */
 export function toPolicy(object: KubeObject): WorkloadPolicy | undefined {
+  const read = readSpecs.get(object);
+  if (read !== undefined) return read.policy;
   const parsed = parseWorkloadPolicy(specOf(object));
+  return parsed.ok ? parsed.value : undefined;
+}
+
+/** {@link toPolicy} for a review. */
+export async function readPolicy(object: KubeObject): Promise<WorkloadPolicy | undefined> {
+  const parsed = await runInSlices(parsePolicyInSteps(specOf(object)));
   return parsed.ok ? parsed.value : undefined;
 }
 

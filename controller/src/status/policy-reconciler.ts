@@ -23,14 +23,21 @@ import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-na
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
-import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { EarlyWrites, hasOpenRequest, isStored } from './early-writes.ts';
 import { toStatusEntry, validateViolation } from './entry-validation.ts';
-import { type KnownPolicy, toKnownPolicy, statusOf, storedPods, asksToBeImplicit } from './known-policy.ts';
+import {
+  type KnownPolicy,
+  readAhead,
+  toKnownPolicy,
+  statusOf,
+  storedPods,
+  asksToBeImplicit,
+} from './known-policy.ts';
 import { isBeingLoaded, type JudgedPolicy, judgeNode, judgeNodes } from './node-verdicts.ts';
 import type { PendingEntry, ValidatedBatch } from './pending-entries.ts';
 import { createPodCountQueue, type PodCountQueue } from './pod-count-queue.ts';
@@ -87,6 +94,7 @@ export class PolicyReconciler {
       kind: 'policy',
       resource: WORKLOAD_POLICIES,
       store: this.cache.store,
+      beforeStore: (object) => readAhead(object, this.cache.store.get(objectKey(object))),
       keyOf: policyKeyOf,
       reconcile: (key, policy, signal) => this.#reconcile(key, policy, signal),
       onChange: (type, key) => this.#onPolicyChange(type, key),

@@ -83,6 +83,7 @@ interface StatusWriterOptions<Cached, Value> {
   readonly isIncomplete?: (key: string) => boolean;
   readonly keyOf: (value: Value) => string;
   readonly store: ObjectStore<Cached>;
+  readonly beforeStore?: (object: KubeObject) => Promise<void>;
   /** @returns milliseconds after which to reconcile again, or undefined */
   readonly reconcile: (key: string, cached: Cached, signal: AbortSignal) => Promise<number | undefined>;
   readonly onChange?: (type: 'added' | 'updated' | 'deleted', key: string) => void;
@@ -95,6 +96,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     kind,
     resource,
     store,
+    beforeStore,
     keyOf,
     isIncomplete = () => false,
     reconcile,
@@ -158,6 +160,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     client,
     resource,
     store,
+    beforeStore,
     timings,
     onError: (error, retryMs) => context.onWatchError(resource.plural, error, retryMs),
     onChange({ type, key, value }) {

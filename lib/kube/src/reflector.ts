@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient, QueryValue } from './api-client.ts';
 import { ApiError, ConnectionError, isGone, isRefusedConnection } from './api-error.ts';
 import { backOffMs, type BackOffSettings } from './back-off.ts';
-import { objectKey } from './kube-object.ts';
+import { type KubeObject, objectKey } from './kube-object.ts';
 import type { ObjectStore, PreparedObject, StoreChange } from './object-store.ts';
 import { listAllPages } from './paged-list.ts';
 import { createReflectorCounters, type ReflectorCounters } from './reflector-counters.ts';
@@ -49,6 +49,11 @@ export interface ReflectorOptions<Value, IndexName extends string> {
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
   readonly store: ObjectStore<Value, IndexName>;
+  /**
+   * Awaited before a watched object is given to the store, so that an expensive transform can be prepared without blocking
+   * other work. It is not called for a list in pages. Must not reject.
+   */
+  readonly beforeStore?: ((object: KubeObject) => Promise<void>) | undefined;
   /** Called after each change of the store. Errors are counted and passed to `onError`. */
   readonly onChange: (change: StoreChange<Value>) => void;
   /**
@@ -170,7 +175,10 @@ export function createReflector<Value, IndexName extends string = never>(
       signal,
       silenceMs: timings.silenceMs,
     })) {
-      heardAtMs = performance.now();
+      const receivedAtMs = performance.now();
+      if (options.beforeStore !== undefined && (type === 'ADDED' || type === 'MODIFIED'))
+        await options.beforeStore(object);
+      heardAtMs = receivedAtMs;
       const version = object.metadata.resourceVersion;
       isInitial &&= type === 'ADDED';
       if (type === 'BOOKMARK') {

@@ -31,7 +31,13 @@ const WELL_FORMED = /^(?:\/(?!\.{1,2}(?:\/|$))[^/]+)+$/;
 const ORDINARY = /^(?:\/[\w+-][\w.+-]*)+$/;
 const PLAIN_ASCII = /^[ -[\]-~]*$/;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/u;
-const TOKEN = /\\\\|\\x[0-9a-fA-F]{2}|[^\\]/uy;
+const ESCAPE = /\\\\|\\x[0-9a-fA-F]{2}/y;
+const BACKSLASH = 0x5c;
+/** The text of each byte that is not part of a longer character. */
+const BYTE_TEXTS = Array.from({ length: 256 }, (_, byte) => {
+  if (byte === BACKSLASH) return '\\\\';
+  return isPrintableAscii(byte) ? String.fromCharCode(byte) : escapeByte(byte);
+});
 
 const encoder = new TextEncoder();
 // Without ignoreBOM a leading U+FEFF would be dropped, and two names would look the same.
@@ -160,17 +166,32 @@ function brokenRule(text: string, byteLength: number): Refusal | undefined {
 
 /** The reversible text form of any bytes: runs of valid UTF-8 as text, every other byte escaped. */
 function encode(bytes: Uint8Array): string {
-  let text = '';
-  let runStart = 0;
+  if (bytes.every((byte) => isPrintableAscii(byte) && byte !== BACKSLASH)) return decoder.decode(bytes);
+  const parts: string[] = [];
   for (let at = 0; at < bytes.length;) {
     const length = sequenceLength(bytes, at);
-    if (length === 0) {
-      text += encodeUtf8(bytes.subarray(runStart, at)) + escapeByte(bytes[at] ?? 0);
-      runStart = at + 1;
+    const character = length > 1 ? characterAt(bytes, at, length) : undefined;
+    if (character === undefined || UNPRINTABLE.test(character)) {
+      // The further bytes of an unprintable character start no sequence, so they are escaped too.
+      parts.push(BYTE_TEXTS[bytes[at++] ?? 0] ?? '');
+    } else {
+      parts.push(character);
+      at += length;
     }
-    at += Math.max(length, 1);
   }
-  return text + encodeUtf8(bytes.subarray(runStart));
+  return parts.join('');
+}
+
+/** A call of a `TextDecoder` for each character would take ten times as long. */
+function characterAt(bytes: Uint8Array, start: number, length: number): string {
+  let codePoint = (bytes[start] ?? 0) & (0xff >> (length + 1));
+  for (let index = 1; index < length; index++)
+    codePoint = (codePoint << 6) | ((bytes[start + index] ?? 0) & 0x3f);
+  return String.fromCodePoint(codePoint);
+}
+
+function isPrintableAscii(byte: number): boolean {
+  return byte >= 0x20 && byte < 0x7f;
 }
 
 /** Length of the valid UTF-8 sequence at an offset (RFC 3629, section 4), or 0. */
@@ -198,55 +219,55 @@ const SECOND_BYTE_BOUNDS: Readonly<Record<number, readonly [number, number]>> = 
   0xf4: [0x80, 0x8f],
 };
 
-function encodeUtf8(bytes: Uint8Array): string {
-  if (bytes.length === 0) return '';
-  const text = decoder.decode(bytes);
-  return PLAIN_ASCII.test(text) ? text : Array.from(text, encodeCharacter).join('');
-}
-
-function encodeCharacter(character: string): string {
-  if (character === '\\') return '\\\\';
-  return UNPRINTABLE.test(character) ? Array.from(encoder.encode(character), escapeByte).join('') : character;
-}
-
 function escapeByte(byte: number): string {
   return `\\x${byte.toString(16).padStart(2, '0')}`;
 }
 
 function decode(text: string): Uint8Array | Refusal {
-  const bytes: number[] = [];
-  TOKEN.lastIndex = 0;
-  while (TOKEN.lastIndex < text.length) {
-    const start = TOKEN.lastIndex;
-    const token = TOKEN.exec(text)?.[0];
-    if (token === undefined) {
-      return {
-        message: `${quote(text.slice(start, start + 4))} is not an escape`,
-        remedy: String.raw`write a backslash as \\ and an unprintable byte as \x and two hexadecimal digits`,
-      };
+  const unprintable = UNPRINTABLE.exec(text);
+  const bytes = encoder.encode(text.slice(0, unprintable?.index));
+  // An escape is longer than its byte, so the bytes are replaced in place.
+  let length = 0;
+  let inText = -1;
+  for (let at = 0; at < bytes.length; length++) {
+    if (bytes[at] !== BACKSLASH) {
+      bytes[length] = bytes[at++] ?? 0;
+      continue;
     }
-    if (token === '\\\\') {
-      bytes.push(0x5c);
-    } else if (token.startsWith('\\')) {
-      const byte = Number.parseInt(token.slice(2), 16);
-      if (byte >= 0x20 && byte < 0x7f) {
-        const character = String.fromCharCode(byte);
-        return {
-          message: `${token} stands for the printable character ${quote(character)}`,
-          remedy: `write ${character === '\\' ? String.raw`\\` : quote(character)} itself`,
-        };
-      }
-      bytes.push(byte);
-    } else if (UNPRINTABLE.test(token)) {
-      return {
-        message: `the path holds the unprintable character ${quote(token)}`,
-        remedy: /\p{Cs}/u.test(token)
-          ? 'write its bytes as \\xHH'
-          : `write it as ${Array.from(encoder.encode(token), escapeByte).join('')}`,
-      };
-    } else {
-      bytes.push(...encoder.encode(token));
-    }
+    inText = text.indexOf('\\', inText);
+    const byte = readEscape(text, inText);
+    if (typeof byte !== 'number') return byte;
+    bytes[length] = byte;
+    at += ESCAPE.lastIndex - inText;
+    inText = ESCAPE.lastIndex;
   }
-  return Uint8Array.from(bytes);
+  return unprintable === null ? bytes.slice(0, length) : describeUnprintable(unprintable[0]);
+}
+
+/** The byte of the escape at `start`. It leaves `ESCAPE.lastIndex` at the end of the escape. */
+function readEscape(text: string, start: number): number | Refusal {
+  ESCAPE.lastIndex = start;
+  if (!ESCAPE.test(text)) {
+    return {
+      message: `${quote(text.slice(start, start + 4))} is not an escape`,
+      remedy: String.raw`write a backslash as \\ and an unprintable byte as \x and two hexadecimal digits`,
+    };
+  }
+  if (text[start + 1] === '\\') return BACKSLASH;
+  const byte = Number.parseInt(text.slice(start + 2, start + 4), 16);
+  if (!isPrintableAscii(byte)) return byte;
+  const character = String.fromCharCode(byte);
+  return {
+    message: `${text.slice(start, start + 4)} stands for the printable character ${quote(character)}`,
+    remedy: `write ${character === '\\' ? String.raw`\\` : quote(character)} itself`,
+  };
+}
+
+function describeUnprintable(character: string): Refusal {
+  return {
+    message: `the path holds the unprintable character ${quote(character)}`,
+    remedy: /\p{Cs}/u.test(character)
+      ? 'write its bytes as \\xHH'
+      : `write it as ${Array.from(encoder.encode(character), escapeByte).join('')}`,
+  };
 }

@@ -8,6 +8,7 @@ import { selectAmong, type SelectedContainer } from './applied-policies.ts';
 import { rulesOf } from './binding.ts';
 import { describePodLosses, describePolicyLosses } from './losses.ts';
 import { toAttempt, decideUnderAll } from './matcher.ts';
+import { finishSteps } from '../base/steps.ts';
 import { policyDigest, toNodeRules } from './policy-digest.ts';
 
 const IMAGE_ONLY = { drift: 'Deny', imageFiles: 'All' };
@@ -77,7 +78,7 @@ describe('selectPolicies', () => {
         expect(decision).toMatchObject({ action: 'protect' });
       }),
     );
-    expect(toNodeRules(wide.spec)[0]?.settings).toEqual({ enabled: [] });
+    expect(finishSteps(toNodeRules(wide.spec))[0]?.settings).toEqual({ enabled: [] });
   });
 });
 

@@ -1,5 +1,6 @@
 // A ClusterWorkloadPolicy is enforced through a managed WorkloadPolicy in each namespace that it selects. This module
 // selects the namespaces and derives those policies.
+import { finishSteps } from '../base/steps.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { CLUSTER_POLICY_LABEL } from '../resources/api-names.ts';
 import {
@@ -76,14 +77,14 @@ export function toManagedPolicy(
     ({ workload, image, until }) => ((workload ?? image ?? until) === undefined ? 'exceptions' : 'kept'),
   );
   const byContainer = Map.groupBy(exceptions, ({ container }) => container);
-  const { mode = spec.mode, executables } = applyExceptions(
-    withExecutables(undefined, spec.executables),
-    byContainer.get(undefined) ?? [],
+  const { mode = spec.mode, executables } = finishSteps(
+    applyExceptions(withExecutables(undefined, spec.executables), byContainer.get(undefined) ?? []),
   );
   const defaultRules = { executables };
   const rulesByContainer = new Map<string, ContainerRules>();
   for (const [container, own] of byContainer)
-    if (container !== undefined) rulesByContainer.set(container, applyExceptions(defaultRules, own));
+    if (container !== undefined)
+      rulesByContainer.set(container, finishSteps(applyExceptions(defaultRules, own)));
   const managed: Writable<WorkloadPolicy['spec']> = {
     mode,
     unlistedContainers: 'allow',

@@ -2,6 +2,7 @@
  * From a policy as written to the rules for one container at one time. Everything that decides, compares, warns or
  * advises takes {@link EffectiveRules}, so that no caller can overlook an exception or a monitor window.
  */
+import { finishSteps, type Steps } from '../base/steps.ts';
 import { type ExecutableRules, type PolicyMode, extendRules } from '../resources/container-rules.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
@@ -52,10 +53,19 @@ export interface EffectiveRules {
  * @param nowMs milliseconds since 1970, or {@link AFTER_ALL_ENDS}
  */
 export function resolveRules(spec: WrittenRules, subject: RuleSubject, nowMs: number): EffectiveRules {
+  return finishSteps(resolveInSteps(spec, subject, nowMs));
+}
+
+/** {@link resolveRules} for a program that must answer others meanwhile. */
+export function* resolveInSteps(
+  spec: WrittenRules,
+  subject: RuleSubject,
+  nowMs: number,
+): Steps<EffectiveRules> {
   const { container, labels } = subject;
   const exceptions = exceptionsFor(spec, { ...subject, nowMs });
   const written = rulesOf(spec, container);
-  const rules = exceptions.length === 0 ? written : applyExceptions(written, exceptions);
+  const rules = exceptions.length === 0 ? written : yield* applyExceptions(written, exceptions);
   const isInWindow =
     labels !== undefined && isCanary(labels) && nowMs < Date.parse(monitorWindowOf(spec) ?? '');
   return {

@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import type { Steps } from '../base/steps.ts';
 import { extendRules, type ContainerRules } from '../resources/container-rules.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
@@ -7,7 +8,7 @@ import { workloadOfRecord } from '../resources/pod-workload.ts';
 import { describeWorkload, isSameWorkload, type PodWorkload } from '../resources/workload.ts';
 import { repositoryOf } from '../schema/image-reference.ts';
 import { isRestricted } from './binding.ts';
-import { joinSettings, withoutServerDefault } from '../resources/rule-settings.ts';
+import { joinInSteps, withoutServerDefault } from '../resources/rule-settings.ts';
 
 /** A container as exceptions see it. What is not known fits no exception that names it. */
 export interface ExceptionSubject {
@@ -42,12 +43,12 @@ export function exceptionsFor(spec: ExceptedSpec, subject: ExceptionSubject): re
 }
 
 /** Applies exceptions one after the other: lists are joined, and the mode and the switches are replaced. */
-export function applyExceptions(
+export function* applyExceptions(
   base: ContainerRules | undefined,
   exceptions: readonly PolicyException[],
-): ContainerRules {
+): Steps<ContainerRules> {
   // Each list is joined once, so that the time does not grow with the square of the number of exceptions.
-  const executables = joinSettings({}, ...exceptions.map((each) => withoutServerDefault(each.executables)));
+  const executables = yield* joinInSteps(exceptions.map((each) => withoutServerDefault(each.executables)));
   const mode = exceptions.findLast((each) => each.mode !== undefined)?.mode;
   return extendRules(base, mode === undefined ? { executables } : { executables, mode });
 }
@@ -85,9 +86,26 @@ export function fingerprint(value: unknown): string {
   return hash('sha256', text, 'base64url').slice(0, 22);
 }
 
+const keys = new WeakMap<PolicyException, string>();
+
 /** Identifies an exception before and after the API server has written the default of its settings. */
-export function exceptionKey({ executables, ...exception }: PolicyException): string {
-  return fingerprint({ ...exception, executables: { otherMountNamespaces: 'deny', ...executables } });
+export function exceptionKey(exception: PolicyException): string {
+  const { executables, ...fields } = exception;
+  const key =
+    keys.get(exception) ??
+    fingerprint({ ...fields, executables: { otherMountNamespaces: 'deny', ...executables } });
+  keys.set(exception, key);
+  return key;
+}
+
+/** The {@link exceptionKey} of each exception. Later calls for the same objects take no time. */
+export function* listExceptionKeys(exceptions: readonly PolicyException[]): Steps<string[]> {
+  const listed: string[] = [];
+  for (const exception of exceptions) {
+    yield;
+    listed.push(exceptionKey(exception));
+  }
+  return listed;
 }
 
 /** Whom an exception covers, as a noun phrase. Not escaped. */

@@ -1,5 +1,6 @@
 // Describes what protection a change takes away, for the warnings of admission and of the plugin. The work is bounded,
 // because tenants write the policies.
+import { finishSteps, type Steps } from '../base/steps.ts';
 import type { PolicyMode } from '../resources/container-rules.ts';
 import { findPattern } from '../paths/path-pattern.ts';
 import {
@@ -14,7 +15,12 @@ import {
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { selectAmong } from './applied-policies.ts';
 import { OTHER_CONTAINERS } from './rule-changes.ts';
-import { resolveRules, type EffectiveRules, type RuleSubject, type WrittenRules } from './effective-rules.ts';
+import {
+  resolveInSteps,
+  type EffectiveRules,
+  type RuleSubject,
+  type WrittenRules,
+} from './effective-rules.ts';
 import {
   describePodScope,
   findChangedExceptions,
@@ -24,6 +30,7 @@ import {
   type PodScope,
 } from './compared-scopes.ts';
 import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
+import { listExceptionKeys } from './exceptions.ts';
 import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 
@@ -65,12 +72,22 @@ export function describePodLosses(
   containers: readonly PodContainer[],
   nowMs: number,
 ): string[] {
+  return finishSteps(findPodLosses(before, after, containers, nowMs));
+}
+
+/** {@link describePodLosses} for admission. */
+export function* findPodLosses(
+  before: PodSituation,
+  after: PodSituation,
+  containers: readonly PodContainer[],
+  nowMs: number,
+): Steps<string[]> {
   const finder = new LossFinder(nowMs);
   const losses = new Map<string, readonly string[]>();
   for (const subject of containers) {
     const specsOf = ({ labels, policies }: PodSituation) =>
       selectAmong({ ...subject, labels }, policies).applied.map(({ policy }) => policy.spec);
-    losses.set(subject.container, finder.find(specsOf(before), specsOf(after), subject));
+    losses.set(subject.container, yield* finder.find(specsOf(before), specsOf(after), subject));
   }
   return describe(losses, {});
 }
@@ -81,7 +98,16 @@ export function describePolicyLosses(
   after: WorkloadPolicySpec,
   nowMs: number,
 ): string[] {
-  const lines = describeRuleLosses(before, after, new LossFinder(nowMs));
+  return finishSteps(findPolicyLosses(before, after, nowMs));
+}
+
+/** {@link describePolicyLosses} for admission. */
+export function* findPolicyLosses(
+  before: WorkloadPolicySpec,
+  after: WorkloadPolicySpec,
+  nowMs: number,
+): Steps<string[]> {
+  const lines = yield* describeRuleLosses(before, after, new LossFinder(nowMs));
   if (before.binding.allPods === true && after.binding.allPods !== true)
     lines.unshift('the policy no longer applies to all pods of the namespace');
   if (
@@ -107,10 +133,12 @@ export function describeClusterLosses(
 ): ClusterLoss[] {
   const finder = new LossFinder(nowMs);
   const lossesIn = (namespace: string) =>
-    describeRuleLosses(
-      toManagedPolicy(before, namespace).spec,
-      toManagedPolicy(after, namespace).spec,
-      finder,
+    finishSteps(
+      describeRuleLosses(
+        toManagedPolicy(before, namespace).spec,
+        toManagedPolicy(after, namespace).spec,
+        finder,
+      ),
     );
   const general = lossesIn(WITHOUT_EXCEPTIONS);
   const losses: ClusterLoss[] = general.map((loss) => ({ namespace: undefined, loss }));
@@ -126,9 +154,10 @@ export function describeClusterLosses(
   return losses;
 }
 
-function describeRuleLosses(before: WrittenRules, after: WrittenRules, finder: LossFinder): string[] {
+function* describeRuleLosses(before: WrittenRules, after: WrittenRules, finder: LossFinder): Steps<string[]> {
   const earlier = (before.exceptions ?? []).filter(canChangeProtection);
   const later = (after.exceptions ?? []).filter(canChangeProtection);
+  yield* listExceptionKeys([...earlier, ...later]);
   const changed = findChangedExceptions(earlier, later);
   const containers = new Set([
     ...before.rulesByContainer.keys(),
@@ -137,12 +166,13 @@ function describeRuleLosses(before: WrittenRules, after: WrittenRules, finder: L
     OTHER_CONTAINERS,
   ]);
   const general = new Map<string, readonly string[]>();
-  for (const container of containers) general.set(container, finder.find([before], [after], { container }));
+  for (const container of containers)
+    general.set(container, yield* finder.find([before], [after], { container }));
   const lines = describe(general, {});
   for (const scope of listScopes(changed, [...earlier, ...later])) {
     const own = new Map<string, readonly string[]>();
     for (const [container, known] of general) {
-      const losses = finder.find([before], [after], { ...scope, container });
+      const losses = yield* finder.find([before], [after], { ...scope, container });
       own.set(
         container,
         losses.filter((loss) => !known.includes(loss)),
@@ -178,19 +208,37 @@ class LossFinder {
   }
 
   /** The losses of one container under its policies. A temporary loss names its end. */
-  find(before: readonly WrittenRules[], after: readonly WrittenRules[], subject: PodContainer): string[] {
-    const resolve = (specs: readonly WrittenRules[], atMs: number) =>
-      specs.map((spec) => resolveRules(spec, subject, atMs));
-    const exceptions = resolve([...before, ...after], this.nowMs).flatMap((rules) => rules.exceptions);
+  *find(
+    before: readonly WrittenRules[],
+    after: readonly WrittenRules[],
+    subject: PodContainer,
+  ): Steps<string[]> {
+    if (this.comparisons > MAX_COMPARISONS) return [];
+    const present = yield* resolveEach([...before, ...after], subject, this.nowMs);
+    const exceptions = present.flatMap((rules) => rules.exceptions);
     const ends = new Map<string, string | undefined>();
     for (const { atMs, until } of listPeriods(exceptions.filter(canChangeProtection), this.nowMs)) {
       this.comparisons += 1 + exceptions.length / EXCEPTIONS_PER_COMPARISON;
       if (this.isExhausted) break;
-      for (const loss of findLosses(toGuards(resolve(before, atMs)), toGuards(resolve(after, atMs))))
-        ends.set(loss, until);
+      const earlier = toGuards(yield* resolveEach(before, subject, atMs));
+      const later = toGuards(yield* resolveEach(after, subject, atMs));
+      for (const loss of findLosses(earlier, later)) ends.set(loss, until);
     }
     return Array.from(ends, ([loss, until]) => (until === undefined ? loss : `${loss}, until ${until}`));
   }
+}
+
+function* resolveEach(
+  specs: readonly WrittenRules[],
+  subject: PodContainer,
+  atMs: number,
+): Steps<EffectiveRules[]> {
+  const resolved: EffectiveRules[] = [];
+  for (const spec of specs) {
+    yield;
+    resolved.push(yield* resolveInSteps(spec, subject, atMs));
+  }
+  return resolved;
 }
 
 function toGuards(policies: readonly EffectiveRules[]): Guard[] {

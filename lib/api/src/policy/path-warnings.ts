@@ -1,3 +1,4 @@
+import type { Steps } from '../base/steps.ts';
 import { quote } from '../schema/field-error.ts';
 import { rulesOf } from './binding.ts';
 import { distinctNamespaces, toManagedPolicy, withTrialAdopted } from './cluster-policy.ts';
@@ -15,6 +16,8 @@ import {
 } from '../resources/rule-settings.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 
+type WarnedSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'exceptions'>;
+
 /** A variable of Helm, Jinja, envsubst, Kustomize, ERB or Windows. Inner delimiters end a match, which keeps it linear. */
 const VARIABLE =
   /\$\{[^{}]*\}|\$\([^()]*\)|\$[A-Z_][A-Z0-9_]*(?!\w)|\{\{[^{}]*\}\}|\{%[^%]*%\}|<%[^%]*%>|%[A-Z_][A-Z0-9_]{2,}%/;
@@ -31,16 +34,36 @@ const LIKELY_LINK =
   /^\/s?bin\/|\/(?:a?sh|wget|nc|telnet|t?ftp(?:get|put)?|vi|awk|su|mount|nsenter|chroot|base64)$/;
 
 /** Yields a warning for each path that is valid but probably names no file, and for rules that do less than they seem to. */
-export function* pathWarnings(
-  spec: Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'exceptions'>,
-): Generator<string, undefined> {
+export function* pathWarnings(spec: WarnedSpec): Generator<string, undefined> {
+  for (const warning of listWarnings(spec)) if (warning !== undefined) yield warning;
+}
+
+/** The first {@link pathWarnings} that are not known, for a program that must answer others meanwhile. */
+export function* findPathWarnings(
+  spec: WarnedSpec,
+  limit: number,
+  known?: ReadonlySet<string>,
+): Steps<string[]> {
+  const found: string[] = [];
+  for (const warning of listWarnings(spec)) {
+    if (warning !== undefined && known?.has(warning) !== true) found.push(warning);
+    if (found.length === limit) break;
+    yield;
+  }
+  return found;
+}
+
+/** Yields undefined after each container and each exception. */
+function* listWarnings(spec: WarnedSpec): Generator<string | undefined, undefined> {
   for (const [container, entry] of writtenRules(spec)) {
     for (const warning of entryWarnings(entry, rulesOf(spec, container), spec.defaultRules))
       yield `container ${quote(container)}: ${warning}`;
+    yield;
   }
   for (const { container = OTHER_CONTAINERS, executables = {} } of spec.exceptions ?? []) {
     for (const warning of [...findMistakes(executables), ...shellCommandWarnings(executables)])
       yield `container ${quote(container)}: ${warning}`;
+    yield;
   }
 }
 

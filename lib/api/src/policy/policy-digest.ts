@@ -1,6 +1,7 @@
 // The digest by which a node confirms a policy. The agent computes it from what it has loaded, and the controller from
 // the spec. All releases must compute the same digest for a policy that they all accept.
 import { hash } from 'node:crypto';
+import { finishSteps, type Steps } from '../base/steps.ts';
 import type { PolicyMode } from '../resources/container-rules.ts';
 import {
   allowsSharedMappings,
@@ -18,11 +19,11 @@ import { AFTER_ALL_ENDS, resolveRules, type EffectiveRules, type WrittenRules } 
 import { DIGESTED_SHELL_NAMES, POSIX_SHELL_NAMES, SHELL_NAMES } from '../shell/known-programs.ts';
 import { toDigestedTexts } from '../shell/released-table.ts';
 import type { ShellTable } from '../shell/shell-table.ts';
-import { compileShellCommands } from '../shell/table-compiler.ts';
+import { compileInSteps, compileShellCommands } from '../shell/table-compiler.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { exceptionKey, fingerprint } from './exceptions.ts';
+import { fingerprint, listExceptionKeys } from './exceptions.ts';
 
 /** The rule name for unlisted containers. It is not a valid container name. */
 export const UNLISTED = '*';
@@ -60,23 +61,33 @@ type EnforcedSpec = Pick<
   Partial<Pick<WorkloadPolicySpec, 'binding' | 'exceptions'>>;
 
 /** The rules that a node loads. `unlistedContainers: deny` adds an empty allow-list. */
-export function toNodeRules(spec: EnforcedSpec): NodeRule[] {
+export function* toNodeRules(spec: EnforcedSpec): Steps<NodeRule[]> {
   const containers = [...spec.rulesByContainer.keys()];
   if (spec.defaultRules !== undefined) containers.push(DEFAULT_RULES);
   else if (spec.unlistedContainers === 'deny') containers.push(UNLISTED);
-  const exceptions = spec.exceptions?.length ? fingerprint(spec.exceptions.map(exceptionKey)) : undefined;
+  const keys = yield* listExceptionKeys(spec.exceptions ?? []);
+  const exceptions = keys.length > 0 ? fingerprint(keys) : undefined;
   // These rules are resolved without the policy's mode and its exceptions. A container with exceptions gets a separate
   // rule.
   const common: WrittenRules = { ...spec, mode: 'protect', exceptions: [] };
-  return containers.map((container) => {
-    const rule = toNodeRule(resolveRules(common, { container }, AFTER_ALL_ENDS), monitorWindowOf(spec));
-    return exceptions === undefined ? rule : { ...rule, settings: { ...rule.settings, exceptions } };
-  });
+  const rules: NodeRule[] = [];
+  for (const container of containers) {
+    const rule = yield* toNodeRule(
+      resolveRules(common, { container }, AFTER_ALL_ENDS),
+      monitorWindowOf(spec),
+    );
+    rules.push(exceptions === undefined ? rule : { ...rule, settings: { ...rule.settings, exceptions } });
+  }
+  return rules;
 }
 
 /** @param monitorUntil the end of the policy's monitor window, which the kernel applies to canary pods */
-export function toNodeRule(rules: EffectiveRules, monitorUntil: string | undefined): NodeRule {
-  const { container, ownMode, executables = {} } = rules;
+export function* toNodeRule(rules: EffectiveRules, monitorUntil: string | undefined): Steps<NodeRule> {
+  const { container, ownMode } = rules;
+  const executables: Settings = rules.executables ?? {};
+  yield;
+  // `toNodeEntries` then finds the table in the cache.
+  if (executables.allowedShellCommands !== undefined) yield* compileInSteps(executables.allowedShellCommands);
   let settings: RuleSettings = { enabled: FLAG_SETTINGS.filter((name) => isEnabled(executables, name)) };
   if (allowsSharedMappings(executables)) settings = { ...settings, sharedMappings: true };
   if (ownMode !== undefined) settings = { ...settings, ownMode };
@@ -118,13 +129,17 @@ export type RuleDigest = readonly [container: string, settings: RuleSettings, li
 
 /** The digest that an agent reports for a fully loaded policy. */
 export function policyDigest(spec: EnforcedSpec): string {
-  return rulesDigest(
-    toNodeRules(spec).map(({ container, settings, paths, patterns, shellTable }) => [
-      container,
-      settings,
-      listDigest([...new Set(paths)].sort(), [...new Set(patterns)].sort(), shellTable),
-    ]),
-  );
+  return finishSteps(digestInSteps(spec));
+}
+
+export function* digestInSteps(spec: EnforcedSpec): Steps<string> {
+  const digests: RuleDigest[] = [];
+  for (const { container, settings, paths, patterns, shellTable } of yield* toNodeRules(spec)) {
+    yield;
+    const list = listDigest([...new Set(paths)].sort(), [...new Set(patterns)].sort(), shellTable);
+    digests.push([container, settings, list]);
+  }
+  return rulesDigest(digests);
 }
 
 /**

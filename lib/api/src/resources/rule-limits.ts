@@ -1,102 +1,53 @@
+import type { Steps } from '../base/steps.ts';
 import { findExcessShape } from '../paths/path-pattern.ts';
-import type { PathSegment } from '../schema/field-error.ts';
-import { repositoryOf } from '../schema/image-reference.ts';
+import { fieldError, type FieldError, type PathSegment } from '../schema/field-error.ts';
 import { report, type Findings } from '../schema/validators.ts';
-import { extendRules, type ContainerRules, type RulesByContainer } from './container-rules.ts';
+import { extendRules, type ContainerRules } from './container-rules.ts';
 import { commandBytes } from './allowed-command.ts';
 import { MAX_COMMANDS_PER_CONTAINER, MAX_MERGED_CHARACTERS, MAX_PATHS_PER_CONTAINER } from './limits.ts';
-import type { PolicyException } from './policy-exception.ts';
 import {
   describeExcessShape,
   entriesOf,
   LIST_NAMES,
   toListEntries,
   isEnabled,
-  joinSettings,
-  type Settings,
+  joinInSteps,
 } from './rule-settings.ts';
-import { findExcessiveList, type JoinedShellCommands } from './shell-commands.ts';
+import { findExcessiveTable, type LimitedSpec } from './table-limits.ts';
 
-interface LimitedSpec {
-  readonly rulesByContainer: RulesByContainer;
-  readonly defaultRules?: ContainerRules;
-  readonly exceptions?: readonly PolicyException[];
-}
-
-/** Reports the first limit that is exceeded only by several lists together, or after an entry extends `defaultRules`. */
-export function checkRuleLimits(spec: LimitedSpec, at: readonly PathSegment[], findings: Findings): void {
-  const before = findings.errors.length;
-  checkRules(spec, at, findings);
-  const problem = findings.errors.length > before ? undefined : exceptionProblem(spec);
-  if (problem !== undefined) report(findings, [...at, 'exceptions'], problem);
-  if (findings.errors.length > before || findings.isTolerant) return;
-  const exceptions = (spec.exceptions ?? []).filter((each) => shellCommandsOf(each).length > 0);
-  // Most policies hold all their exceptions in one table, and then every part of them fits too.
-  if (findExcessiveList(listShellCommands(spec, [exceptions], at)) === undefined) return;
-  const excessive = findExcessiveList(listShellCommands(spec, groupBySubject(exceptions), at));
-  if (excessive !== undefined) report(findings, excessive.at, excessive.problem);
-}
+type Problem = Parameters<typeof report>[2];
 
 /**
- * The exceptions that one pod can have at once. It has one workload, and a container has one image. Of the pairs of a
- * workload and an image, only the largest is listed, because their number grows with the square.
+ * Finds the first limit that is exceeded only by several lists together, or after an entry extends `defaultRules`.
+ * @param tables `fit`: another reader has compiled the shell commands of this very spec, and found them within the limits
  */
-function groupBySubject(exceptions: readonly PolicyException[]): (readonly PolicyException[])[] {
-  const ofWorkloads = Map.groupBy(
-    exceptions,
-    ({ workload }) => workload && `${workload.kind}/${workload.name}`,
-  );
-  const ofImages = Map.groupBy(ofWorkloads.get(undefined) ?? [], ({ image }) => image && repositoryOf(image));
-  const common = ofImages.get(undefined) ?? [];
-  ofWorkloads.delete(undefined);
-  ofImages.delete(undefined);
-  const groups = [...ofWorkloads.values(), ...ofImages.values()];
-  const largestPair = [...findLargest(ofWorkloads.values()), ...findLargest(ofImages.values())];
-  return [...groups, largestPair].map((group) => [...common, ...group]);
-}
-
-function findLargest(groups: Iterable<readonly PolicyException[]>): readonly PolicyException[] {
-  const sizeOf = (group: readonly PolicyException[]): number => group.flatMap(shellCommandsOf).length;
-  return [...groups].sort((one, other) => sizeOf(other) - sizeOf(one))[0] ?? [];
-}
-
-function shellCommandsOf({ executables }: PolicyException | ContainerRules): readonly string[] {
-  return executables?.allowedShellCommands ?? [];
-}
-
-/** The shell commands of each container with each group of exceptions, including those from `defaultRules`. */
-function* listShellCommands(
-  { rulesByContainer, defaultRules }: LimitedSpec,
-  groups: readonly (readonly PolicyException[])[],
-  at: readonly PathSegment[],
-): Generator<JoinedShellCommands> {
-  const ofDefaults = defaultRules === undefined ? [] : shellCommandsOf(defaultRules);
-  for (const group of groups) {
-    const byContainer = Map.groupBy(group, ({ container }) => container);
-    for (const container of new Set([undefined, ...rulesByContainer.keys(), ...byContainer.keys()])) {
-      const rules = container === undefined ? undefined : rulesByContainer.get(container);
-      const inherited = rules === undefined || rules.extendsDefault === true ? ofDefaults : [];
-      const fitting = [undefined, container].flatMap((name) => byContainer.get(name) ?? []);
-      const entries = [...new Set([...inherited, ...[rules ?? {}, ...fitting].flatMap(shellCommandsOf)])];
-      const place = rules === undefined ? ['defaultRules'] : ['rulesByContainer', container ?? ''];
-      const field = fitting.length > 0 ? ['exceptions'] : [...place, 'executables', 'allowedShellCommands'];
-      yield { entries, at: [...at, ...field] };
-    }
-  }
+export function* findLimitError(
+  spec: LimitedSpec,
+  tables: 'fit' | 'unknown' = 'unknown',
+): Steps<FieldError | undefined> {
+  const findings: Findings = { errors: [] };
+  yield* checkRules(spec, ['spec'], findings);
+  if (findings.errors.length > 0) return findings.errors[0];
+  const problem = yield* exceptionProblem(spec);
+  if (problem !== undefined) return fieldError(['spec', 'exceptions'], problem);
+  const excessive = tables === 'fit' ? undefined : yield* findExcessiveTable(spec);
+  return excessive && fieldError(['spec', ...excessive.at], excessive.problem);
 }
 
 /** A pod's author can make one container fit every exception. */
-function exceptionProblem({ rulesByContainer, defaultRules, exceptions = [] }: LimitedSpec) {
+function* exceptionProblem({
+  rulesByContainer,
+  defaultRules,
+  exceptions = [],
+}: LimitedSpec): Steps<Problem | undefined> {
   const counted = [...LIST_NAMES, 'allowedCommands'] as const;
-  const joined = Object.fromEntries(
-    counted.map((name) => [
-      name,
-      exceptions.flatMap<unknown>(({ executables }) => executables?.[name] ?? []),
-    ]),
-  ) as Settings;
-  const added = { executables: joinSettings({}, joined) };
+  const { allowedShellCommands: _perPod, ...joined } = yield* joinInSteps(
+    exceptions.map((each) => each.executables ?? {}),
+  );
+  const added = { executables: joined };
   if (counted.every((name) => !isEnabled(added.executables, name))) return undefined;
   for (const entry of [defaultRules, ...rulesByContainer.values()]) {
+    yield;
     const rules = extendRules(
       entry?.extendsDefault === true ? extendRules(defaultRules, entry) : entry,
       added,
@@ -113,15 +64,16 @@ function exceptionProblem({ rulesByContainer, defaultRules, exceptions = [] }: L
   return undefined;
 }
 
-function checkRules(
+function* checkRules(
   { rulesByContainer, defaultRules }: LimitedSpec,
   at: readonly PathSegment[],
   findings: Findings,
-): void {
+): Steps {
   const problem = defaultRules && shapeProblem(defaultRules);
   if (problem !== undefined) return void report(findings, [...at, 'defaultRules', 'executables'], problem);
   let characters = 0;
   for (const [container, entry] of rulesByContainer) {
+    yield;
     const place = [...at, 'rulesByContainer', container, 'executables'];
     const rules = entry.extendsDefault === true ? extendRules(defaultRules, entry) : entry;
     for (const name of entry.extendsDefault === true ? LIST_NAMES : []) {

@@ -1,5 +1,6 @@
 // The table of all settings under `executables`. Validation, the kernel's flags, the digest and `explain` are derived
 // from it, and so are the join and the split that all edits of rules and exceptions use.
+import { finishSteps, type Steps } from '../base/steps.ts';
 import { lookedUpInVolume, withoutDatedDirectory } from '../paths/dated-directory.ts';
 import { executablePathBytes, parseExecutablePath, type ExecutablePath } from '../paths/executable-path.ts';
 import {
@@ -9,7 +10,7 @@ import {
   type PathPattern,
 } from '../paths/path-pattern.ts';
 import { fieldError, quote, type Parsed, type PathSegment } from '../schema/field-error.ts';
-import { list, mapped, oneOf, report, type Check } from '../schema/validators.ts';
+import { list, mapped, oneOf, postponedList, report, type Check } from '../schema/validators.ts';
 import {
   allowedCommand,
   toCommandEntries,
@@ -57,45 +58,45 @@ interface SwitchSetting extends Setting {
 /** The lists of `executables` whose entries are paths and patterns. */
 export const LISTS = {
   allowed: {
-    check: pathSet(executablePath),
+    check: postponedList(executablePath, pathSet, MAX_PATHS_PER_CONTAINER),
     mark: '',
     effect: 'permits',
     question: 'Is PATH an allowed path?',
   },
   allowedPatterns: {
-    check: withinShapeLimit(pathSet(pathText(parsePathPattern))),
+    check: patternSet(pathText(parsePathPattern)),
     mark: '',
     effect: 'permits',
     question: 'Does a pattern match it?',
   },
   allowedLibraries: {
-    check: withinShapeLimit(pathSet(pathText(parseMarkedEntry))),
+    check: patternSet(pathText(parseMarkedEntry)),
     mark: 'L',
     effect: 'permits',
     question: 'Is it in allowedLibraries?',
   },
   denied: {
-    check: withinShapeLimit(pathSet(pathText(parseMarkedEntry))),
+    check: patternSet(pathText(parseMarkedEntry)),
     mark: 'D',
     flag: 'POLICY_HAS_DENIED',
     effect: 'restricts',
     question: 'Is PATH in the list denied?',
   },
   allowedInScripts: {
-    check: withinShapeLimit(pathSet(pathText(parseMarkedEntry))),
+    check: patternSet(pathText(parseMarkedEntry)),
     mark: 'S',
     flag: 'POLICY_HAS_RESTRICTED_PROGRAMS',
     effect: 'restricts',
     question: 'Is PATH in allowedInScripts?',
   },
   allowedDrift: {
-    check: withinShapeLimit(pathSet(pathText(parseMarkedEntry))),
+    check: patternSet(pathText(parseMarkedEntry)),
     mark: 'C',
     effect: 'permits',
     question: 'Is PATH in allowedDrift?',
   },
   shellCallers: {
-    check: withinShapeLimit(pathSet(pathText(parseMarkedEntry))),
+    check: patternSet(pathText(parseMarkedEntry)),
     mark: 'K',
     effect: 'permits',
     question: 'Is PATH a shell, a wrapper, or in shellCallers?',
@@ -192,7 +193,11 @@ export const SWITCHES = {
 /** The lists of `executables` whose entries are commands. */
 const COMMAND_LISTS = {
   allowedCommands: {
-    check: mapped(list(allowedCommand, { max: MAX_COMMANDS_PER_CONTAINER }), uniqueCommands),
+    check: postponedList(
+      allowedCommand,
+      (item) => mapped(list(item, { max: MAX_COMMANDS_PER_CONTAINER }), uniqueCommands),
+      MAX_COMMANDS_PER_CONTAINER,
+    ),
     effect: 'permits',
     question: 'Is the command in allowedCommands for this caller?',
   },
@@ -276,16 +281,24 @@ type AnyEntry = string | AllowedCommand;
  * volume's file both stay, because the kernel's allow-list and its digest are made from the result.
  */
 export function joinSettings(base: Settings, ...added: readonly Settings[]): Settings {
+  return finishSteps(joinInSteps(added, base));
+}
+
+/** {@link joinSettings}, with a step for each list. */
+export function* joinInSteps(added: readonly Settings[], base: Settings = {}): Steps<Settings> {
   const joined: Record<string, unknown> = { ...base };
   for (const settings of added) Object.assign(joined, settings);
   for (const name of ALL_LIST_NAMES) {
     if (added.every((settings) => settings[name] === undefined)) continue;
     const entries = new Map<string, AnyEntry>();
     for (const settings of [base, ...added]) {
-      for (const entry of settings[name] ?? []) {
+      const own = settings[name];
+      if (own === undefined) continue;
+      for (const entry of own) {
         const key = toEntryKey(entry);
         if (!entries.has(key)) entries.set(key, entry);
       }
+      yield;
     }
     joined[name] = [...entries.values()];
   }
@@ -427,6 +440,10 @@ export function parseMarkedEntry(text: string, at: readonly PathSegment[] = []):
     return { ok: false, errors: [fieldError(at, problem)] };
   }
   return text.includes('*') ? parsePathPattern(text, at) : path;
+}
+
+function patternSet<T extends ListEntry>(item: Check<T>): Check<T[]> {
+  return postponedList(item, (checked) => withinShapeLimit(pathSet(checked)), MAX_PATHS_PER_CONTAINER);
 }
 
 function withinShapeLimit<T extends ListEntry>(set: Check<T[]>): Check<T[]> {

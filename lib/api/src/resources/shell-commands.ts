@@ -1,16 +1,20 @@
 // The field allowedShellCommands, and the limits of the tables that its lists compile to.
+import { setNewest } from '../base/bounded-map.ts';
+import type { Steps } from '../base/steps.ts';
 import type { PathSegment } from '../schema/field-error.ts';
 import { escapeInQuotes, escapeUnprintable } from '../schema/printable-text.ts';
-import { list, report, type Check, type Findings } from '../schema/validators.ts';
+import { list, postpone, postponedList, report, type Check, type Findings } from '../schema/validators.ts';
 import { findEntryProblem, MAX_SHELL_ENTRY_BYTES } from '../shell/shell-entry.ts';
 import { MAX_TRANSITIONS } from '../shell/shell-table.ts';
-import { compileShellCommands, MAX_SHELL_TABLE_COST, type CompiledTable } from '../shell/table-compiler.ts';
+import { compileInSteps, MAX_SHELL_TABLE_COST } from '../shell/table-compiler.ts';
 import { MAX_COMMANDS_PER_CONTAINER } from './limits.ts';
 
 /** All different tables of a policy together, so that one policy cannot keep an agent or the webhook busy. */
 const MAX_POLICY_COST = 6 * MAX_SHELL_TABLE_COST;
 /** What it costs to find the table of a list that is compiled already, for each of its entries. */
 const LOOKUP_COST = 20;
+/** A list counts as compiled until this many others have followed it. All releases must agree on what is valid. */
+const REMEMBERED_LISTS = 128;
 
 /** The different entries of one object, which are counted before the parser reads them. */
 const MAX_OBJECT_CHARACTERS = 128 * 1024;
@@ -45,14 +49,19 @@ const entry: Check<string> = (input, at, findings) => {
       expected: `at most ${MAX_OBJECT_CHARACTERS} characters`,
     });
   }
-  const problem = findEntryProblem(input);
-  return problem === undefined ? input : report(findings, at, problem);
+  const errorsBefore = findings.errors.length;
+  postpone(findings, at, (place) => {
+    const problem = findEntryProblem(input);
+    if (problem !== undefined) report(findings, place, problem);
+  });
+  return findings.errors.length === errorsBefore ? input : null;
 };
 
-export const shellCommands: Check<string[]> = list(entry, {
-  max: MAX_COMMANDS_PER_CONTAINER,
-  key: (text) => text,
-});
+export const shellCommands = postponedList(
+  entry,
+  (item) => list(item, { max: MAX_COMMANDS_PER_CONTAINER, key: (text) => text }),
+  MAX_COMMANDS_PER_CONTAINER,
+);
 
 /** An entry or a text on one line, as JSON and YAML read it. */
 export function formatShellCommand(text: string): string {
@@ -71,27 +80,38 @@ export function parseOperand(operand: string): string {
   return toOperand(text) === text ? operand : text;
 }
 
-/** The entries that one container can get, and the field to report if they are too many. */
+/** The entries that one container can get, and the field of the spec to report if they are too many. */
 export interface JoinedShellCommands {
-  readonly entries: readonly string[];
+  /** Indexes into the different entries of the policy, so that the work does not follow the length of the texts. */
+  readonly entries: ReadonlySet<number>;
   readonly at: readonly PathSegment[];
 }
 
+export interface ExcessiveList {
+  readonly at: readonly PathSegment[];
+  readonly problem: Parameters<typeof report>[2];
+}
+
 /** The first list of a policy that exceeds a limit, and which. */
-export function findExcessiveList(
+export function* findExcessiveList(
   lists: Iterable<JoinedShellCommands>,
-): { readonly at: readonly PathSegment[]; readonly problem: Parameters<typeof report>[2] } | undefined {
-  const tables = new Set<CompiledTable>();
+  texts: readonly string[],
+): Steps<ExcessiveList | undefined> {
+  const compiled = new Map<string, true>();
   let cost = 0;
   for (const { entries, at } of lists) {
-    const { size } = new Set(entries);
+    yield;
+    const { size } = entries;
     if (size === 0) continue;
     if (size > MAX_COMMANDS_PER_CONTAINER) {
       const message = `with defaultRules and the exceptions of one container, allowedShellCommands has ${size} entries`;
       return { at, problem: { message, expected: `at most ${MAX_COMMANDS_PER_CONTAINER}` } };
     }
-    const table = compileShellCommands(entries);
-    if (table === undefined) {
+    const key = Uint32Array.from(entries).sort().join();
+    const ownCost = compiled.has(key)
+      ? size * LOOKUP_COST
+      : (yield* compileInSteps(Array.from(entries, (index) => texts[index] ?? '')))?.cost;
+    if (ownCost === undefined) {
       const problem = {
         message: 'the allowedShellCommands of one container are too large or overlap too much',
         expected: `a table of at most ${MAX_TRANSITIONS} transitions`,
@@ -100,8 +120,8 @@ export function findExcessiveList(
       };
       return { at, problem };
     }
-    cost += tables.has(table) ? size * LOOKUP_COST : table.cost;
-    tables.add(table);
+    cost += ownCost;
+    setNewest(compiled, key, true, REMEMBERED_LISTS);
     if (cost > MAX_POLICY_COST) {
       const problem = {
         message: 'the allowedShellCommands of all containers together are too large',

@@ -3,9 +3,10 @@
 // watch the label, because an annotation changes no generation. Parsing appends the entries to `spec.exceptions`, and
 // serializing takes them out again.
 import { hash } from 'node:crypto';
+import { finishSteps, type Steps } from '../base/steps.ts';
 import { formatFieldError } from '../schema/field-error.ts';
 import { timestamp } from '../schema/timestamp.ts';
-import { list, object, parseWith, tolerant, type Check } from '../schema/validators.ts';
+import { list, object, parseInSteps, tolerant, type Check } from '../schema/validators.ts';
 import { TEMPORARY_EXCEPTIONS_KEY } from './api-names.ts';
 import type { ObjectMeta } from './object-meta.ts';
 import {
@@ -27,6 +28,8 @@ interface StoredMetadata {
   readonly labels?: Texts | undefined;
   readonly annotations?: Texts | undefined;
 }
+
+type PlacedMetadata = StoredMetadata & { readonly namespace?: string | undefined };
 
 /** The values of the annotation and of the label. */
 export interface StoredExceptions {
@@ -75,9 +78,16 @@ export function temporaryDigestOf(spec: {
 
 /** @param entry the check of an exception of this kind of policy */
 export function readTemporaryExceptions(
-  { labels, annotations }: ParsedMetadata,
+  metadata: ParsedMetadata,
   entry: Check<PolicyException>,
 ): TemporaryReading {
+  return finishSteps(readTemporaryInSteps(metadata, entry));
+}
+
+export function* readTemporaryInSteps(
+  { labels, annotations }: ParsedMetadata,
+  entry: Check<PolicyException>,
+): Steps<TemporaryReading> {
   const text = annotations.get(TEMPORARY_EXCEPTIONS_KEY);
   const digest = labels.get(TEMPORARY_EXCEPTIONS_KEY);
   if (text === undefined && digest === undefined) return { exceptions: [] };
@@ -92,19 +102,21 @@ export function readTemporaryExceptions(
   } catch {
     return ignored('the annotation is not JSON');
   }
-  const parsed = parseWith(list(asTemporary(entry), { max: MAX_EXCEPTIONS }), json);
+  const parsed = yield* parseInSteps(list(asTemporary(entry), { max: MAX_EXCEPTIONS }), json);
   if (parsed.ok) return { exceptions: parsed.value };
   const invalidEntry = parsed.errors.slice(0, 1).map(formatFieldError).join();
   return { ...ignored(invalidEntry), invalidEntry };
 }
 
 /** Like {@link readTemporaryExceptions}, for a stored policy of either kind. Only a cluster policy has no namespace. */
-export function readStoredExceptions(
-  metadata: StoredMetadata & { readonly namespace?: string | undefined },
-): TemporaryReading {
+export function readStoredExceptions(metadata: PlacedMetadata): TemporaryReading {
+  return finishSteps(readStoredInSteps(metadata));
+}
+
+export function* readStoredInSteps(metadata: PlacedMetadata): Steps<TemporaryReading> {
   const labels = new Map(Object.entries(metadata.labels ?? {}));
   const annotations = new Map(Object.entries(metadata.annotations ?? {}));
-  return readTemporaryExceptions(
+  return yield* readTemporaryInSteps(
     { labels, annotations },
     metadata.namespace ? policyException : clusterException,
   );

@@ -1,8 +1,9 @@
+import { finishSteps, type Steps } from '../base/steps.ts';
 import { rulesByContainer, POLICY_MODES, containerRules } from './container-rules.ts';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from './api-names.ts';
 import { MAX_LABEL_CHARACTERS } from '../schema/kubernetes-name.ts';
 import { policyException, policyExceptions } from './policy-exception.ts';
-import { checkRuleLimits } from './rule-limits.ts';
+import { findLimitError } from './rule-limits.ts';
 import { objectMeta, type ObjectMeta } from './object-meta.ts';
 import { formatFieldError, type Parsed } from '../schema/field-error.ts';
 import {
@@ -10,9 +11,9 @@ import {
   mapped,
   object,
   oneOf,
+  parseInSteps,
   parseWith,
   type Check,
-  type Findings,
   text,
   type ValueOf,
   withDefaults,
@@ -20,7 +21,7 @@ import {
 import { timestamp } from '../schema/timestamp.ts';
 import { workloadPolicyStatus, type WorkloadPolicyStatus } from './workload-policy-status.ts';
 import { OWNER_KINDS, REFERENCE_KIND } from './workload.ts';
-import { readTemporaryExceptions } from './temporary-exceptions.ts';
+import { readTemporaryInSteps, temporaryDigestOf } from './temporary-exceptions.ts';
 
 /** The allow-lists for the pods that name this policy. Absent fields have their defaults. */
 export interface WorkloadPolicy {
@@ -88,36 +89,62 @@ const specFields = withDefaults(
   },
 );
 
-const spec: Check<WorkloadPolicySpec> = (input, at, findings) => {
-  const value = specFields(input, at, findings);
-  if (value !== null) checkRuleLimits(value, at, findings);
-  return value;
-};
-
-const workloadPolicy: Check<WorkloadPolicy> = mapped(
+/** Without the limits that span several fields, and without the temporary exceptions. */
+const policyFields: Check<WorkloadPolicy> = mapped(
   object(
     {
       apiVersion: oneOf([API_VERSION]),
       kind: oneOf([WORKLOAD_POLICY_KIND]),
       metadata: objectMeta(MAX_POLICY_NAME_CHARACTERS),
-      spec,
+      spec: specFields,
     },
     { status: workloadPolicyStatus },
   ),
-  ({ metadata, spec, status }) =>
-    withTemporaryExceptions(status ? { metadata, spec, status } : { metadata, spec }),
+  ({ metadata, spec, status }) => (status ? { metadata, spec, status } : { metadata, spec }),
 );
 
+/** The controller has found this very spec valid. */
+export interface Acceptance {
+  /** The digest of the temporary exceptions that it has given effect, which may be earlier ones. */
+  readonly temporaryDigest: string | undefined;
+}
+
+/** Reads a WorkloadPolicy from what JSON or YAML yields. Every unknown field is an error. */
+export function parseWorkloadPolicy(input: unknown): Parsed<WorkloadPolicy> {
+  return finishSteps(completePolicy(parseWith(policyFields, input), undefined));
+}
+
+/**
+ * {@link parseWorkloadPolicy} for a program that must answer others meanwhile.
+ * @param acceptance spares it from compiling the shell commands of all workloads, only to come to the same verdict
+ */
+export function* parsePolicyInSteps(input: unknown, acceptance?: Acceptance): Steps<Parsed<WorkloadPolicy>> {
+  return yield* completePolicy(yield* parseInSteps(policyFields, input), acceptance);
+}
+
+function* completePolicy(
+  parsed: Parsed<WorkloadPolicy>,
+  acceptance: Acceptance | undefined,
+): Steps<Parsed<WorkloadPolicy>> {
+  if (!parsed.ok) return parsed;
+  const error = yield* findLimitError(parsed.value.spec, acceptance === undefined ? 'unknown' : 'fit');
+  if (error !== undefined) return { ok: false, errors: [error] };
+  return { ok: true, value: yield* withTemporaryExceptions(parsed.value, acceptance) };
+}
+
 /** Temporary exceptions never make a policy invalid, because nodes would then keep its previous version. */
-function withTemporaryExceptions(policy: WorkloadPolicy): WorkloadPolicy {
-  const { exceptions: temporary, problem } = readTemporaryExceptions(policy.metadata, policyException);
+function* withTemporaryExceptions(
+  policy: WorkloadPolicy,
+  acceptance: Acceptance | undefined,
+): Steps<WorkloadPolicy> {
+  const { exceptions: temporary, problem } = yield* readTemporaryInSteps(policy.metadata, policyException);
   if (problem !== undefined) return { ...policy, exceptionProblem: problem };
   if (temporary.length === 0) return policy;
   const { exceptions: lasting = [] } = policy.spec;
   const whole = { ...policy.spec, exceptions: [...lasting, ...temporary] };
-  const findings: Findings = { errors: [] };
-  checkRuleLimits(whole, ['spec'], findings);
-  const [error] = findings.errors;
+  const addsNoCommand = temporary.every(({ executables }) => !executables?.allowedShellCommands?.length);
+  const isAccepted = acceptance !== undefined && acceptance.temporaryDigest === temporaryDigestOf(whole);
+  const error = yield* findLimitError(whole, addsNoCommand || isAccepted ? 'fit' : 'unknown');
   if (error === undefined) return { ...policy, spec: whole };
   const openings = temporary.filter(({ executables }) => executables === undefined);
   return {
@@ -125,9 +152,4 @@ function withTemporaryExceptions(policy: WorkloadPolicy): WorkloadPolicy {
     spec: { ...policy.spec, exceptions: [...lasting, ...openings] },
     exceptionProblem: `the temporary exceptions that add to the rules have no effect: ${formatFieldError(error)}`,
   };
-}
-
-/** Reads a WorkloadPolicy from what JSON or YAML yields. Every unknown field is an error. */
-export function parseWorkloadPolicy(input: unknown): Parsed<WorkloadPolicy> {
-  return parseWith(workloadPolicy, input);
 }

@@ -1,5 +1,6 @@
 // Small validators that are combined into the schema of each resource. They collect all errors, each with the path of
 // its field.
+import type { Steps } from '../base/steps.ts';
 import { fieldError, quote, type FieldError, type Parsed, type PathSegment } from './field-error.ts';
 
 export interface Findings {
@@ -8,6 +9,8 @@ export interface Findings {
   readonly isTolerant?: true;
   /** Set by {@link preserving}. */
   readonly keepsUnknown?: true;
+  /** Set by {@link parseInSteps}: the checks that {@link postpone} has put off. */
+  readonly postponed?: (() => void)[];
 }
 
 /**
@@ -28,13 +31,69 @@ export type ObjectOf<R extends Fields, O extends Fields> = { readonly [K in keyo
 
 /** A hostile object must not cost a message per entry. */
 const MAX_ERRORS = 50;
+const ITEMS_PER_STEP = 32;
 
 /** Runs a check over a whole object. Reports at most about fifty errors. */
 export function parseWith<T>(check: Check<T>, input: unknown): Parsed<T> {
   const findings: Findings = { errors: [] };
+  return toParsed(check(input, [], findings), findings);
+}
+
+/** Like {@link parseWith}. Each postponed check is a step, and its errors follow those of the structure around it. */
+export function* parseInSteps<T>(check: Check<T>, input: unknown): Steps<Parsed<T>> {
+  const findings = { errors: [], postponed: [] };
   const value = check(input, [], findings);
-  if (value !== null && findings.errors.length === 0) return { ok: true, value };
-  return { ok: false, errors: findings.errors.slice(0, MAX_ERRORS) };
+  yield* runPostponed(findings);
+  return toParsed(value, findings);
+}
+
+function* runPostponed(findings: Required<Pick<Findings, 'errors' | 'postponed'>>): Steps {
+  for (const run of findings.postponed.splice(0)) {
+    if (findings.errors.length >= MAX_ERRORS) return;
+    yield;
+    run();
+    yield* runPostponed(findings);
+  }
+}
+
+function toParsed<T>(value: T | null, { errors }: Findings): Parsed<T> {
+  if (value !== null && errors.length === 0) return { ok: true, value };
+  return { ok: false, errors: errors.slice(0, MAX_ERRORS) };
+}
+
+/** Runs an expensive part of a check: under {@link parseInSteps} in a step of its own, and else at once. */
+export function postpone(findings: Findings, at: PathSegment[], run: (at: PathSegment[]) => void): void {
+  const place = [...at];
+  if (findings.postponed === undefined) run(place);
+  else findings.postponed.push(() => run(place));
+}
+
+/**
+ * Under {@link parseInSteps}, the list is empty until its own steps, so the checks around it must not read it.
+ * @param toList creates the check of the whole list from that of an item
+ * @param max a longer list is an error of the whole list
+ */
+export function postponedList<T>(
+  item: Check<T>,
+  toList: (item: Check<T>) => Check<T[]>,
+  max: number,
+): Check<T[]> {
+  const whole = toList(item);
+  return (input, at, findings) => {
+    if (findings.postponed === undefined || !Array.isArray(input) || input.length > max)
+      return whole(input, at, findings);
+    const items: (T | null)[] = [];
+    for (let start = 0; start < input.length; start += ITEMS_PER_STEP) {
+      postpone(findings, at, (place) => {
+        for (const each of input.slice(start, start + ITEMS_PER_STEP) as unknown[])
+          items.push(below(items.length, item, each, place, findings));
+      });
+    }
+    const values: T[] = [];
+    const checked = toList((_item, place) => items[Number(place.at(-1))] ?? null);
+    postpone(findings, at, (place) => void values.push(...(checked(input, place, findings) ?? [])));
+    return values;
+  };
 }
 
 /** For readers of what a newer version may have written: ignores unknown fields and the limits of lists, and passes unknown words on as they are. */

@@ -1,5 +1,7 @@
 // Compiles the entries of `allowedShellCommands` into one table, by subset construction.
+import { hash } from 'node:crypto';
 import { setNewest } from '../base/bounded-map.ts';
+import { finishSteps, type Steps } from '../base/steps.ts';
 import { advance, positionBefore, symbolsAt, type EntryStep } from './entry-steps.ts';
 import { toSteps } from './shell-entry.ts';
 import {
@@ -19,6 +21,8 @@ export const MAX_SHELL_TABLE_COST = 800_000;
 /** Following a symbol costs about as much as this many positions. */
 const SYMBOL_COST = 12;
 const CACHED_TABLES = 128;
+/** About half a millisecond. */
+const COST_PER_STEP = 5_000;
 
 export interface CompiledTable extends ShellTable {
   /** The work of compiling it, in the unit of {@link MAX_SHELL_TABLE_COST}. */
@@ -32,17 +36,26 @@ const tablesByEntries = new Map<string, CompiledTable | undefined>();
  * entry with a problem adds nothing.
  */
 export function compileShellCommands(entries: readonly string[]): CompiledTable | undefined {
+  return finishSteps(compileInSteps(entries));
+}
+
+/** {@link compileShellCommands}. The table stays cached at least until the caller's next step. */
+export function* compileInSteps(entries: readonly string[]): Steps<CompiledTable | undefined> {
   const sorted = [...new Set(entries)].sort();
-  const key = JSON.stringify(sorted);
-  const table = tablesByEntries.has(key) ? tablesByEntries.get(key) : compile(sorted);
+  const text = `${sorted.map(({ length }) => length).join()} ${sorted.join('')}`;
+  // UTF-8 would give an unpaired surrogate the bytes of a valid character.
+  const key = hash('sha256', Buffer.from(text, 'utf16le'), 'base64');
+  const table = tablesByEntries.has(key) ? tablesByEntries.get(key) : yield* compile(sorted);
   setNewest(tablesByEntries, key, table, CACHED_TABLES);
   return table;
 }
 
-function compile(entries: readonly string[]): CompiledTable | undefined {
+function* compile(entries: readonly string[]): Steps<CompiledTable | undefined> {
   const steps: EntryStep[] = [];
   const starts: number[] = [];
-  for (const own of entries.map(toSteps)) {
+  for (const entry of entries) {
+    yield;
+    const own = toSteps(entry);
     if (own.length > 0) starts.push(positionBefore(steps.length));
     steps.push(...own);
   }
@@ -57,6 +70,7 @@ function compile(entries: readonly string[]): CompiledTable | undefined {
   const rows: Transition[][] = [];
   const nextByByte = new Uint16Array(BYTE_VALUES);
   let cost = 0;
+  let stepEnd = COST_PER_STEP;
   // The iterator also visits the states that the loop adds.
   for (const positions of states) {
     nextByByte.fill(REJECTED);
@@ -64,6 +78,10 @@ function compile(entries: readonly string[]): CompiledTable | undefined {
     for (const symbol of symbolsAt(steps, positions)) {
       cost += SYMBOL_COST + positions.length;
       if (cost > MAX_SHELL_TABLE_COST) return undefined;
+      if (cost > stepEnd) {
+        stepEnd = cost + COST_PER_STEP;
+        yield;
+      }
       const next = symbol === END_OF_TEXT ? ACCEPTED : toState(advance(steps, positions, symbol));
       if (symbol < CLASS_SYMBOL_BASE) nextByByte[symbol] = next;
       else for (const byte of BYTES_BY_CLASS[symbol - CLASS_SYMBOL_BASE] ?? []) nextByByte[byte] = next;

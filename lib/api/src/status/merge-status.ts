@@ -1,4 +1,5 @@
 // Computes the next status of a policy from the previous one and from what the agents report. It has no clock and no client.
+import { INVALID_POLICY } from './acceptance.ts';
 import { acknowledge, type AcknowledgementRequest } from './acknowledgement.ts';
 import { setCondition, type Condition } from '../resources/condition.ts';
 import { withDisplaced } from './displaced-violations.ts';
@@ -161,7 +162,7 @@ function ready(
   { phase, totalNodes, successfulNodes, failedNodes }: NodeStatus,
   excludedNodes: number,
 ): ConditionState {
-  if (!reading.ok) return { status: 'False', reason: 'InvalidPolicy', message: reading.problem };
+  if (!reading.ok) return { status: 'False', reason: INVALID_POLICY, message: reading.problem };
   if (totalNodes === 0) {
     return { status: 'False', reason: 'NoNodes', message: 'no agent runs on any node' };
   }

@@ -1,0 +1,140 @@
+// Whether the shell commands that each container can get from a policy fit their tables. Only compiling them shows that.
+import { hash } from 'node:crypto';
+import { setNewest } from '../base/bounded-map.ts';
+import type { Steps } from '../base/steps.ts';
+import { repositoryOf } from '../schema/image-reference.ts';
+import type { ContainerRules, RulesByContainer } from './container-rules.ts';
+import type { PolicyException } from './policy-exception.ts';
+import { type ExcessiveList, findExcessiveList, type JoinedShellCommands } from './shell-commands.ts';
+
+export interface LimitedSpec {
+  readonly rulesByContainer: RulesByContainer;
+  readonly defaultRules?: ContainerRules;
+  readonly exceptions?: readonly PolicyException[];
+}
+
+/** All of a spec that its tables depend on. An entry is an index into `texts`. */
+interface ShellLists {
+  readonly texts: readonly string[];
+  readonly ofDefaults: readonly number[];
+  /** With those that a container inherits from `defaultRules`. */
+  readonly ofContainers: readonly (readonly [container: string, entries: readonly number[]])[];
+  readonly exceptions: readonly ShellException[];
+}
+
+interface ShellException {
+  readonly workload: string | undefined;
+  readonly image: string | undefined;
+  readonly container: string | undefined;
+  readonly entries: readonly number[];
+}
+
+/** Exceptions that every pod has, and those that some pods have in addition. */
+interface ExceptionGroups {
+  readonly common: readonly ShellException[];
+  readonly groups: readonly (readonly ShellException[])[];
+}
+
+/** A policy is read again for each change of its mode or paths, and several times for one review. */
+const CACHED_VERDICTS = 256;
+const verdicts = new Map<string, ExcessiveList | undefined>();
+
+/** The first list of shell commands that exceeds a limit. Its place is relative to the spec. */
+export function* findExcessiveTable(spec: LimitedSpec): Steps<ExcessiveList | undefined> {
+  const lists = yield* toShellLists(spec);
+  if (lists.texts.length === 0) return undefined;
+  const key = hash('sha256', JSON.stringify(lists), 'base64');
+  const verdict = verdicts.has(key) ? verdicts.get(key) : yield* judgeLists(lists);
+  setNewest(verdicts, key, verdict, CACHED_VERDICTS);
+  return verdict;
+}
+
+function* judgeLists(lists: ShellLists): Steps<ExcessiveList | undefined> {
+  const { exceptions, texts } = lists;
+  // Most policies hold all their exceptions in one table, and then every part of them fits too.
+  const ofAll = yield* findExcessiveList(joinLists(lists, { common: exceptions, groups: [[]] }), texts);
+  return ofAll && (yield* findExcessiveList(joinLists(lists, groupBySubject(exceptions)), texts));
+}
+
+function* toShellLists({ rulesByContainer, defaultRules, exceptions = [] }: LimitedSpec): Steps<ShellLists> {
+  const indexes = new Map<string, number>();
+  const entriesOf = (holder: PolicyException | ContainerRules | undefined): number[] =>
+    (holder?.executables?.allowedShellCommands ?? []).map((text) => {
+      const index = indexes.get(text) ?? indexes.size;
+      indexes.set(text, index);
+      return index;
+    });
+  const ofDefaults = entriesOf(defaultRules);
+  const ofContainers = Array.from(rulesByContainer, ([container, rules]) => {
+    const inherited = rules.extendsDefault === true ? ofDefaults : [];
+    return [container, [...inherited, ...entriesOf(rules)]] as const;
+  });
+  const listing: ShellException[] = [];
+  for (const exception of exceptions) {
+    const { workload, image, container } = exception;
+    const entries = entriesOf(exception);
+    if (entries.length === 0) continue;
+    listing.push({
+      workload: workload && `${workload.kind}/${workload.name}`,
+      image: image && repositoryOf(image),
+      container,
+      entries,
+    });
+    yield;
+  }
+  return { texts: [...indexes.keys()], ofDefaults, ofContainers, exceptions: listing };
+}
+
+/**
+ * The exceptions that one pod can have at once. It has one workload, and a container has one image. Of the pairs of a
+ * workload and an image, only the largest is listed, because their number grows with the square.
+ */
+function groupBySubject(exceptions: readonly ShellException[]): ExceptionGroups {
+  const ofWorkloads = Map.groupBy(exceptions, ({ workload }) => workload);
+  const ofImages = Map.groupBy(ofWorkloads.get(undefined) ?? [], ({ image }) => image);
+  const common = ofImages.get(undefined) ?? [];
+  ofWorkloads.delete(undefined);
+  ofImages.delete(undefined);
+  const largestPair = [...findLargest(ofWorkloads.values()), ...findLargest(ofImages.values())];
+  return { common, groups: [...ofWorkloads.values(), ...ofImages.values(), largestPair] };
+}
+
+function findLargest(groups: Iterable<readonly ShellException[]>): readonly ShellException[] {
+  const sizeOf = (group: readonly ShellException[]): number =>
+    group.reduce((sum, { entries }) => sum + entries.length, 0);
+  return [...groups].sort((one, other) => sizeOf(other) - sizeOf(one))[0] ?? [];
+}
+
+/** The shell commands of each container with each group of exceptions. */
+function* joinLists(
+  { ofDefaults, ofContainers }: ShellLists,
+  { common, groups }: ExceptionGroups,
+): Generator<JoinedShellCommands> {
+  const written = new Map(ofContainers);
+  const ofCommon = joinByContainer(common);
+  for (const group of groups) {
+    const ofGroup = joinByContainer(group);
+    for (const container of new Set([undefined, ...written.keys(), ...ofCommon.keys(), ...ofGroup.keys()])) {
+      const own = container === undefined ? undefined : written.get(container);
+      const entries = new Set(own ?? ofDefaults);
+      const fitting = [ofCommon, ofGroup].flatMap((each) => [each.get(undefined), each.get(container)]);
+      for (const added of fitting) for (const entry of added ?? []) entries.add(entry);
+      const place = own === undefined ? ['defaultRules'] : ['rulesByContainer', container ?? ''];
+      const isExcepted = fitting.some((added) => added !== undefined);
+      yield { entries, at: isExcepted ? ['exceptions'] : [...place, 'executables', 'allowedShellCommands'] };
+    }
+  }
+}
+
+/** By the container that the exceptions name. */
+function joinByContainer(
+  exceptions: readonly ShellException[],
+): ReadonlyMap<string | undefined, ReadonlySet<number>> {
+  const joined = new Map<string | undefined, Set<number>>();
+  for (const { container, entries } of exceptions) {
+    const own = joined.get(container) ?? new Set();
+    for (const entry of entries) own.add(entry);
+    joined.set(container, own);
+  }
+  return joined;
+}
