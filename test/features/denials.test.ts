@@ -160,19 +160,16 @@ it('records texts again after an earlier recording was ended for good', async ()
   expect(await print(cluster, OF_SHELL)).toMatch(/Text: +sh -c id/);
 });
 
-it('offers the last resort, with its cost, only for texts that no entry can list and no injection among them', async () => {
+it('links the page of the last resort, and prints no command for it', async () => {
   const { cluster, web } = await startRestricted();
   await cluster.run('policy set cluster-policy app violationArguments=Record --workload deploy/web');
   await cluster.untilQuiet();
   for (const name of ['ann', 'bob']) web.exec(SHELL, shell(`perl -e 'print "${name}"'`));
-  for (const line of [OF_SHELL, OF_WORKLOAD])
-    expect(await print(cluster, line)).toMatch(/needs it:[^]*an\s+injected\s+one[^]*shellCallers\+=/);
-
-  web.exec(SHELL, shell(`perl -e 'print "ann"'; id`));
-  await cluster.untilQuiet();
-  web.exec(SHELL, shell(`perl -e 'print "ann"'`));
-  for (const line of [OF_SHELL, OF_WORKLOAD])
-    expect(await print(cluster, line)).not.toContain('shellCallers+=');
+  for (const line of [OF_SHELL, OF_WORKLOAD]) {
+    const output = await print(cluster, line);
+    expect(output).toMatch(/needs it:[^]*no entry can list[^]*remedies\.md#texts-that-no-entry-can-list/);
+    expect(output).not.toContain('shellCallers+=');
+  }
 });
 
 describe('a program that an injection has started', () => {
@@ -201,7 +198,7 @@ describe('a program that an injection has started', () => {
 });
 
 describe('allowing all violations of a shell that the allow-list lacks', () => {
-  it.each(['', '--id 0'])('lets no recorded injection in: --from-violations %s', async (option) => {
+  it.each([['', 'denied'], ['--id 0', 'allowed']])('applies only a named text beside an injection: --from-violations %s', async (option, honest) => {
     const { cluster, web } = await startWithAllowList('protect');
     await cluster.run('policy set web app violationArguments=Record --wait');
     const texts = ['ping -c1 a', 'ping -c1 x;id'];
@@ -210,7 +207,7 @@ describe('allowing all violations of a shell that the allow-list lacks', () => {
       await cluster.untilQuiet();
     }
     await cluster.run(`policy allow web --from-violations --wait ${option}`.trim());
-    expect(texts.map((text) => web.exec(SHELL, shell(text)))).toEqual(['allowed', 'denied']);
+    expect(texts.map((text) => web.exec(SHELL, shell(text)))).toEqual([honest, 'denied']);
   });
 
   it('otherwise lists the shell as in every release, and states the cost', async () => {
@@ -269,12 +266,11 @@ describe('an unlisted shell that needs only its place in allowedInScripts', () =
   }
   const EXPLAIN = `explain deployment/web ${SHELL} -n shop -c app --caller ${AWK}`;
 
-  it('gets a command, with the cost that a caller of that list can pass any text', async () => {
+  it('gets no command, because a caller of that list could pass any text', async () => {
     const { cluster, start } = await startScript({ allowedInScripts: [AWK] });
     expect(start(TEXT)).toBe('denied');
-    expect(await print(cluster, EXPLAIN)).toContain(`at the cost that ${AWK} may start it with any text`);
-    expect(await follow(cluster, EXPLAIN)).toHaveLength(1);
-    expect(start(TEXT)).toBe('allowed');
+    expect(await print(cluster, EXPLAIN)).toContain(`no entry can list the texts of ${AWK}`);
+    expect(await follow(cluster, EXPLAIN)).toEqual([]);
   });
 
   it('gets no command beside an injection', async () => {

@@ -7,8 +7,7 @@ const PROTECT = 'protect cluster --mode protect --yes';
 const RESTRICT = 'protect cluster --restrict --mode protect --yes';
 const TRIAL = [PROTECT, 'protect cluster --restrict --yes'];
 const NAMESPACE = 'protect namespace shop --restrict --mode protect --yes';
-const WARNING =
-  /this deletes the records of 1 violation, 1 of them with signs of an attack:\n +\S*sh in pod shop\/web-\S+, 1 time until /;
+const WARNING = /this deletes the records of 1 violation:\n +\S*sh in pod shop\/web-\S+, 1 time until /;
 
 function countViolations(cluster: MemoryCluster): number {
   const policies = ['cluster-policy', 'cluster-policy-trial', 'only-images'].flatMap(

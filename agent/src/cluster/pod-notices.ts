@@ -9,8 +9,8 @@ import {
 } from '@runtime-enforcer/api/resources/container-event';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
-import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
+import { describeEventCause } from '@runtime-enforcer/api/advice/event-cause';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { createEventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventSubject } from '@runtime-enforcer/kube/event-series';
@@ -154,7 +154,7 @@ export function createPodNotices(parts: {
       // Another policy of the container may have denied the same exec.
       const outcome =
         enforcedForAllPods({ policies }).length === 0 ? 'it was not denied' : 'this policy did not deny it';
-      const cause = describeRemedy(violation);
+      const cause = describeEventCause(violation);
       const starter = caller === undefined ? '' : ` Started by ${describeCaller(caller)}.`;
       const end = `.${starter}${cause === undefined ? '' : ` Cause: ${cause}.`}`;
       if (action === 'protect') note(pod, 'ExecutableDenied', `${what} ${by} and was denied${end}`);

@@ -60,7 +60,7 @@ groups:
             {{ if eq $labels.outcome "denied" }}denied it{{ else }}reported it, and did not deny it{{ end }}
             (reason: {{ or $labels.reason "unknown" }}).
             {{- if eq $labels.cause "droppedProgram" }} The file is in a writable place, or was changed after the container started.
-            {{- else if eq $labels.cause "applicationShell" }} The application asked for a shell, as it does in a command injection.
+            {{- else if eq $labels.cause "applicationShell" }} The application asked for a shell.
             {{- else if eq $labels.cause "session" }} The command came from kubectl exec or kubectl debug.
             {{- end }}
             {{- if $labels.open }} The workload was open: {{ or $labels.opened_by "an unknown user" }} opened it until {{ $labels.open_until }}.{{ end }}

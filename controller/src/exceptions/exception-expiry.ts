@@ -3,7 +3,6 @@
 import { readGrantors } from '@runtime-enforcer/api/policy/exception-list';
 import { isSameScope, grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
 import { describeScope, exceptionKey, hasEnded, nextEnd } from '@runtime-enforcer/api/policy/exceptions';
-import { describeException } from '@runtime-enforcer/api/policy/remedy';
 import {
   API_VERSION,
   CLUSTER_POLICY_LABEL,
@@ -33,6 +32,7 @@ import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from '../leadership/leadership.ts';
 import { findTemporaryChanges } from '@runtime-enforcer/api/policy/temporary-changes';
+import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 
 /** Limits the effect of a step of the clock, and keeps a timer within its range. */
 const MAX_DELAY_MS = 60_000;

@@ -2,7 +2,6 @@ import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
-import { describeRemedy } from '@runtime-enforcer/api/policy/remedy';
 import type { StatusOutcome } from '@runtime-enforcer/api/status/merge-status';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -10,6 +9,7 @@ import type {
   AcknowledgedViolation,
   WorkloadPolicyStatus,
 } from '@runtime-enforcer/api/resources/workload-policy-status';
+import { describeEventCause } from '@runtime-enforcer/api/advice/event-cause';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventNote, EventSubject } from '@runtime-enforcer/kube/event-series';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
@@ -86,7 +86,7 @@ function recordNewViolations(
   const { executablePath, containerName, podName, matchedUsers, caller } = first;
   const verb = first.action === 'protect' ? 'was denied' : 'is not allowed';
   const what = `${executablePath || 'an executable'} ${verb} in container ${containerName}`;
-  const remedy = describeRemedy(first);
+  const remedy = describeEventCause(first);
   let details = '';
   if (caller !== undefined) details += `, started by ${describeCaller(caller)}`;
   if (remedy !== undefined) details += ` (${remedy})`;

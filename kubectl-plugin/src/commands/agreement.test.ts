@@ -34,7 +34,8 @@ import {
   writeManifests,
   writeTestFile,
 } from '../testing/image-example.ts';
-import { listAllowCommands, stepFor } from '../views/next-steps.ts';
+import { listAllowCommands } from '../views/next-steps.ts';
+import { guide } from '../views/violation-remedies.ts';
 
 const SEEDS = Number(process.env['SEEDS'] ?? 25);
 const NODE = { name: 'node-1', hasReadyAgent: true };
@@ -232,13 +233,13 @@ forAllScenes(
   async (scene) => {
     for (const policy of [scene.own, scene.managed]) {
       const offered = FILES.filter(
-        (file) => listAllowCommands([stepFor(policy, toRecord(scene, file))]).length > 0,
+        (file) => listAllowCommands(guide(policy, [policy], [toRecord(scene, file)]), 'explain').length > 0,
       );
       expect(offered.filter((file) => !violates(scene, file, policy))).toEqual([]);
       expect(offered.includes(DROPPED)).toBe(violates(scene, DROPPED, policy));
     }
     const file = scene.draw.pick(FILES);
-    const [command] = listAllowCommands([stepFor(scene.own, toRecord(scene, file))]);
+    const [command] = listAllowCommands(guide(scene.own, [scene.own], [toRecord(scene, file)]), 'explain');
     if (command === undefined) return;
     const cluster = createFakeCluster();
     cluster.put(POLICIES, scene.written.own);

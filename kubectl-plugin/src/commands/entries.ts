@@ -1,6 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { toExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { UsageError } from '../base/plugin-error.ts';
@@ -12,7 +13,7 @@ import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { requestAddition, requestChanges, requestRemedies } from '../plans/policy-entries.ts';
 import { parseEntries, planProposalEdit, planPruning } from '../plans/proposal-entries.ts';
 import { planRuleUpdate, type RuleUpdate } from '../plans/rule-update.ts';
-import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
+import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
 import { resolveWorkloadOption } from '../views/workload-names.ts';
@@ -29,7 +30,17 @@ export const allow = createRuleCommand('allow', ([container, ...paths], options,
   const consents = (name: string) => options.flag(name);
   const workload = named?.workload;
   const scope = options.flag('all-namespaces') ? (named ?? {}) : undefined;
-  return requestRemedies({ container, paths, ids, image: options.text('image'), workload, scope, consents });
+  const place = ids.length > 0 ? '--from-violations --id' : '--from-violations';
+  return requestRemedies({
+    container,
+    paths,
+    ids,
+    place,
+    image: options.text('image'),
+    workload,
+    scope,
+    consents,
+  });
 });
 
 /** `policy deny`: removes entries from the allow-list of a container, and from its exceptions. */

@@ -1,9 +1,9 @@
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
-import { describeException } from '@runtime-enforcer/api/policy/remedy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { SWITCHES } from '@runtime-enforcer/api/resources/rule-settings';
+import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 import { formatRelative } from '../base/duration.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { listClusterPolicies } from '../cluster/exported-policies.ts';

@@ -133,10 +133,10 @@ describe('the printed policy allow', () => {
     ['web-0 /opt/tool -c app', {}, undefined, 'web app /opt/tool -n shop'],
     ['web-0 /opt/tool -c side', {}, undefined, 'web side /opt/tool -n shop --add-container'],
     [
-      'sts/web /bin/sh',
-      { violations: [record(0, '/usr/bin/dash')] },
+      'sts/web /bin/cat',
+      { violations: [record(0, '/usr/bin/cat')] },
       undefined,
-      'web app /usr/bin/dash -n shop',
+      'web app /usr/bin/cat -n shop',
     ],
     [
       'web-0 /tmp/id',

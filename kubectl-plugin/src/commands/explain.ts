@@ -43,20 +43,15 @@ import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.
 import { mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
 import { formatAdvice, formatBranches } from '../output/advice.ts';
-import {
-  adviseOnNeed,
-  listAllowCommands,
-  type PolicyStep,
-  stepFor,
-  toBranches,
-} from '../views/next-steps.ts';
 import { formatEvidence } from '../views/violation-evidence.ts';
-import { describeDebugAccess } from '../views/violation-remedies.ts';
+import { adviseOnNeed, listAllowCommands, toBranches } from '../views/next-steps.ts';
+import { describeDebugAccess, guide } from '../views/violation-remedies.ts';
 import { findWorkloadPod } from '../views/workload-names.ts';
 import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
 import { withImageReasons } from '../views/lasting-scope.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
+import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 
 /** Memory files and deleted files. A violation can name them, but an allow-list cannot. */
@@ -81,7 +76,7 @@ interface Explanation {
   /** Undefined unless the exec is a violation, and one is stored. */
   readonly evidence: ViolationEvidence | undefined;
   /** One for each policy that objects. */
-  readonly nextSteps: readonly PolicyStep[];
+  readonly nextSteps: readonly Guidance[];
   readonly allowCommands: readonly string[];
 }
 
@@ -198,7 +193,7 @@ async function findNextSteps(
   // An exception of the cluster policy reaches its trial too.
   const coversTrial = objecting.some((each) => managerOf(each) !== undefined && !isTrial(each));
   const policies = coversTrial ? objecting.filter((each) => !isTrial(each)) : objecting;
-  const nextSteps = policies.map((policy) => stepFor(policy, placed, neighbours));
+  const nextSteps = policies.flatMap((policy) => guide(policy, neighbours, [placed]));
   // An entry matches only the target of a link. Until a violation shows that target, only /usr is a safe guess.
   const targets = resolvedPath === path ? basis.link.possible : [];
   const twin = targets.find((each) => each === `/usr${path}`);
@@ -206,7 +201,7 @@ async function findNextSteps(
   return {
     evidence: new NamespaceEvidence(neighbours).find(basis.records),
     nextSteps,
-    allowCommands: isTargetUnknown ? [] : listAllowCommands(nextSteps, twin),
+    allowCommands: isTargetUnknown ? [] : listAllowCommands(nextSteps, 'explain', twin),
   };
 }
 
@@ -257,13 +252,14 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
     const subject = { labels: exec.labels, isProductPod: exec.isProductPod === true, nowMs: exec.nowMs };
     yield* describeDebugAccess(findDebugAccess(subject, policies), { namespace, podName, container });
   }
-  const need = adviseOnNeed(nextSteps, allowCommands);
+  const need = adviseOnNeed(nextSteps, 'explain', allowCommands);
   if (evidence !== undefined) {
-    yield* formatBranches(toBranches(evidence, nextSteps, need, policies));
+    const steps = nextSteps.flatMap(({ policy }) => guide(policy, policies, evidence.records));
+    yield* formatBranches(toBranches(evidence, steps, need));
     return;
   }
   const suspicion = nextSteps.find((step) => step.suspicion !== undefined)?.suspicion;
-  const caution = `No such violation is stored. If one occurs, it may be an attack: ${suspicion?.why ?? ''}.`;
+  const caution = `No such violation is stored. If one occurs, check it first: ${suspicion?.why ?? ''}.`;
   yield* formatAdvice(suspicion === undefined ? need : [{ text: caution }, ...need]);
 }
 

@@ -26,8 +26,8 @@ const [STARTED, SOON, NEXT_DAY] = ['2026-01-31T12:00:00Z', '2026-01-31T12:00:05Z
 const PINGS = ['a', 'bb', 'c1', 'www.d'].map((host) => `ping -c1 ${host}.example`);
 const RECORD = /To record [^\n]*?:\s+(kubectl runtime-enforcer .*)/;
 const END_RECORDING = /To end the recording[^\n]*?:\s+(kubectl runtime-enforcer .*)/;
-const ALLOW = /To allow .*texts.*?, if intended:\s+(.*)/;
-const LAST_RESORT = /As the last resort, at the cost that .* also an injected one: (.*)/;
+const ALLOW = /To allow .*text.*?, if intended:\s+(.*)/;
+const LAST_RESORT = /As the last resort, at the cost that .* also an injected one:\s+(.*)/;
 
 const INITDB = [
   '"/pg/postgres" -V',
@@ -248,9 +248,12 @@ describe('an attack during a trial', () => {
     'policy allow cluster-policy-trial --from-violations',
     'protect cluster --restrict --allow-learned --no-wait',
   ])('is not allowed by "%s"', async (line) => {
-    const { run, report, passing } = await createTrial();
+    const { run, report, follow, passing } = await createTrial();
     report(...attacked());
-    expect(await run(line)).toContain('LEFT OUT');
+    const printed = await run(line);
+    expect(printed).toContain('LEFT OUT');
+    expect(await passing([...PINGS, ...ATTACKS])).toEqual([]);
+    await follow(ALLOW, printed);
     expect(await passing([...PINGS, ...ATTACKS])).toEqual(PINGS);
   });
 
@@ -279,8 +282,9 @@ it('does not ask to record the command of a shell that reads its input', async (
   const { run, report } = await createTrial();
   report(start(undefined, { arguments: ['sh', '-s', 'unix:cmd'], occurrences: 9 }));
   const refusal = await run('policy allow cluster-policy-trial --from-violations');
-  expect(refusal).toContain('no entry can allow its command without allowing an injection');
-  expect(refusal).toMatch(LAST_RESORT);
+  expect(refusal).toMatch(/no entry can list it; .*remedies\.md#texts-that-no-entry-can-list/);
+  expect(refusal).not.toMatch(/shellCallers|To record/);
+  expect(await run('protect cluster --restrict --no-wait')).toMatch(LAST_RESORT);
 });
 
 describe('without texts', () => {
@@ -405,7 +409,7 @@ describe('texts that no entry can list', () => {
       expect.stringMatching(VARY),
     ]);
 
-    await follow(LAST_RESORT, refusal);
+    await follow(LAST_RESORT, await run('protect cluster --restrict --no-wait'));
     expect(await run('workloads')).not.toMatch(VARY);
   });
 });

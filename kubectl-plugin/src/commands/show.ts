@@ -17,7 +17,7 @@ import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { findEnforcementProblem } from '@runtime-enforcer/api/status/confirmation';
 import { listExceptions } from '@runtime-enforcer/api/policy/exception-list';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
-import { describeException } from '@runtime-enforcer/api/policy/remedy';
+import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 import { escapeLine, type Line } from '../base/line.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
@@ -38,6 +38,7 @@ import { fetchPodCounts, findAgents } from '../views/protection-facts.ts';
 import { remedyNotes } from '../views/next-steps.ts';
 import { formatViolations } from '../views/violation-table.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
+import { listNeighbours } from '../views/protection-facts.ts';
 
 const LABEL_WIDTH = 13;
 
@@ -52,6 +53,7 @@ export const showPolicy: RunCommand = async ({ terminal, connect, now }, [operan
     const problem = policy.status && findEnforcementProblem({ node: undefined, outage }, [policy]);
     if (problem !== undefined) terminal.note(`warning: the status is not confirmed: ${problem.note}`);
     describePolicy(terminal, policy, await fetchPodCounts(client, namespace), now());
+    for (const note of remedyNotes(policy, await listNeighbours(client, policy))) terminal.note(note);
     withReadStatus(policy);
   } else printObjects(terminal, format, { objects: [object], single: true, type: typeName(POLICIES) });
 };
@@ -91,7 +93,6 @@ function describePolicy(
   const { activeViolationCount = 0, violationCount = 0 } = status ?? {};
   terminal.write(`\n${bold('Violations')} (${activeViolationCount} active, ${violationCount} in total)\n`);
   terminal.write(table);
-  for (const note of remedyNotes(policy)) terminal.note(note);
 }
 
 function writeLine(terminal: Terminal, line: Line): void {

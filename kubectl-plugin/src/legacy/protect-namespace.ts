@@ -37,6 +37,7 @@ import { formatViolations } from '../views/violation-table.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { listNeighbours } from '../views/protection-facts.ts';
 
 const DEFAULTS = { ...PROTECTING, timeout: '2m' };
 
@@ -97,7 +98,7 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
     const stored = policyOf(await target.get());
     return {
       done: describeViolations(stored, context.now()),
-      notes: remedyNotes(stored),
+      notes: remedyNotes(stored, await listNeighbours(client, stored)),
     };
   }
   const steps = [

@@ -3,13 +3,13 @@
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { containsScope, grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { type Settings, splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
+import { formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { describeEnd } from '../base/duration.ts';
 import { counted } from '../output/named.ts';

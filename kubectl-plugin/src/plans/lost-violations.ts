@@ -65,23 +65,29 @@ export async function listManagedPolicies(
   return objects && [...parsePolicies(objects).policies.values()];
 }
 
+/** The deleted records that can be evidence, without the texts that the change lists. */
+export function findEvidence(lost: readonly LostViolation[], next: WorkloadPolicySpec): LostViolation[] {
+  const isListedText = ({ record: { arguments: text, ...withoutText } }: LostViolation) =>
+    text !== undefined && !isAllowedNow(withoutText, next, clusterNowMs());
+  return lost.filter((each) => isSuspect(each) && !isListedText(each));
+}
+
 /** Whether the record shows a dropped program, or a shell that the application started. */
-export function isSuspect({ record }: LostViolation): boolean {
+function isSuspect({ record }: LostViolation): boolean {
   const cause = causeOf(record);
   return cause === 'droppedProgram' || cause === 'applicationShell';
 }
 
-/** One warning, or none. The violations that suggest an attack come first. */
+/** One warning, or none. Dropped programs and shells of an application come first. */
 export function describeLost(lost: readonly LostViolation[]): Note[] {
   if (lost.length === 0) return [];
   const suspects = lost.filter(isSuspect);
   const sorted = [...suspects, ...lost.filter((each) => !isSuspect(each))];
   const details = sorted.slice(0, MAX_LISTED).map(describeViolation);
   if (lost.length > MAX_LISTED) details.push(`and ${lost.length - MAX_LISTED} more`);
-  const signs = suspects.length === 0 ? '' : `, ${suspects.length} of them with signs of an attack`;
   return [
     {
-      warning: `this deletes the records of ${counted(lost.length, 'violation')}${signs}:`,
+      warning: `this deletes the records of ${counted(lost.length, 'violation')}:`,
       details: details.map((line) => ({ verbatim: `  ${line}` })),
     },
   ];

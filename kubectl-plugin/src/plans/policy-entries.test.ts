@@ -66,7 +66,7 @@ describe('policy allow --from-violations', () => {
         'app: added /usr/bin/ps, /bin/sh\n',
     );
     expect(stderr).toMatch(
-      /^warning: app: \/bin\/sh may be an attack: .*\nwarning: \/bin\/sh starts any program that it is given \(https:.*\)\nwarning: this deletes the records of 1 violation, .*\n {2}\/bin\/sh in pod shop\/web-0, .*\n$/,
+      /^warning: \/bin\/sh starts any program that it is given \(https:.*\)\nwarning: this deletes the records of 1 violation:\n {2}\/bin\/sh in pod shop\/web-0, .*\n$/,
     );
     expect(code).toBe(0);
   });

@@ -1,9 +1,4 @@
 // The requests of `policy allow`, `deny` and `set`: which changes each wants, and whether they can help.
-import {
-  isShellStart,
-  joinListed,
-  type OfferedEntry,
-} from '@runtime-enforcer/api/policy/shell-offer/start-offer';
 import { generatedPattern } from '@runtime-enforcer/api/paths/generated-name';
 import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { followLink } from '@runtime-enforcer/api/policy/links';
@@ -26,47 +21,41 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
+import type { PlacedContainer, NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { findApplied, listPrinted, type Place } from '@runtime-enforcer/api/advice/places';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { indentLine } from '../base/line.ts';
-import { formatAdvice, formatCompactAdvice } from '../output/advice.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import { ignoreForbidden, listObjects, POLICIES, policyOf, policyStatusOf } from '../cluster/objects.ts';
+import { policyOf, policyStatusOf } from '../cluster/objects.ts';
 import { isOnTrial, listManagedPolicies } from '../cluster/policy-lookup.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { type PlacedContainer, workloadOperand } from '../rules/policy-exceptions.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { IMAGE_REASONS, withImageReasons } from '../views/lasting-scope.ts';
-import type { NarrowScope, RuleChange } from '../rules/rule-edits.ts';
-import {
-  adviseOnAcceptance,
-  describeShellOffer,
-  findShellOffers,
-  type ShellOffer,
-  withoutEarlyLastResorts,
-} from '../views/shell-offer.ts';
-import {
-  adviseOnDirectories,
-  planRemedies,
-  describeRemedyFor,
-  remedyCommand,
-  remedyFor,
-  rulesFor,
-  type RemedyPlan,
-} from '../views/violation-remedies.ts';
-import { describeRecording, stepFor } from '../views/next-steps.ts';
-import { parsePolicies } from '../views/protection-facts.ts';
+import type { RuleChange } from '../rules/rule-edits.ts';
 import { PLUGIN, toWarnings } from './plan.ts';
-import { planAttackedShells } from './unlisted-shells.ts';
 import type { RequestContext, RuleUpdate } from './rule-update.ts';
 import type { Note } from '../base/terminal.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { describeDisplaced } from '../views/displaced-violations.ts';
+import type { Sentence } from '../base/line.ts';
+import { formatAdvice } from '../output/advice.ts';
+import {
+  adviseOnDirectories,
+  adviseOnRecording,
+  listAllowCommands,
+  type StoredGuidance,
+} from '../views/next-steps.ts';
+import { listNeighbours } from '../views/protection-facts.ts';
+import { describeOffers, findShellOffers } from '../views/shell-offer.ts';
+import { followsDefault, guide, type Need, remedyCommand, toChanges } from '../views/violation-remedies.ts';
 
 /** Which violations to resolve. An empty list selects all. Only `ids` can select an acknowledged one. */
 export interface ViolationChoice {
   readonly container: string | undefined;
   readonly paths: readonly string[];
   readonly ids: readonly number[];
+  readonly place: Place;
   readonly image?: string | undefined;
   readonly workload?: WorkloadReference | undefined;
   /** Replaces the narrowest scope of each exception. */
@@ -105,7 +94,7 @@ export function requestRemedies(choice: ViolationChoice): RuleUpdate['request'] 
       changes: resolutions.flatMap((each) => each.changes),
       listsEntries: true,
       notes: [
-        ...new Set(resolutions.flatMap((each) => each.advice)),
+        ...new Set(resolutions.flatMap((each) => each.hints)),
         ...resolutions.flatMap((each) => each.notes),
         ...toWarnings([...unresolved, ...resolutions.flatMap((each) => each.suspicious)]),
         ...gaps,
@@ -130,9 +119,13 @@ function createChoiceFilter(
 }
 
 /** What resolves the chosen violations of one policy. */
-interface Resolution extends RemedyPlan {
+interface Resolution {
+  readonly changes: readonly RuleChange[];
+  /** The violations that stay, each with the reason. */
+  readonly unresolved: readonly (string | Sentence)[];
+  readonly hints: readonly string[];
   readonly notes: readonly Note[];
-  /** Warnings about the resolved violations that may be attacks. */
+  /** Warnings about the resolved violations that have a suspicion. */
   readonly suspicious: readonly string[];
 }
 
@@ -140,118 +133,91 @@ async function resolveViolations(
   client: ApiClient,
   policy: WorkloadPolicy,
   records: readonly ViolationRecord[],
-  { container, ids, workload, scope, consents }: ViolationChoice,
+  choice: ViolationChoice,
 ): Promise<Resolution> {
-  // Another policy can have the violation of the shell that has started a program.
-  const listed = await listObjects(client, POLICIES, policy.metadata.namespace).catch(ignoreForbidden);
-  const neighbours = listed === undefined ? [policy] : [...parsePolicies(listed).policies.values()];
+  const { container, ids, workload, scope, place } = choice;
   const isScopeGiven = (scope ?? workload) !== undefined;
   const execs = isScopeGiven ? records : await withImageReasons(client, policy.metadata.namespace, records);
-  // A violation that the user has named gets its entry, also if the offer leaves it out.
-  const isOffered = (each: ViolationRecord) => ids.length === 0 && isShellStart(rulesFor(policy, each), each);
-  const attacked = planAttackedShells(policy, execs, neighbours, { container, ids });
-  const suspects = execs
-    .filter((each) => !isShellStart(rulesFor(policy, each), each) && !attacked.handled.has(each))
-    .flatMap((exec) => {
-      const { suspicion } = stepFor(policy, exec, neighbours);
-      // The change for a dropped file has a warning of its own.
-      return suspicion === undefined || suspicion.kind === 'droppedProgram' ? [] : { exec, ...suspicion };
-    });
-  const leftOut = suspects.filter(({ kind }) => kind === 'injection' && ids.length === 0);
-  const notOffered = execs.filter(
-    (each) => !isOffered(each) && !attacked.handled.has(each) && !leftOut.some(({ exec }) => exec === each),
-  );
-  const warn = ({ exec, why }: (typeof suspects)[number]) =>
-    `${exec.containerName}: ${exec.executablePath} may be an attack: ${why}`;
-  const plan = planRemedies(policy, notOffered, container, consents);
-  const offers = findShellOffers(policy, execs.filter(isOffered));
-  const changes = [
-    ...plan.changes,
-    ...attacked.changes,
-    ...offers.flatMap((offer) => toTextChanges(offer, container)),
+  const steps = guide(policy, await listNeighbours(client, policy), execs).filter((step) => !step.isAllowed);
+  const needs: Need[] = [];
+  const unresolved = new Map<string, Sentence>();
+  const suspicious = new Set<string>();
+  const opened: StoredGuidance[] = [];
+  const remaining: StoredGuidance[] = [];
+  for (const step of steps) {
+    const { exec, suspicion } = step;
+    const subject = `${exec.containerName}: ${exec.executablePath || 'further violations'}`;
+    const option = findApplied(step.options, place);
+    const obstacle = findObstacle(step, choice);
+    if (option === undefined || obstacle !== undefined) {
+      const text = subject + (obstacle?.text ?? '');
+      unresolved.set(text, { ...obstacle, text });
+      remaining.push(step);
+      continue;
+    }
+    needs.push({ container: exec.containerName, settings: option.settings, scope: step.scope });
+    if (option.kind === 'shellPath') opened.push(step);
+    else if (ids.length === 0)
+      remaining.push({ ...step, options: step.options.filter((each) => each !== option) });
+    if (option.kind === 'injection') suspicious.add(`${subject} may be an attack: ${suspicion?.why ?? ''}`);
+    if (option.kind === 'suspectProgram') suspicious.add(`${subject}: ${suspicion?.why ?? ''}`);
+  }
+
+  const changes = toChanges(policy, needs, container);
+  const narrowing = [...new Set(opened.flatMap((step) => listAllowCommands([step], place)))];
+  const text = 'A listed shell runs any text. To limit it to what was seen, also run:';
+  const advice = [
+    ...adviseOnRecording(remaining, place),
+    ...adviseOnDirectories(steps, place),
+    ...(narrowing.length > 0 ? [{ text, commands: narrowing }] : []),
   ];
+  const hints = steps.flatMap(({ exec, hint }) =>
+    hint === undefined ? [] : `${exec.containerName}: ${hint}`,
+  );
   return {
     changes: scope === undefined ? changes : changes.map((each) => ({ ...each, scope })),
-    advice: [...plan.advice, ...describeImageScopes(execs, changes)],
-    notes: [
-      ...offers.flatMap(describeShellOffer),
-      ...describeRecording(policy, execs),
-      ...formatAdvice(adviseOnDirectories(notOffered.map((exec) => ({ policy, exec })))),
-      ...offers.flatMap(describeLastResort),
-    ],
-    unresolved: [
-      ...plan.unresolved,
-      ...attacked.unresolved,
-      ...offers.flatMap(describeUnresolved),
-      ...leftOut.map((each) => `${warn(each)}; to allow it, name it with --id ${each.exec.id}`),
-    ],
-    suspicious: [
-      ...(ids.length > 0 ? findSuspicious(policy, records) : []),
-      ...suspects.filter((each) => !leftOut.includes(each)).map(warn),
-    ],
+    hints: [...hints, ...describeImageScopes(execs, changes)],
+    notes: [...describeOffers(findShellOffers(remaining), place), ...formatAdvice(advice)],
+    unresolved: [...unresolved.values()],
+    suspicious: [...suspicious],
   };
 }
 
-/** @param target the container that the user has named */
-function toTextChanges({ container, scope, entries }: ShellOffer, target: string | undefined): RuleChange[] {
-  const settings = joinListed(entries);
-  if (settings === undefined) return [];
-  return [
-    {
-      verb: 'allow',
-      container: target ?? container,
-      settings,
-      scope: target === OTHER_CONTAINERS ? undefined : scope,
-    },
-  ];
-}
-
-function describeLastResort(offer: ShellOffer): Note[] {
-  const entries = offer.entries.filter(({ kind }) => kind !== 'listed');
-  return formatCompactAdvice(adviseOnAcceptance(withoutEarlyLastResorts({ ...offer, entries }))).map(
-    indentLine,
-  );
-}
-
-function describeUnresolved({ container, entries }: ShellOffer): string[] {
-  const warnings = entries.flatMap((entry) => {
-    const why = whyUnresolved(entry);
-    const { executablePath = '', caller = 'its caller' } = entry.starts[0] ?? {};
-    return why === undefined ? [] : `${container}: ${executablePath} stays a violation for ${caller}; ${why}`;
-  });
-  return [...new Set(warnings)];
-}
-
-function whyUnresolved({ kind }: OfferedEntry): string | undefined {
-  switch (kind) {
-    case 'listed':
-      return undefined;
-    case 'leftOut':
-      return 'to allow what was left out, name it with --id';
-    case 'unlistable':
-      return 'no entry can allow its command without allowing an injection';
-    case 'recordedSince':
-      return 'acknowledge the starts that were counted without a text';
-    case 'unrecorded':
-    case 'notKept':
-      return 'only a recorded text can be listed';
+/** Why the command does not resolve a violation. The text continues the name of the violation's file. */
+function findObstacle(
+  step: StoredGuidance,
+  { container, place, consents }: ViolationChoice,
+): Sentence | undefined {
+  const { policy, exec, options, suspicion, cause = 'no rule can allow it', entry } = step;
+  const option = findApplied(options, place);
+  if (option === undefined) {
+    if (entry !== undefined)
+      return {
+        text: ` stays a violation for ${exec.caller ?? 'its caller'}; ${UNRESOLVED_TEXTS[entry.kind]}`,
+      };
+    if (suspicion?.kind === 'injection')
+      return { text: ` may be an attack: ${suspicion.why}; to allow it, name it with --id ${exec.id}` };
+    const [command] = listAllowCommands([step], place);
+    return { text: `: ${cause}${command === undefined ? '' : '; that takes'}`, command };
   }
+  const hasOwnRules =
+    policy.spec.rulesByContainer.has(exec.containerName) && !followsDefault(policy, exec.containerName);
+  if (container === OTHER_CONTAINERS && hasOwnRules)
+    return { text: ": the container has its own rules, which '*' does not reach" };
+  if (option.flag === undefined || consents(option.flag)) return undefined;
+  if (option.flag === 'foreign-root')
+    return { text: ' is a host file; add --foreign-root to allow all host files' };
+  return { text: `: ${cause}; that takes --allow-drift` };
 }
 
-/** Which of the named violations an offer would leave out, and why. */
-function findSuspicious(policy: WorkloadPolicy, named: readonly ViolationRecord[]): string[] {
-  const commands = new Set(named.flatMap((each) => each.arguments?.join('\0') ?? []));
-  if (commands.size === 0) return [];
-  const warnings: string[] = [];
-  for (const entry of findShellOffers(policy, policy.status?.violations ?? []).flatMap(
-    ({ entries }) => entries,
-  )) {
-    const isNamed = entry.starts.some((each) => commands.has(each.arguments?.join('\0') ?? ''));
-    if (isNamed && entry.kind === 'leftOut')
-      warnings.push(`\`${entry.text ?? ''}\` may be an attack: ${entry.why}`);
-  }
-  return warnings;
-}
+const UNRESOLVED_TEXTS: Readonly<Record<NonNullable<Guidance['entry']>['kind'], string>> = {
+  listed: 'one of its texts adds to another, so each entry takes a command of its own',
+  leftOut: 'to allow what was left out, name it with --id',
+  unlistable: 'no entry that this command writes can list its text',
+  recordedSince: 'acknowledge the starts that were counted without a text',
+  unrecorded: 'only a recorded text can be listed',
+  notKept: 'only a recorded text can be listed',
+};
 
 function isOfWorkload(
   record: Pick<ViolationRecord, 'podName' | 'workloadKind' | 'workloadName'>,
@@ -385,11 +351,10 @@ function toFutilityError(
   policy: WorkloadPolicy,
   scope: NarrowScope & { readonly isEverywhere: boolean },
 ): PluginError {
-  let command = remedy;
-  if (command === undefined) {
-    const found = remedyFor(policy, exec);
-    if (found.kind === 'change') command = remedyCommand(policy, exec.containerName, found.settings, scope);
-  }
+  const [option] = guide(policy, [policy], [exec]).flatMap(({ options }) => listPrinted(options, 'explain'));
+  const isChange = option !== undefined && option.kind !== 'record';
+  const command =
+    remedy ?? (isChange ? remedyCommand(policy, exec.containerName, option.settings, scope) : undefined);
   return new PluginError(escapeUnprintable(why), command && escapeUnprintable(command));
 }
 
@@ -439,10 +404,9 @@ function whyRestricted(
 
 /** Undefined unless there are execs, and all of them stay violations. */
 function whyFutile(after: WorkloadPolicy, execs: readonly RecordedExec[]): Futility | undefined {
-  const [exec] = execs;
-  const remedies = execs.map((each) => remedyFor(after, each));
-  if (exec === undefined || remedies.some(({ kind }) => kind === 'allowed')) return undefined;
-  const cause = describeRemedyFor(after, exec) ?? 'another rule forbids it';
+  const steps = guide(after, [after], execs);
+  if (steps[0] === undefined || steps.some(({ isAllowed }) => isAllowed)) return undefined;
+  const { exec, cause = 'another rule forbids it' } = steps[0];
   return { why: `listing ${exec.executablePath} does not allow it: ${cause}`, exec };
 }
 

@@ -8,7 +8,6 @@ import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
 import { AFTER_ALL_ENDS, resolveRules, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { listedTexts } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
-import { isRecordedSince } from '@runtime-enforcer/api/policy/shell-offer/start-offer';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
@@ -22,8 +21,8 @@ import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { workloadKeyOf, workloadOfViolation } from '../views/workload-rows.ts';
 import type { CheckedWorkload } from './unseen-starts.ts';
 import type { Note, Warning } from '../base/terminal.ts';
-import { clusterNowMs } from '../base/cluster-clock.ts';
 import { describeDisplaced } from '../views/displaced-violations.ts';
+import { guide } from '../views/violation-remedies.ts';
 
 const SHOWN_EXECS = 20;
 /** The last part of a path or an image that is Node.js, or one of its launchers. */
@@ -220,7 +219,7 @@ function* describeDenials(policy: WorkloadPolicy, next: WorkloadPolicySpec): Gen
   const reported = records.filter(
     (record) =>
       rulesForRecord(policy.spec, record, AFTER_ALL_ENDS).mode === 'monitor' &&
-      !isRecordedSince(rulesForRecord(next, record, clusterNowMs()), record),
+      guide({ metadata: policy.metadata, spec: next }, [], [record])[0]?.entry?.kind !== 'recordedSince',
   );
   for (const [key, violations] of Map.groupBy(reported, workloadOfViolation)) {
     const { certain = [], doubtful = [] } = Object.groupBy(violations, (each) =>

@@ -10,7 +10,6 @@ import {
   withTrialAdopted,
 } from '@runtime-enforcer/api/policy/cluster-policy';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
-import { describeException } from '@runtime-enforcer/api/policy/remedy';
 import {
   type ClusterWorkloadPolicy,
   clusterWorkloadPolicyObject,
@@ -20,6 +19,8 @@ import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import { labelsOf, recordOf } from '../base/kube-types.ts';
@@ -47,7 +48,6 @@ import {
 } from '../rules/cluster-trial.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { adding, editClusterExceptions, workloadOperand } from '../rules/policy-exceptions.ts';
-import { RECORDING_COST } from '../views/violation-remedies.ts';
 import {
   describeImageSettings,
   findInitFilesObstacle,

@@ -4,6 +4,7 @@ import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { eventsOfPod, imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { labelsOf, type Pod, textOf, textsOf } from '../base/kube-types.ts';
@@ -11,7 +12,7 @@ import type { Warning } from '../base/terminal.ts';
 import { ignoreForbidden, listObjects, POLICIES } from '../cluster/objects.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { narrowestScope, workloadOperand } from '../rules/policy-exceptions.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
 import { listWorkloads, ownersIn } from '../views/workload-pods.ts';
 import { PLUGIN } from './plan.ts';

@@ -2,7 +2,6 @@
 import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
 import { type EffectiveRules, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import { shellAccessOf } from '@runtime-enforcer/api/policy/shell-access';
 import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -21,6 +20,8 @@ import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exception
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { HOLE } from '@runtime-enforcer/api/shell/holes';
 import { toReleasedEntry } from '@runtime-enforcer/api/shell/released-entries';
+import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
+import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
 import type { Line } from '../base/line.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import type { Note } from '../base/terminal.ts';
@@ -28,7 +29,7 @@ import { fieldsAfter, lacksTemporaryExceptions } from '../doctor/rollback-check.
 import { isRefusedEntry } from '../doctor/rollback-entries.ts';
 import { exemptionCommand } from '../doctor/rollback-files.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { narrowestScope, workloadOperand } from '../rules/policy-exceptions.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { CheckedContainer } from '../views/exception-coverage.ts';
 import { PLUGIN } from './plan.ts';
 

@@ -1,7 +1,6 @@
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { withdrawSettings } from '@runtime-enforcer/api/policy/exception-edits';
 import { describeScope, exceptionKey } from '@runtime-enforcer/api/policy/exceptions';
-import { describeException } from '@runtime-enforcer/api/policy/remedy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {
   hasNoSettings,
@@ -35,6 +34,7 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 import { fetchCheckedContainers } from '../views/exception-coverage.ts';
 import { describeDenials } from './rollback-denials.ts';
 

@@ -6,7 +6,6 @@ import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
 import { describeLink, followLink } from '@runtime-enforcer/api/policy/links';
 import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import { allRules, HOST_FILES, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {
@@ -19,6 +18,7 @@ import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exception
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Sentence } from '../base/line.ts';
 import { PluginError, validValue } from '../base/plugin-error.ts';
@@ -31,7 +31,13 @@ import { changeWarnings, editPolicy, type RuleChange } from '../rules/rule-edits
 import { followsDefault, remedyCommand } from '../views/violation-remedies.ts';
 import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
 import { awaitEdit } from './exception-waits.ts';
-import { describeLost, findLost, findLostCopies, isSuspect, listManagedPolicies } from './lost-violations.ts';
+import {
+  describeLost,
+  findLost,
+  findLostCopies,
+  findEvidence,
+  listManagedPolicies,
+} from './lost-violations.ts';
 import { type Plan, PLUGIN, saying, toWarnings } from './plan.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
@@ -151,7 +157,7 @@ export async function planRuleUpdate(
   return { notes, steps: [{ write, done, would }, wait] };
 }
 
-/** To allow a violation is the usual way to resolve it, so only those with signs of an attack are listed. */
+/** To allow a violation is the usual way to resolve it, so only those that can be evidence are listed. */
 async function describeLostEvidence(
   { client }: Connection,
   source: RuleSource,
@@ -160,10 +166,11 @@ async function describeLostEvidence(
 ): Promise<Note[]> {
   const { name } = source.handle;
   const managed = reach === 'all' ? await listManagedPolicies(client, name) : undefined;
+  const { spec } = toChangedPolicy(source, edited, 'namespace').policy;
   const lost = managed
     ? findLostCopies(managed, name, () => clusterPolicyOf(edited))
-    : findLost(source.policy, toChangedPolicy(source, edited, 'namespace').policy.spec);
-  return describeLost(lost.filter(isSuspect));
+    : findLost(source.policy, spec);
+  return describeLost(findEvidence(lost, spec));
 }
 
 function isGrant({ verb }: RuleChange, { withdraws }: RuleUpdate): boolean {

@@ -2,52 +2,30 @@
 import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
 import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import {
-  findShellOffer,
-  isShellStart,
-  joinLastResorts,
-  joinListed,
-  type OfferedEntry,
+  findLearnedStarts,
+  toReportedStart,
   type ShellStart,
-} from '@runtime-enforcer/api/policy/shell-offer/start-offer';
-import { findLearnedStarts, toReportedStart } from '@runtime-enforcer/api/learning/shell-starts';
+} from '@runtime-enforcer/api/learning/shell-starts';
 import { isProductPod, isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import {
-  AFTER_ALL_ENDS,
-  type EffectiveRules,
-  resolveRules,
-  rulesForRecord,
-} from '@runtime-enforcer/api/policy/effective-rules';
-import { recordsOf } from '@runtime-enforcer/api/policy/links';
-import { describeCosts } from '@runtime-enforcer/api/policy/remedy';
-import { findNextStep } from '@runtime-enforcer/api/status/next-step';
 import { isMultiCall } from '@runtime-enforcer/api/shell/known-programs';
 import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { clusterNowMs } from '../base/cluster-clock.ts';
-import { indentLine, type Line } from '../base/line.ts';
+import { advise, type AdvisedExec, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { findApplied, listPrinted } from '@runtime-enforcer/api/advice/places';
+import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
+import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import { indentLine } from '../base/line.ts';
 import { labelsOf } from '../base/kube-types.ts';
 import { confirm, type Note } from '../base/terminal.ts';
 import { hasAgentArgument } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import { containerNames } from '../cluster/workloads.ts';
-import { type Advice, formatCompactAdvice, joinEqualAdvice } from '../output/advice.ts';
 import { counted, shortList } from '../output/named.ts';
-import { narrowestScope } from '../rules/policy-exceptions.ts';
-import type { NarrowScope } from '../rules/rule-edits.ts';
 import { findImageReason } from '../views/lasting-scope.ts';
 import { findAgents } from '../views/protection-facts.ts';
-import {
-  adviseOnAcceptance,
-  describeCovered,
-  describeEqualOffers,
-  groupEqualOffers,
-  type ShellOffer,
-  withoutEarlyLastResorts,
-} from '../views/shell-offer.ts';
-import { RECORDING_COST, recordCommand } from '../views/violation-remedies.ts';
 import { groupByWorkload, parseWorkloadKey } from '../views/workload-pods.ts';
 import { workloadKeyOf, workloadOfViolation } from '../views/workload-rows.ts';
 import type { Plan } from './plan.ts';
@@ -57,7 +35,12 @@ import {
   previewNodeErrors,
   type PreviewTarget,
 } from './protection-preview.ts';
+import type { Advice } from '../output/advice.ts';
+import { describeCovered, describeOffers, findShellOffers, type ShellOffer } from '../views/shell-offer.ts';
+import { optionCommand, rulesFor } from '../views/violation-remedies.ts';
 
+const PLACE = 'preview of --restrict';
+/** One application in many namespaces gets equal offers. The commands of the first few are printed. */
 const MAX_EQUAL_COMMANDS = 3;
 
 export interface OfferRequest {
@@ -67,20 +50,10 @@ export interface OfferRequest {
   readonly isAccepted: boolean;
 }
 
-/** One shell start, with the containers that its exception would cover. */
-interface Evidence {
-  readonly start: ShellStart;
-  readonly scope: NarrowScope | undefined;
-  /** Without temporary exceptions, because an offer must outlast them. */
-  readonly rules: EffectiveRules;
-  readonly rulesNow: EffectiveRules;
-  readonly source: 'learning' | 'violation';
-}
+/** One shell start, from learning or from a violation. */
+type Evidence = ShellStart & AdvisedExec;
 
 interface PlacedOffer extends ShellOffer {
-  readonly isRecording: boolean;
-  /** Whether the next step is to record the texts. */
-  readonly needsTexts: boolean;
   /** What `exception` gives up, if no printed command has that cost. */
   readonly costs: readonly string[];
   /** What a single yes writes. */
@@ -121,14 +94,16 @@ export async function offerShellExceptions(
     ofNode.push(...findNodeWorkloads(target, own, productNamespaces));
   }
 
+  const describe = (some: readonly PlacedOffer[]) =>
+    describeOffers(some, PLACE, { maxCommands: MAX_EQUAL_COMMANDS, adviseOn: adviseOnOffer }).map(indentLine);
   const notes: Note[] = [];
   if (offers.length > 0) notes.push('These applications were seen to start a shell themselves:');
-  notes.push(...describeOffers(offers).map(indentLine));
+  notes.push(...describe(offers));
   if (ofPolicies.length > 0)
     notes.push(
       'These applications started a shell before their promotion. This command writes no exception for them:',
     );
-  notes.push(...describeOffers(ofPolicies).map(indentLine));
+  notes.push(...describe(ofPolicies));
   notes.push(...describeUnseen(unseen));
   if (!deniesWithEacces) notes.push(...previewNodeErrors(ofNode));
   const exceptions = offers.flatMap(({ exception }) => exception ?? []);
@@ -154,16 +129,14 @@ function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyPr
     for (const container of proposal.spec.rulesByContainer.keys()) {
       const observations = proposal.status?.observations.filter((each) => each.containerName === container);
       const image = observations?.flatMap(({ images = [] }) => images).at(-1);
-      const rules = resolveRules(target.policy.spec, { container, workload, image }, AFTER_ALL_ENDS);
-      const rulesNow = resolveRules(target.policy.spec, { container, workload, image }, clusterNowMs());
-      const scope = narrowestScope({
+      const place = {
         workloadKind: workload?.kind ?? '',
         workloadName: workload?.name ?? '',
         image: image ?? '',
         imageReason: imageReasonOf(groups, key, container),
-      });
+      };
       for (const start of findLearnedStarts(proposal, container, (template ?? pods[0])?.spec))
-        evidence.push({ start, scope, rules, rulesNow, source: 'learning' });
+        evidence.push({ ...start, ...place, isLearned: true });
     }
   }
   return evidence;
@@ -179,13 +152,7 @@ function findReported(target: PreviewTarget): Evidence[] {
   const reported = (witness.status?.violations ?? []).filter(({ action }) => action === 'monitor');
   return reported.map((record) => {
     const imageReason = imageReasonOf(groups, workloadOfViolation(record), record.containerName);
-    return {
-      start: toReportedStart(record, witness.status?.violations ?? []),
-      scope: narrowestScope({ ...record, imageReason }),
-      rules: rulesForRecord(policy.spec, record, AFTER_ALL_ENDS),
-      rulesNow: rulesForRecord(policy.spec, record, clusterNowMs()),
-      source: 'violation',
-    };
+    return { ...record, ...toReportedStart(record, witness.status?.violations ?? []), imageReason };
   });
 }
 
@@ -201,101 +168,75 @@ function imageReasonOf(
   return findImageReason(origin, container);
 }
 
-/** Workloads with the same sidecar need one exception. */
-function toOffers({ policy, policies }: PreviewTarget, all: readonly Evidence[]): PlacedOffer[] {
-  const records = policies.flatMap(recordsOf);
-  const needed = all.filter(({ rules, start }) => isShellStart(rules, start));
-  const groups = Map.groupBy(needed, ({ start, scope }) => JSON.stringify([start.containerName, scope]));
-  const offers: PlacedOffer[] = [];
-  for (const group of groups.values()) {
-    const [first] = group;
-    if (first === undefined) continue;
-    const { scope, rules, rulesNow } = first;
-    const { container } = rules;
-    const entries = findShellOffer(rules, withoutDoubles(group));
-    if (entries.every(mayFitListedTexts)) continue;
-    // An attack on a trial must not earn its application the last resort.
-    const learned = new Set(group.filter(({ source }) => source === 'learning').map(({ start }) => start));
-    const ofLearning = entries.filter(
-      (entry) => needsOpenShell(entry) && entry.starts.some((start) => learned.has(start)),
-    );
-    const executables = joinSettings(joinListed(entries) ?? {}, joinLastResorts(ofLearning) ?? {});
-    const reason = reasonFor(entries);
+/** Workloads with the same sidecar need one exception. It must outlast the temporary ones. */
+function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Evidence[]): PlacedOffer[] {
+  const future = { metadata: policy.metadata, spec: policy.spec };
+  const steps = advise({ policy: future, policies, nowMs: AFTER_ALL_ENDS }, withoutDoubles(evidence));
+  const offers = findShellOffers(steps).filter(({ entries }) => !entries.every(mayFitListedTexts));
+  return offers.map((offer) => {
+    const { container, scope, entries } = offer;
+    const applied = offer.steps.flatMap(({ options }) => findApplied(options, PLACE) ?? []);
+    const executables = joinSettings({}, ...applied.map(({ settings }) => settings));
+    const reason = `${entries[0]?.starts[0]?.caller ?? 'a program'} was seen to start a shell`;
     const exception = { namespace: policy.metadata.namespace, ...scope, container, executables, reason };
-    const offer = withoutEarlyLastResorts({ policy, container, scope, entries }, records);
-    const printed = describeCosts(joinLastResorts(offer.entries) ?? {});
-    const needsText = (start: ShellStart) =>
-      findNextStep({ ...start, reason: 'Caller' }, { rules: rulesNow, own: [], all: [] }).need.kind ===
-      'record';
-    offers.push({
+    const costs = new Set(applied.flatMap((option) => (option.kind === 'learnedShell' ? option.costs : [])));
+    return {
       ...offer,
-      needsTexts: findTextless(entries).some(needsText),
-      costs: describeCosts(joinLastResorts(ofLearning) ?? {}).filter((cost) => !printed.includes(cost)),
-      isRecording: isEnabled(rulesNow.executables, 'violationArguments'),
-      exception: Object.keys(executables).length > 0 ? exception : undefined,
-    });
-  }
-  return offers;
+      policy,
+      reason,
+      costs: [...costs],
+      exception: applied.length > 0 ? exception : undefined,
+    };
+  });
 }
 
-function mayFitListedTexts({ kind, lastResort }: OfferedEntry): boolean {
+function mayFitListedTexts({ kind, lastResort }: ShellOffer['entries'][number]): boolean {
   return kind === 'recordedSince' || (kind === 'unrecorded' && lastResort === undefined);
 }
 
-/** Texts that vary or are too long can come from a scanner, so only their own command opens the shell for them. */
-function needsOpenShell(entry: OfferedEntry): boolean {
-  return entry.kind === 'unrecorded' || (entry.kind === 'unlistable' && entry.cause === 'openShell');
-}
-
 /** Learning and a trial see the same execs. Of a text, the source with the higher count is used. */
-function withoutDoubles(group: readonly Evidence[]): ShellStart[] {
-  const keyOf = ({ start }: Evidence) =>
-    JSON.stringify([start.executablePath, start.caller, start.arguments, start.argumentsTruncated === true]);
-  const countOf = (some: readonly Evidence[]) => some.reduce((sum, { start }) => sum + start.count, 0);
-  return [...Map.groupBy(group, keyOf).values()].flatMap((equal) => {
-    const { learning = [], violation = [] } = Object.groupBy(equal, ({ source }) => source);
-    const hasText = equal.some(({ start }) => start.arguments !== undefined);
-    const isReported = learning.length === 0 || (hasText && countOf(violation) > countOf(learning));
-    return (isReported ? violation : learning).map(({ start }) => start);
+function withoutDoubles(evidence: readonly Evidence[]): Evidence[] {
+  const keyOf = (each: Evidence) =>
+    JSON.stringify([
+      each.containerName,
+      narrowestScope(each),
+      each.executablePath,
+      each.caller,
+      each.arguments,
+      each.argumentsTruncated === true,
+    ]);
+  const countOf = (some: readonly Evidence[]) => some.reduce((sum, { count }) => sum + count, 0);
+  return [...Map.groupBy(evidence, keyOf).values()].flatMap((equal) => {
+    const { learned = [], reported = [] } = Object.groupBy(equal, ({ isLearned }) =>
+      isLearned ? 'learned' : 'reported',
+    );
+    const hasText = equal.some((each) => each.arguments !== undefined);
+    return learned.length === 0 || (hasText && countOf(reported) > countOf(learned)) ? reported : learned;
   });
 }
 
-function reasonFor(entries: ShellOffer['entries']): string {
-  return `${entries[0]?.starts[0]?.caller ?? 'a program'} was seen to start a shell`;
-}
-
-/** Equal offers, as one application in many namespaces gets, are printed once, with the commands of the first few. */
-function describeOffers(offers: readonly PlacedOffer[]): Line[] {
-  const groups = groupEqualOffers(offers, (offer) => adviseOnOffer(offer).map(({ text }) => text));
-  return groups.flatMap((equal) => {
-    const advice = joinEqualAdvice(equal.slice(0, MAX_EQUAL_COMMANDS).flatMap(adviseOnOffer));
-    return [...describeEqualOffers(equal), ...formatCompactAdvice(advice).map(indentLine)];
-  });
-}
-
-function adviseOnOffer(offer: PlacedOffer): Advice[] {
-  const { policy, container, scope, entries, isRecording, needsTexts, costs } = offer;
+function adviseOnOffer({ policy, steps, costs }: PlacedOffer): Advice[] {
   const advice: Advice[] = [];
-  if (findTextless(entries).some(({ executablePath }) => isMultiCall(executablePath)))
+  const textless = steps.filter(
+    ({ entry }) => entry?.kind === 'unrecorded' || entry?.kind === 'recordedSince',
+  );
+  if (textless.some(({ exec }) => isMultiCall(exec.executablePath)))
     advice.push({
       text: 'That file may have run as an applet that is no shell. Only a violation shows that it needs an exception.',
     });
-  if (needsTexts)
+  const [first] = textless;
+  const recording = listPrinted(first?.options ?? [], PLACE).find(({ kind }) => kind === 'record');
+  if (first !== undefined && isEnabled(rulesFor(policy, first.exec).executables, 'violationArguments')) {
+    if (textless.some(({ entry }) => entry?.kind === 'unrecorded'))
+      advice.push({ text: 'Its texts are being recorded. "violations" shows those of the next starts.' });
+  } else if (first !== undefined && recording !== undefined) {
     advice.push({
       text: `To record the texts (${RECORDING_COST}):`,
-      commands: [recordCommand(policy, container, scope)],
+      commands: [optionCommand(first, recording)],
     });
-  else if (isRecording && entries.some(({ kind }) => kind === 'unrecorded'))
-    advice.push({ text: 'Its texts are being recorded. "violations" shows those of the next starts.' });
-  advice.push(...adviseOnAcceptance(offer, reasonFor(entries)));
+  }
   if (costs.length > 0) advice.push({ text: `With a yes or --allow-learned, ${costs.join(' and ')}.` });
   return advice;
-}
-
-function findTextless(entries: ShellOffer['entries']): ShellStart[] {
-  return entries
-    .filter(({ kind }) => kind === 'unrecorded' || kind === 'recordedSince')
-    .flatMap(({ starts }) => starts);
 }
 
 /** The workloads of which learning has seen no caller. */

@@ -5,10 +5,10 @@ import {
   grantsOf,
 } from '@runtime-enforcer/api/policy/exception-edits';
 import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { describeException, formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import { describeException, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {

@@ -3,18 +3,19 @@
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import { withSettings } from '@runtime-enforcer/api/policy/effective-rules';
 import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
-import { describeCosts } from '@runtime-enforcer/api/policy/remedy';
-import { isShellStart } from '@runtime-enforcer/api/policy/shell-offer/start-offer';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
+import { scopeFor } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
 import { indentLine, type Line } from '../base/line.ts';
 import type { Warning } from '../base/terminal.ts';
 import { type Advice, formatAdvice } from '../output/advice.ts';
 import { counted } from '../output/named.ts';
-import { adviseOnNeed, listAllowCommands, type PolicyStep, stepFor } from '../views/next-steps.ts';
+import { adviseOnNeed, listAllowCommands } from '../views/next-steps.ts';
 import type { InitFilling } from '../views/pod-volumes.ts';
 import { explainCommand } from '../views/violation-list-steps.ts';
-import { followsDefault, remedyCommand, rulesFor, scopeFor } from '../views/violation-remedies.ts';
+import { followsDefault, guide, remedyCommand, rulesFor } from '../views/violation-remedies.ts';
 import { findFindings, type Finding } from '../views/workload-findings.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
 import { PLUGIN } from './plan.ts';
@@ -53,7 +54,7 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
     };
     for (const [key, all] of findFindings(sources, context.productNamespaces)) {
       const findings = all.filter(
-        ({ exec }) => !context.offersShells || !isShellStart(rulesFor(policy, exec), exec),
+        ({ exec }) => !context.offersShells || guide(policy, [], [exec])[0]?.entry === undefined,
       );
       if (findings.length === 0) continue;
       const tasks = findings
@@ -127,16 +128,20 @@ function adviseOn(
       },
     ];
   }
-  if (finding.source !== 'spec') return adviseOnRecorded(finding, stepFor(policy, exec, neighbours));
+  if (finding.source !== 'spec')
+    return guide(policy, neighbours, [exec]).flatMap((step) => adviseOnRecorded(finding, step));
 
   // The setting is refused or unknown here, so the remedy has to do without it.
   const { initFile: _assumed, ...plain } = exec;
-  const step = stepFor(policy, plain, neighbours);
+  const steps = guide(policy, neighbours, [plain]);
   const cause =
     exec.readOnlyVolume === true
       ? 'The policy does not allow that volume.'
       : describeFilling(finding.filling);
-  return [{ text: cause }, ...adviseOnNeed([step], listAllowCommands([step], finding.twin))];
+  return [
+    { text: cause },
+    ...adviseOnNeed(steps, 'preview', listAllowCommands(steps, 'preview', finding.twin)),
+  ];
 }
 
 /** Why a file on a writable volume does not count as one that an init container left. */
@@ -153,13 +158,12 @@ function describeFilling(filling: InitFilling | undefined): string {
 }
 
 /** A team may paste the whole list, so a program that can be an attack gets no command that allows it. */
-function adviseOnRecorded(finding: Finding, step: PolicyStep): Advice[] {
-  const { suspicion, need, policy } = step;
+function adviseOnRecorded(finding: Finding, step: Guidance): Advice[] {
+  const { suspicion, policy } = step;
   const { namespace } = policy.metadata;
   const signs = suspicion === undefined ? [] : [{ text: `Check it first: ${suspicion.why}.` }];
   const isUsual = suspicion === undefined || (suspicion.kind === 'droppedProgram' && isUsualFile(finding));
-  if (isUsual && need.kind !== 'lastResort')
-    return [...signs, ...adviseOnNeed([step], listAllowCommands([step]))];
+  if (isUsual) return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
   if (finding.source === 'learning') {
     // `explain` knows a file only from its violations.
     const text =

@@ -2,18 +2,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { findTemporaryProblem, readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { addException } from '@runtime-enforcer/api/policy/exception-edits';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
-import { isPerRunKind, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import { MAX_EXCEPTIONS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
-import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import {
-  fromExceptedWorkload,
-  KIND_NAME,
-  toExceptedWorkload,
-  type WorkloadReference,
-} from '@runtime-enforcer/api/resources/workload';
+import { fromExceptedWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import { exceptionKey } from '@runtime-enforcer/api/policy/exceptions';
 import {
   isTemporary,
@@ -34,27 +27,8 @@ import {
   UNREADABLE_REMEDY,
   withSpec,
 } from '../cluster/objects.ts';
-import type { NarrowScope, RuleChange } from './rule-edits.ts';
+import type { RuleChange } from './rule-edits.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-
-export type PlacedContainer = Pick<ViolationRecord, 'workloadKind' | 'workloadName' | 'image'> & {
-  /** Set if an exception for its workload would not cover the next pod that needs one. */
-  readonly imageReason?: ImageReason | undefined;
-};
-
-/** `generated`: another object controls the Deployment. `injected`: the pod template lacks the container. */
-export type ImageReason = 'generated' | 'injected';
-
-/** The narrowest scope that also covers the next pod: its workload, or else its image. Undefined if neither is known. */
-export function narrowestScope(container: PlacedContainer): NarrowScope | undefined {
-  const { workloadKind: kind = '', workloadName: name, imageReason } = container;
-  const image = repositoryOfRecord(container);
-  const ofImage = image === undefined ? undefined : { image };
-  if (imageReason !== undefined && ofImage !== undefined) return ofImage;
-  if (name && KIND_NAME.test(kind) && !isPerRunKind(kind))
-    return { workload: toExceptedWorkload({ kind, name }) };
-  return ofImage;
-}
 
 /** The value of `--workload` for the workload of an exception. */
 export function workloadOperand(written: WorkloadReference): string {

@@ -1,3 +1,4 @@
+import type { NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
 import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
 import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
@@ -27,13 +28,9 @@ import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { recordOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { policyOf, proposalOf, withSpec } from '../cluster/objects.ts';
-
-/** Whom an exception covers, besides the container's name. */
-export type NarrowScope = Pick<PolicyException, 'workload' | 'image'>;
 
 /** `allow` adds settings, `deny` removes them, `extend` and `detach` set `extendsDefault`. */
 export interface RuleChange {

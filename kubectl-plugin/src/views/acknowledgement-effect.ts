@@ -12,7 +12,9 @@ import type { Note } from '../base/terminal.ts';
 import { policyOf, policyStatusOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { describeRecording } from './next-steps.ts';
+import { formatAdvice } from '../output/advice.ts';
+import { adviseOnRecording } from './next-steps.ts';
+import { guide } from './violation-remedies.ts';
 
 const UNSEEN: Readonly<Record<UnseenPart, string>> = {
   program: 'the programs are unknown',
@@ -30,7 +32,7 @@ export function describeAcknowledgementEffect(
   for (const [part, own] of Map.groupBy(records, findUnseenPart)) {
     if (part === undefined) continue;
     notes.push(
-      `The alert on ${listPrograms(own)} will return at the next occurrence: ${UNSEEN[part]}, so that may be an attack.`,
+      `The alert on ${listPrograms(own)} will return at the next occurrence: ${UNSEEN[part]}, so it can be another exec.`,
     );
     if (part === 'shellText') notes.push(...describeTextRecording(policy, own));
   }
@@ -56,7 +58,7 @@ export function describeAcknowledgementEffect(
 
 function describeTextRecording(policy: KubeObject, records: readonly ViolationRecord[]): Note[] {
   try {
-    return describeRecording(policyOf(policy), records);
+    return formatAdvice(adviseOnRecording(guide(policyOf(policy), [], records), 'policy ack'));
   } catch (error) {
     // A spec of a newer version has no remedy here, but its violations can be acknowledged.
     if (error instanceof PluginError) return [];

@@ -2,10 +2,10 @@ import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload
 import { readController } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
+import type { ImageReason } from '@runtime-enforcer/api/policy/narrow-scope';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { findObject, ignoreForbidden } from '../cluster/objects.ts';
 import { containerNames, templateOf, WORKLOADS } from '../cluster/workloads.ts';
-import type { ImageReason } from '../rules/policy-exceptions.ts';
 
 export const IMAGE_REASONS: Readonly<Record<ImageReason, string>> = {
   generated: 'another object creates its Deployment, and the next one can have another name',

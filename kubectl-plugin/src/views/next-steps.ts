@@ -1,105 +1,65 @@
 // The two branches that follow the evidence of a violation: "if this is an attack" and "if the workload needs it".
-// `findNextStep` chooses; this module writes the sentences and the commands.
-import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { recordsOf } from '@runtime-enforcer/api/policy/links';
-import { findAdvice, mayBeDropped } from '@runtime-enforcer/api/policy/remedy';
-import { isShellStart } from '@runtime-enforcer/api/policy/shell-offer/start-offer';
+// The adviser chooses; this module writes the sentences and the commands.
+import { type Guidance, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import { findApplied, listPrinted, type Place } from '@runtime-enforcer/api/advice/places';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isChanged } from '@runtime-enforcer/api/resources/file-state';
-import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { findNextStep, type NextStep } from '@runtime-enforcer/api/status/next-step';
-import {
-  compareSuspicions,
-  findSuspicion,
-  type SuspectedExec,
-  type Suspicion,
-} from '@runtime-enforcer/api/status/suspicion';
 import type { ViolationEvidence } from '@runtime-enforcer/api/status/violation-evidence';
 import { escapeLine, type Line } from '../base/line.ts';
-import { type Advice, ATTACK_TITLE, type Branch, formatAdvice, NEED_TITLE } from '../output/advice.ts';
+import {
+  type Advice,
+  ATTACK_TITLE,
+  type Branch,
+  formatAdvice,
+  joinEqualAdvice,
+  NEED_TITLE,
+} from '../output/advice.ts';
 import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
-import type { PlacedContainer } from '../rules/policy-exceptions.ts';
-import {
-  adviseOnDirectories,
-  allowCommand,
-  consentFor,
-  fromViolationsCommand,
-  recordCommand,
-  RECORDING_COST,
-  rulesFor,
-  scopeFor,
-} from './violation-remedies.ts';
+import { fromViolationsCommand, guide, optionCommand } from './violation-remedies.ts';
 
 /** `violations` prints a command for this many programs of a policy. */
 const MAX_OFFERED_PROGRAMS = 5;
 const NO_COMMAND = 'No command is known that allows it.';
 
-type PlacedExec = SuspectedExec & PlacedContainer;
+const GRAVEST_FIRST = ['injection', 'droppedProgram', 'applicationShell', 'startedBySuspect'] as const;
 
-/** The next step for an exec under one policy that objects to it. */
-export interface PolicyStep extends NextStep {
-  readonly policy: WorkloadPolicy;
-  readonly exec: PlacedExec;
-}
-
-/** @param neighbours the policies of the namespace. Their violations can show what has started the exec. */
-export function stepFor(
-  policy: WorkloadPolicy,
-  exec: PlacedExec,
-  neighbours: readonly WorkloadPolicy[] = [policy],
-): PolicyStep {
-  const own = policy.status?.violations ?? [];
-  const all = neighbours.flatMap(recordsOf);
-  if (isReadable(policy))
-    return { policy, exec, ...findNextStep(exec, { rules: rulesFor(policy, exec), own, all }) };
-  const cause = 'this version cannot read its rules';
-  return { policy, exec, suspicion: findSuspicion(exec, all), need: { kind: 'none' }, cause };
-}
+/** For a violation in a status. */
+export type StoredGuidance = Guidance<ViolationRecord>;
 
 /**
- * Both branches for the evidence of one exec. The attack comes first if any of its records is suspicious.
- * @param steps not empty
+ * Both branches for the evidence of one exec. The attack comes first if any of its records has a suspicion.
+ * @param steps for its records; not empty
  */
 export function toBranches(
   { records }: ViolationEvidence,
-  steps: readonly PolicyStep[],
+  steps: readonly StoredGuidance[],
   need: readonly Advice[],
-  neighbours: readonly WorkloadPolicy[],
 ): Branch[] {
   // An honest text after an injected one must not hide the injection.
-  const all = neighbours.flatMap(recordsOf);
-  const suspects = steps.flatMap(({ policy }) =>
-    records.map((exec) => ({
-      exec,
-      suspicion: findSuspicion(exec, all, rulesFor(policy, exec).executables),
-    })),
-  );
-  const { exec, suspicion } = findGravest(suspects) ?? { exec: records[0], suspicion: undefined };
+  const gravest = findGravest(steps);
   const namespace = steps[0]?.policy.metadata.namespace ?? '';
-  const attack = { title: ATTACK_TITLE, advice: adviseOnAttack(namespace, exec, suspicion) };
+  const attack = {
+    title: ATTACK_TITLE,
+    advice: adviseOnAttack(namespace, gravest?.exec ?? records[0], gravest?.suspicion),
+  };
   const needed = { title: NEED_TITLE, advice: need.length > 0 ? need : [{ text: NO_COMMAND }] };
-  return suspicion === undefined ? [needed, attack] : [attack, needed];
+  return gravest === undefined ? [needed, attack] : [attack, needed];
 }
 
-/** The first of those with the gravest suspicion. Undefined if none is suspicious. */
-export function findGravest<T extends Pick<NextStep, 'suspicion'>>(suspects: readonly T[]): T | undefined {
-  let gravest: T | undefined;
-  for (const each of suspects) {
-    if (each.suspicion === undefined) continue;
-    if (gravest?.suspicion === undefined || compareSuspicions(each.suspicion, gravest.suspicion) < 0)
-      gravest = each;
-  }
-  return gravest;
+/** The first of those with the gravest suspicion. Undefined if none has any. */
+export function findGravest(steps: readonly StoredGuidance[]): StoredGuidance | undefined {
+  return GRAVEST_FIRST.flatMap((kind) => steps.filter(({ suspicion }) => suspicion?.kind === kind))[0];
 }
 
 /** The response to an attack. None of its commands changes a policy or a violation. */
 export function adviseOnAttack(
   namespace: string,
   { podName, containerName, executablePath }: ViolationRecord,
-  suspicion: Suspicion | undefined,
+  suspicion: Guidance['suspicion'],
 ): Advice[] {
   const kubectl = (...words: string[]) => `kubectl ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
   const sign = suspicion === undefined ? [] : [{ text: `${executablePath}: ${suspicion.why}.` }];
@@ -124,17 +84,22 @@ export function adviseOnAttack(
  * would only weaken them.
  * @param twin the path that the kernel sees instead if a directory of the exec's path is a link
  */
-export function listAllowCommands(steps: readonly PolicyStep[], twin?: ExecutablePath): string[] {
-  const commands = steps.flatMap(({ policy, exec, need }) =>
-    need.kind === 'change' || need.kind === 'lastResort'
-      ? allowCommand(policy, exec, need.settings, twin)
-      : [],
-  );
+export function listAllowCommands(steps: readonly Guidance[], place: Place, twin?: ExecutablePath): string[] {
+  const commands = steps.flatMap((step) => {
+    const option = listPrinted(step.options, place).find(
+      ({ kind }) => kind !== 'record' && kind !== 'directory',
+    );
+    return option === undefined ? [] : optionCommand(step, option, twin);
+  });
   return commands.length === steps.length ? commands : [];
 }
 
 /** @param commands from {@link listAllowCommands} */
-export function adviseOnNeed(steps: readonly PolicyStep[], commands: readonly string[]): Advice[] {
+export function adviseOnNeed(
+  steps: readonly Guidance[],
+  place: Place,
+  commands: readonly string[],
+): Advice[] {
   const causes = steps.flatMap(({ policy, cause }) =>
     cause === undefined ? [] : { text: `Cause in ${namePolicy(policy)}: ${cause}.` },
   );
@@ -143,7 +108,20 @@ export function adviseOnNeed(steps: readonly PolicyStep[], commands: readonly st
     const where = policy === undefined ? '' : ` in ${namePolicy(policy)}`;
     return { text: `To allow it${where}:`, commands: [command] };
   });
-  return [...causes, ...adviseOnRecording(steps), ...allowing, ...adviseOnDirectories(steps)];
+  return [...causes, ...adviseOnRecording(steps, place), ...allowing, ...adviseOnDirectories(steps, place)];
+}
+
+/** The second option for libraries that a container wrote: one command for each directory. */
+export function adviseOnDirectories(steps: readonly Guidance[], place: Place): Advice[] {
+  const advice = steps.flatMap((step) =>
+    listPrinted(step.options, place)
+      .filter(({ kind }) => kind === 'directory')
+      .map((option) => ({
+        text: `Java and compilers load further libraries later, under other names. For those, allow the directory, at the cost that ${option.costs.join(' and ')}:`,
+        commands: [optionCommand(step, option)],
+      })),
+  );
+  return joinEqualAdvice(advice);
 }
 
 /** As in every sentence, a managed policy goes by the name of its cluster policy. */
@@ -154,102 +132,85 @@ function namePolicy(policy: WorkloadPolicy): string {
 }
 
 /** For each workload whose violations lack their arguments, the command that records them for a limited time. */
-function adviseOnRecording(steps: readonly PolicyStep[]): Advice[] {
-  const unread = steps.filter(({ need }) => need.kind === 'record');
-  const byCommand = Map.groupBy(unread, ({ policy, exec }) =>
-    recordCommand(policy, exec.containerName, scopeFor(policy, exec)),
+export function adviseOnRecording(steps: readonly Guidance[], place: Place): Advice[] {
+  const byCommand = Map.groupBy(steps, (step) => {
+    const option = listPrinted(step.options, place).find(({ kind }) => kind === 'record');
+    return option && optionCommand(step, option);
+  });
+  const advice = [...byCommand].flatMap(([command, some]) =>
+    command === undefined
+      ? []
+      : { text: `To record the next command of ${listPaths(some)}:`, commands: [command] },
   );
-  const advice = Array.from(byCommand, ([command, some]) => ({
-    text: `To record the next command of ${listPaths(some)}:`,
-    commands: [command],
-  }));
   return advice.length === 0
     ? []
     : [...advice, { text: `Arguments are recorded only on request: ${RECORDING_COST}.` }];
 }
 
-/** {@link adviseOnRecording} as lines. They are not escaped. */
-export function describeRecording(policy: WorkloadPolicy, execs: readonly PlacedExec[]): Line[] {
-  return formatAdvice(adviseOnRecording(execs.map((exec) => stepFor(policy, exec))));
-}
-
 /**
- * Known causes, and a command for each program that needs only a narrow rule. No command is printed for a change that
- * needs consent, or for a violation that may be an attack: `explain` covers those. The shells of an application have an
- * offer of their own.
- *
+ * Known causes, and a command for each program that a list may print one for. The shells of an application have an offer
+ * of their own.
  * @param offered the steps whose exec no other rule denies
  */
-export function adviseOnViolations(steps: readonly PolicyStep[], offered: readonly StoredStep[]): Advice[] {
+export function adviseOnViolations(
+  steps: readonly StoredGuidance[],
+  offered: readonly StoredGuidance[],
+  place: Place,
+): Advice[] {
   const advice: Advice[] = [];
-  for (const [text, some] of Map.groupBy(steps, ({ exec }) => findAdvice(exec))) {
+  for (const [text, some] of Map.groupBy(steps, ({ hint }) => hint)) {
     if (text !== undefined) advice.push({ text: `${listPaths(some)}: ${text}` });
   }
-  advice.push(...adviseOnRecording(steps));
-  const resolvable = offered.filter(
-    ({ policy, exec, need }) =>
-      need.kind === 'change' &&
-      consentFor(need.settings) === 'none' &&
-      !isShellStart(rulesFor(policy, exec), exec),
+  advice.push(...adviseOnRecording(steps, place));
+  const { writtenFile = [], suspectProgram = [] } = Object.groupBy(
+    offered,
+    ({ options }) => options[0]?.kind ?? '',
   );
-  const {
-    dropped = [],
-    suspect = [],
-    narrow = [],
-    ofInit = [],
-  } = Object.groupBy(resolvable, ({ exec, suspicion, need }) => {
-    if (mayBeDropped(exec)) return 'dropped';
-    if (suspicion !== undefined) return 'suspect';
-    return need.kind === 'change' && need.settings.initFiles !== undefined ? 'ofInit' : 'narrow';
-  });
+  if (writtenFile.length > 0)
+    advice.push({
+      text: `The container may have written ${listPaths(writtenFile)}. If you recognise such a file, "explain" shows how to allow it.`,
+    });
+  if (suspectProgram.length > 0)
+    advice.push({ text: `If you recognise ${listPaths(suspectProgram)}, "explain" shows how to allow it.` });
+
+  const narrow = offered.filter(({ options }) => listPrinted(options, place)[0]?.kind === 'program');
+  const { ofInit = [], others = [] } = Object.groupBy(narrow, ({ options }) =>
+    options[0]?.settings.initFiles === undefined ? 'others' : 'ofInit',
+  );
+  const commandsFor = (some: readonly Guidance[]) => [
+    ...new Set(some.flatMap((step) => listAllowCommands([step], place))),
+  ];
   if (ofInit.length > 0)
     advice.push({
       text: `Init containers left ${listPaths(ofInit)}. To allow what they leave, until another container changes it:`,
-      commands: [...new Set(ofInit.flatMap((step) => listAllowCommands([step])))],
+      commands: commandsFor(ofInit),
     });
-  if (dropped.length > 0)
-    advice.push({
-      text: `The container may have written ${listPaths(dropped)}. If you recognise such a file, "explain" shows how to allow it.`,
-    });
-  if (suspect.length > 0)
-    advice.push({ text: `If you recognise ${listPaths(suspect)}, "explain" shows how to allow it.` });
   // An injection can start any program, so no command allows two.
-  const programs = [...Map.groupBy(narrow, ({ exec }) => exec.executablePath).values()];
-  for (const [first, ...others] of programs.slice(0, MAX_OFFERED_PROGRAMS)) {
-    if (first === undefined) continue;
-    const records = [first, ...others].map(({ exec }) => exec);
-    const commands = [fromViolationsCommand(first.policy, records)];
-    advice.push({ text: `To allow ${first.exec.executablePath}, if intended:`, commands });
+  const programs = [...Map.groupBy(others, ({ exec }) => exec.executablePath)];
+  for (const [path, some] of programs.slice(0, MAX_OFFERED_PROGRAMS)) {
+    const isByIds = some.every(
+      ({ options }) => findApplied(options, '--from-violations --id') === options[0],
+    );
+    const records = some.map(({ exec }) => exec);
+    const commands =
+      isByIds && some[0] ? [fromViolationsCommand(some[0].policy, records, undefined)] : commandsFor(some);
+    advice.push({ text: `To allow ${path}, if intended:`, commands });
   }
-  const further = programs.slice(MAX_OFFERED_PROGRAMS).flat();
+  const further = programs.slice(MAX_OFFERED_PROGRAMS).flatMap(([, some]) => some);
   if (further.length > 0) advice.push({ text: `Add their own --id likewise for ${listPaths(further)}.` });
   return advice;
 }
 
-/** The step for a violation in a status. */
-export type StoredStep = PolicyStep & { readonly exec: ViolationRecord };
-
-export function stepForRecord(
-  policy: WorkloadPolicy,
-  record: ViolationRecord & PlacedContainer,
-  neighbours?: readonly WorkloadPolicy[],
-): StoredStep {
-  return { ...stepFor(policy, record, neighbours), exec: record };
-}
-
 /** {@link adviseOnViolations} for all active violations of one policy, as lines that are safe to print. */
-export function remedyNotes(policy: WorkloadPolicy): readonly Line[] {
+export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): readonly Line[] {
   const records = policy.status?.violations ?? [];
-  const steps = records.map((record) => stepForRecord(policy, record));
-  const offered = withoutBlocked(records, records.filter(isIntendedDenial));
-  const advice = adviseOnViolations(
-    steps,
-    steps.filter(({ exec }) => offered.includes(exec)),
-  );
-  return formatAdvice(advice).map(escapeLine);
+  const steps = guide(policy, policies, records);
+  const unblocked = withoutBlocked(records, records.filter(isIntendedDenial));
+  const offered = steps.filter(({ exec }) => unblocked.includes(exec));
+  return formatAdvice(adviseOnViolations(steps, offered, 'policy show')).map(escapeLine);
 }
 
-function listPaths(steps: readonly PolicyStep[]): string {
+function listPaths(steps: readonly Guidance[]): string {
   return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))]);
 }
 

@@ -180,3 +180,12 @@ export async function fetchWorkloadFacts(
       })),
   };
 }
+
+/** The policies of a policy's namespace, as far as the user may list them. Another one can have the shell that started a program. */
+export async function listNeighbours(
+  client: ApiClient,
+  policy: WorkloadPolicy,
+): Promise<readonly WorkloadPolicy[]> {
+  const listed = await listObjects(client, POLICIES, policy.metadata.namespace).catch(ignoreForbidden);
+  return listed === undefined ? [policy] : [...parsePolicies(listed).policies.values()];
+}

@@ -1,31 +1,30 @@
 // Shows the offer of shell exceptions for one container: each entry with its evidence, and the commands that accept it.
 // Each command has its entries written out, so it grants nothing that was recorded after it was printed.
-import {
-  findShellOffer,
-  isShellStart,
-  joinLastResorts,
-  joinListed,
-  type OfferedEntry,
-} from '@runtime-enforcer/api/policy/shell-offer/start-offer';
-import { toReportedStart } from '@runtime-enforcer/api/learning/shell-starts';
+import { type Guidance, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/adviser';
+import { listPrinted, type OptionKind, type Place } from '@runtime-enforcer/api/advice/places';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
-import { describeCosts } from '@runtime-enforcer/api/policy/remedy';
-import { isEnabled, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import type { NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isFull } from '@runtime-enforcer/api/status/violation-status';
-import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { recordsOf } from '@runtime-enforcer/api/policy/links';
-import { mayOfferLastResort } from '@runtime-enforcer/api/status/next-step';
-import type { Line } from '../base/line.ts';
-import type { Advice } from '../output/advice.ts';
+import { indentLine, type Line } from '../base/line.ts';
+import { type Advice, formatAdvice, joinEqualAdvice } from '../output/advice.ts';
 import { counted, shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
-import type { PlacedContainer } from '../rules/policy-exceptions.ts';
-import type { NarrowScope } from '../rules/rule-edits.ts';
-import { remedyCommand, rulesFor, scopeFor } from './violation-remedies.ts';
+import { guide, remedyCommand } from './violation-remedies.ts';
+
+type OfferedEntry = NonNullable<Guidance['entry']>;
+
+/** The options that get a command of their own, below their entry. `COST` stands for their costs. */
+const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
+  ['textBesideInjection', 'To allow this text, if intended:'],
+  ['wideText', 'To allow these texts with wide holes, at the cost that COST:'],
+  ['lastResort', 'As the last resort, at the cost that COST:'],
+];
 
 /** The entries for the containers that one exception covers. */
 export interface ShellOffer {
@@ -33,25 +32,32 @@ export interface ShellOffer {
   readonly container: string;
   /** Undefined: the change goes into the policy's own rules. */
   readonly scope: NarrowScope | undefined;
+  readonly steps: readonly Guidance[];
+  /** The texts first, and then the starts without one. */
   readonly entries: readonly OfferedEntry[];
+  /** For `--reason` of its commands. */
+  readonly reason?: string;
 }
 
-/** The offers for those of the violations that are shells of an application. */
-export function findShellOffers(
-  policy: WorkloadPolicy,
-  records: readonly (ViolationRecord & PlacedContainer)[],
-): ShellOffer[] {
-  const shells = records.filter((record) => isShellStart(rulesFor(policy, record), record));
-  const groups = Map.groupBy(shells, (each) => JSON.stringify([each.containerName, scopeFor(policy, each)]));
-  const offers: ShellOffer[] = [];
-  for (const group of groups.values()) {
-    const [first] = group;
-    if (first === undefined) continue;
-    const starts = group.map((record) => toReportedStart(record, policy.status?.violations ?? []));
-    const entries = findShellOffer(rulesFor(policy, first), starts);
-    offers.push({ policy, container: first.containerName, scope: scopeFor(policy, first), entries });
-  }
-  return offers;
+/** The offers for those of the execs that are shells of an application. @param steps of one policy */
+export function findShellOffers(steps: readonly Guidance[]): ShellOffer[] {
+  const shells = steps.filter(({ entry }) => entry !== undefined);
+  const groups = Map.groupBy(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
+  const rankOf = ({ kind, text }: OfferedEntry) => (text === undefined ? 2 : Number(kind === 'leftOut'));
+  return [...groups.values()].flatMap((own) => {
+    const entries = [...new Set(own.flatMap(({ entry }) => entry ?? []))].sort(
+      (one, other) => rankOf(one) - rankOf(other),
+    );
+    return own
+      .slice(0, 1)
+      .map(({ policy, exec, scope }) => ({
+        policy,
+        container: exec.containerName,
+        scope,
+        steps: own,
+        entries,
+      }));
+  });
 }
 
 /**
@@ -63,52 +69,65 @@ export function findUnlistable(
   records: readonly ViolationRecord[],
 ): string | undefined {
   const recorded = records.filter((record) => record.reason === 'Caller' && record.arguments !== undefined);
-  const entries = findShellOffers(policy, recorded).flatMap((offer) => offer.entries);
-  return entries.flatMap((entry) =>
-    entry.kind === 'unlistable' && entry.cause === 'varies' ? entry.why : [],
+  return guide(policy, [], recorded).flatMap(({ entry }) =>
+    entry?.kind === 'unlistable' && entry.cause === 'varies' ? entry.why : [],
   )[0];
 }
 
-/** Who starts which shell, and each entry with its evidence. The lines are not escaped. */
-export function describeShellOffer(offer: ShellOffer): Line[] {
-  const { policy, entries } = offer;
-  const lines: Line[] = [];
-  for (const [caller, own] of Map.groupBy(
-    entries,
-    ({ starts }) => starts[0]?.caller ?? 'an unknown program',
-  )) {
-    const paths = new Set(own.flatMap(({ starts }) => starts.map(({ executablePath }) => executablePath)));
-    lines.push(`${describeCovered(offer)}: ${caller} starts ${shortList([...paths])}`);
-    for (const entry of own) lines.push(...describeEntry(entry));
-  }
-  if (policy.status !== undefined && isFull(policy.status))
-    lines.push(
-      '  The status of the policy is full, so texts may be missing. Accept these, and let each task run again.',
-    );
-  return lines;
-}
-
-/** Offers are equal if they differ only in their containers, and in when and how often a text was seen. */
-export function groupEqualOffers<Offer extends ShellOffer>(
+/**
+ * Who starts which shell, each entry with its evidence, and the commands that a place may print. Offers that differ only in
+ * their containers, and in when and how often a text was seen, are printed once. The lines are not escaped.
+ * @param maxCommands for so many of equal offers
+ */
+export function describeOffers<Offer extends ShellOffer>(
   offers: readonly Offer[],
-  detailsOf: (offer: Offer) => unknown = () => undefined,
-): Offer[][] {
-  const keyOfEntry = (entry: OfferedEntry) => [
+  place: Place,
+  {
+    maxCommands = Infinity,
+    adviseOn = () => [],
+  }: { maxCommands?: number; adviseOn?: (offer: Offer) => Advice[] } = {},
+): Line[] {
+  const keyOfEntry = (offer: Offer, entry: OfferedEntry) => [
     entry.kind,
     entry.text,
     entry.programs,
     remarksOn(entry),
+    adviseOnEntry(offer, entry, place).map(({ text }) => text),
     [...new Set(entry.starts.map(({ caller, executablePath }) => `${caller} ${executablePath}`))],
   ];
-  const keyOf = (offer: Offer) => JSON.stringify([detailsOf(offer), offer.entries.map(keyOfEntry)]);
-  return [...Map.groupBy(offers, keyOf).values()];
-}
-
-/** The evidence of the first of equal offers, and the containers of the others. The lines are not escaped. */
-export function describeEqualOffers([first, ...others]: readonly ShellOffer[]): Line[] {
-  const lines = first === undefined ? [] : describeShellOffer(first);
-  if (others.length > 0)
-    lines.push(`  The same holds for ${others.length} more: ${others.map(describeCovered).join('; ')}`);
+  const keyOf = (offer: Offer) =>
+    JSON.stringify([
+      adviseOn(offer).map(({ text }) => text),
+      offer.entries.map((entry) => keyOfEntry(offer, entry)),
+    ]);
+  const lines: Line[] = [];
+  for (const [first, ...others] of Map.groupBy(offers, keyOf).values()) {
+    if (first === undefined) continue;
+    const adviseOnAll = (adviceOf: (offer: Offer) => Advice[]) =>
+      formatAdvice(joinEqualAdvice([first, ...others].slice(0, maxCommands).flatMap(adviceOf))).map(
+        indentLine,
+      );
+    for (const [caller, own] of Map.groupBy(
+      first.entries,
+      ({ starts }) => starts[0]?.caller ?? 'an unknown program',
+    )) {
+      const paths = new Set(own.flatMap(({ starts }) => starts.map(({ executablePath }) => executablePath)));
+      lines.push(`${describeCovered(first)}: ${caller} starts ${shortList([...paths])}`);
+      for (const entry of own) {
+        const advice = adviseOnAll((offer) =>
+          adviseOnEntry(offer, offer.entries[first.entries.indexOf(entry)], place),
+        );
+        lines.push(...describeEntry(entry), ...advice.map(indentLine));
+      }
+    }
+    if (first.policy.status !== undefined && isFull(first.policy.status))
+      lines.push(
+        '  The status of the policy is full, so texts may be missing. Accept these, and let each task run again.',
+      );
+    if (others.length > 0)
+      lines.push(`  The same holds for ${others.length} more: ${others.map(describeCovered).join('; ')}`);
+    lines.push(...adviseOnAll((offer) => [...adviseOnTexts(offer, place), ...adviseOn(offer)]));
+  }
   return lines;
 }
 
@@ -142,7 +161,7 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
     case 'leftOut':
       return [`LEFT OUT as a possible attack: ${entry.why}`];
     case 'unlistable':
-      return [`WILL BE DENIED: ${entry.why}`];
+      return [`WILL BE DENIED: ${entry.why}${entry.wider === undefined ? `; ${LAST_RESORT_PAGE}` : ''}`];
     case 'notKept':
       return [
         'their texts were too long or too many to keep, and each will be denied unless it fits an entry',
@@ -154,54 +173,47 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
   }
 }
 
-/**
- * The offer without the last resort, unless a recorded text cannot be listed and none looks like an injection.
- * @param all the violations that can show an injection
- */
-export function withoutEarlyLastResorts(offer: ShellOffer, all = recordsOf(offer.policy)): ShellOffer {
-  const attacked = new Set(
-    offer.entries.flatMap(({ kind, starts }) => (kind === 'leftOut' ? [starts[0]?.caller] : [])),
-  );
-  const entries = offer.entries.map((entry) => {
-    if (entry.lastResort === undefined) return entry;
-    const [start] = entry.starts;
-    const isDue =
-      start !== undefined &&
-      !attacked.has(start.caller) &&
-      mayOfferLastResort(start, all, rulesFor(offer.policy, start).executables);
-    return isDue ? entry : { ...entry, lastResort: undefined };
-  });
-  return { ...offer, entries };
+function adviseOnEntry(offer: ShellOffer, entry: OfferedEntry | undefined, place: Place): Advice[] {
+  const steps = offer.steps.filter((step) => step.entry === entry);
+  return SINGLE_OPTIONS.flatMap(([kind, text]) => adviseOnKind({ ...offer, steps }, place, kind, text));
 }
 
-/** The command for the texts, and the one for the last resort with its cost. */
-export function adviseOnAcceptance(
-  { policy, container, scope, entries }: ShellOffer,
-  reason?: string,
+function adviseOnTexts(offer: ShellOffer, place: Place): Advice[] {
+  const isPart = offer.entries.some(({ kind }) => kind === 'leftOut' || kind === 'unlistable');
+  return adviseOnKind(
+    offer,
+    place,
+    'text',
+    `To allow ${isPart ? 'the texts that can be listed' : 'these texts'}, if intended:`,
+  );
+}
+
+/** One command for all options of a kind. */
+function adviseOnKind(
+  { policy, container, scope, steps, reason }: ShellOffer,
+  place: Place,
+  kind: OptionKind,
+  text: string,
 ): Advice[] {
-  const option = reason === undefined ? '' : ` --reason ${shellWord(reason)}`;
-  const commandFor = (settings: Settings) => `${remedyCommand(policy, container, settings, scope)}${option}`;
-  const [texts, anyText] = [joinListed(entries), joinLastResorts(entries)];
-  const advice: Advice[] = [];
-  const isPart = entries.some(({ kind }) => kind === 'leftOut' || kind === 'unlistable');
-  const which = isPart ? 'the texts that can be listed' : 'these texts';
-  if (texts !== undefined)
-    advice.push({ text: `To allow ${which}, if intended:`, commands: [commandFor(texts)] });
-  if (anyText !== undefined) {
-    const cost = describeCosts(anyText).join(' and ');
-    advice.push({ text: `As the last resort, at the cost that ${cost}:`, commands: [commandFor(anyText)] });
-  }
-  return advice;
+  const options = steps
+    .flatMap((step) => listPrinted(step.options, place))
+    .filter((option) => option.kind === kind);
+  if (options[0] === undefined) return [];
+  const cost = options[0].costs.join(' and ');
+  const command = remedyCommand(
+    policy,
+    container,
+    joinSettings({}, ...options.map(({ settings }) => settings)),
+    scope,
+  );
+  const suffix = reason === undefined ? '' : ` --reason ${shellWord(reason)}`;
+  return [{ text: text.replace('COST', () => cost), commands: [command + suffix] }];
 }
 
 /** The command that ends the recording of arguments for the container of a violation, unless it ends by itself. */
-export function adviseOnRecordingEnd(
-  policy: WorkloadPolicy,
-  record: ViolationRecord & PlacedContainer,
-): Advice[] {
-  const lasting = rulesForRecord(policy.spec, record, Number.MAX_SAFE_INTEGER);
+export function adviseOnRecordingEnd({ policy, exec, scope }: Guidance): Advice[] {
+  const lasting = rulesForRecord(policy.spec, exec, Number.MAX_SAFE_INTEGER);
   if (!isEnabled(lasting.executables, 'violationArguments')) return [];
-  const settings = { violationArguments: 'Omit' } as const;
-  const command = remedyCommand(policy, record.containerName, settings, scopeFor(policy, record));
+  const command = remedyCommand(policy, exec.containerName, { violationArguments: 'Omit' }, scope);
   return [{ text: 'To end the recording of arguments, once every task has run:', commands: [command] }];
 }

@@ -1,5 +1,4 @@
 // What `violations` prints below its table.
-import { isShellStart } from '@runtime-enforcer/api/policy/shell-offer/start-offer';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
@@ -17,26 +16,17 @@ import {
 } from '../output/advice.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { withImageReasons } from './lasting-scope.ts';
+import type { ViolationRow } from './violation-table.ts';
 import {
   adviseOnAttack,
   adviseOnViolations,
   findGravest,
   isIntendedDenial,
-  stepForRecord,
-  type StoredStep,
+  type StoredGuidance,
   withoutBlocked,
 } from './next-steps.ts';
-import {
-  adviseOnAcceptance,
-  adviseOnRecordingEnd,
-  describeEqualOffers,
-  findShellOffers,
-  groupEqualOffers,
-  type ShellOffer,
-  withoutEarlyLastResorts,
-} from './shell-offer.ts';
-import { rulesFor } from './violation-remedies.ts';
-import type { ViolationRow } from './violation-table.ts';
+import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
+import { guide } from './violation-remedies.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
 const MAX_ADVISED_POLICIES = 5;
@@ -59,10 +49,10 @@ interface Needs {
   readonly endings: readonly Advice[];
 }
 
-/** If a listed violation may be an attack, the response to the gravest one comes first. The lines are not escaped. */
+/** If a listed violation has a suspicion, the response to the gravest one comes first. The lines are not escaped. */
 export async function describeNextSteps(client: ApiClient, listing: Listing): Promise<Line[]> {
   const { policies, rows } = listing;
-  const steps: StoredStep[] = [];
+  const steps: StoredGuidance[] = [];
   const ofPolicies: Needs[] = [];
   const acknowledging: string[] = [];
   const byPolicy = Map.groupBy(rows, ({ namespace, policy }) => `${namespace}/${policy}`);
@@ -76,7 +66,7 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
     const hasShells = isAdvised && listed.some(({ reason }) => reason === 'Caller');
     const records = hasShells ? await withImageReasons(client, namespace, listed) : listed;
     const neighbours = policies.filter(({ metadata }) => metadata.namespace === namespace);
-    const own = records.map((record) => stepForRecord(policy, record, neighbours));
+    const own = guide(policy, neighbours, records);
     steps.push(...own);
     if (!isAdvised) continue;
     if (!isReadable(policy)) {
@@ -131,18 +121,22 @@ function remarksOn(rows: readonly ViolationRow[]): string[] {
 
 /** What several policies or workloads need is printed once, with a command for each. */
 function describeNeeds(needs: readonly Needs[]): Line[] {
-  const lines = formatAdvice(joinEqualAdvice(needs.flatMap(({ advice }) => advice)));
-  for (const equal of groupEqualOffers(needs.flatMap(({ offers }) => offers))) {
-    const acceptance = joinEqualAdvice(
-      equal.flatMap((offer) => adviseOnAcceptance(withoutEarlyLastResorts(offer))),
-    );
-    lines.push(...describeEqualOffers(equal), ...formatAdvice(acceptance).map(indentLine));
-  }
-  return [...lines, ...formatAdvice(joinEqualAdvice(needs.flatMap(({ endings }) => endings)))];
+  return [
+    ...formatAdvice(joinEqualAdvice(needs.flatMap(({ advice }) => advice))),
+    ...describeOffers(
+      needs.flatMap(({ offers }) => offers),
+      'violations',
+    ),
+    ...formatAdvice(joinEqualAdvice(needs.flatMap(({ endings }) => endings))),
+  ];
 }
 
 /** A denied shell gets an offer too, if its text is known. */
-function findNeeds(policy: WorkloadPolicy, steps: readonly StoredStep[], { rows, others }: Listing): Needs {
+function findNeeds(
+  policy: WorkloadPolicy,
+  steps: readonly StoredGuidance[],
+  { rows, others }: Listing,
+): Needs {
   const recordsIn = (some: readonly ViolationRow[]): ViolationRecord[] =>
     some.filter(({ namespace }) => namespace === policy.metadata.namespace).map(({ record }) => record);
   // A command for the listed policy would not help against another one.
@@ -155,19 +149,17 @@ function findNeeds(policy: WorkloadPolicy, steps: readonly StoredStep[], { rows,
   const advice = adviseOnViolations(
     steps,
     steps.filter(({ exec }) => reported.includes(exec)),
+    'violations',
   );
 
-  const offered = records.filter(
-    (record) =>
-      reported.includes(record) ||
-      (record.action === 'protect' && (record.arguments !== undefined || record.argumentsTruncated === true)),
+  const hasText = (exec: ViolationRecord) => exec.arguments !== undefined || exec.argumentsTruncated === true;
+  const offered = steps.filter(
+    ({ exec }) =>
+      reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
   );
   // A trial records until its adoption, which prints this advice.
-  const denied = offered.filter(
-    (record) => record.action === 'protect' && isShellStart(rulesFor(policy, record), record),
-  );
-  const endings = denied.flatMap((record) => adviseOnRecordingEnd(policy, record));
-  return { advice, offers: findShellOffers(policy, offered), endings };
+  const denied = offered.filter(({ exec, entry }) => exec.action === 'protect' && entry !== undefined);
+  return { advice, offers: findShellOffers(offered), endings: denied.flatMap(adviseOnRecordingEnd) };
 }
 
 /** Names a lasting workload, because its pod may have been deleted. */

@@ -3,7 +3,6 @@ import { toManagedPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/polic
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { formatSettings } from '@runtime-enforcer/api/policy/remedy';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {
@@ -14,6 +13,7 @@ import {
   SWITCHES,
 } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
 import { shortList } from '../output/named.ts';
 
 /** Stands for every container that the policy does not name. */

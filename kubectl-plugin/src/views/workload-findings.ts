@@ -9,9 +9,9 @@ import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/r
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import type { PlacedContainer } from '@runtime-enforcer/api/policy/narrow-scope';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { containerNames } from '../cluster/workloads.ts';
-import type { PlacedContainer } from '../rules/policy-exceptions.ts';
 import { findImageReason } from './lasting-scope.ts';
 import { isIntendedDenial } from './next-steps.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from './pod-volumes.ts';

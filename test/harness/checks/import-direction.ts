@@ -38,6 +38,7 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
     ['policy'],
     ['learning'],
     ['status'],
+    ['advice'],
   ],
   'kubectl-plugin/src': [
     ['base'],
@@ -55,6 +56,8 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
   ],
 };
 
+/** Everything else in that folder is private, so that no command can give advice of its own. */
+const PUBLIC_ADVICE = /^lib\/api\/src\/advice\/(?:adviser|places|event-cause)\.ts$/;
 const TEST_CODE = /\.test\.tsx?$|\/testing\//;
 const IMPORT = /(?:\bfrom |\bimport\(?\s*)'((?:\.|@runtime-enforcer\/)[^']+)'/g;
 const WORKSPACE = /^@runtime-enforcer\/([^/]+)\/(.*)/;
@@ -82,6 +85,8 @@ function findProblem(file: string, target: string): string | undefined {
   const [from, to] = [packageOf(file), packageOf(target)];
   if (from === undefined || to === undefined || TEST_CODE.test(file)) return undefined;
   if (TEST_CODE.test(target) && from !== 'test' && from !== 'tools') return 'only tests may import test code';
+  const isPrivate = target.startsWith('lib/api/src/advice/') && !PUBLIC_ADVICE.test(target);
+  if (isPrivate && from !== to && from !== 'test') return 'ask advice/adviser.ts instead';
   if (from !== to) return compare(PACKAGES, from, to);
   const root = `${from}/src/`;
   const layers = FOLDERS[root.slice(0, -1)];

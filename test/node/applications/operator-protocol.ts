@@ -13,11 +13,11 @@ export interface Operator {
   readonly record: (namespace: string) => Promise<string>;
   /** The policy of the present trial in a namespace, as a file. */
   readonly trial: (namespace: string) => Promise<string>;
-  /** Runs `violations` for those of a trial, and then the one command that it prints after `label`, or adds the entry. */
+  /** Runs `violations` for those of a trial, and then the commands after `label`. The last resort is from the preview. */
   readonly follow: (
     namespace: string,
     violations: readonly ViolationLine[],
-    label: 'To record' | 'To allow' | 'As the last resort' | 'You can add',
+    label: 'To record' | 'To allow' | 'As the last resort',
   ) => Promise<{ readonly printed: string; readonly trial: string }>;
   /** Runs `explain` for the first violation of a managed policy, and then its command. Returns all that both print. */
   readonly explain: (namespace: string, violations: readonly ViolationLine[]) => Promise<string>;

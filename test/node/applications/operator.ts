@@ -7,17 +7,16 @@ import {
   toTrialPolicy,
   TRIAL_POLICY_NAME,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
+import { decideRecorded, mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { formatFieldError, type Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { mayBeDropped } from '@runtime-enforcer/api/policy/remedy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { isStartedByApplicationShell } from '@runtime-enforcer/api/advice/suspicion';
 import { shellWord } from '@runtime-enforcer/kubectl-plugin/output/shell-word';
-import { isStartedByApplicationShell } from '@runtime-enforcer/api/status/suspicion';
 import { parse } from 'yaml';
 import { violationStatus } from '../../harness/plugin/cluster-contents.ts';
 import type { CommandResult, PluginRunner } from '../../harness/plugin/plugin-runner.ts';
@@ -84,7 +83,8 @@ export function createOperator(
    * Only `explain` offers to allow a changed program, or a shell that was denied. For the libraries, the files on volumes
    * and the programs of a shell text that an operator recognises, the guide has one command.
    */
-  async function findCommand({ metadata: { name, namespace }, status }: WorkloadPolicy): Promise<string> {
+  async function findCommand(policy: WorkloadPolicy): Promise<string> {
+    const { metadata: { name, namespace }, status } = policy;
     const isRecognised = (each: ViolationRecord) =>
       (mayBeDropped(each) && (each.loadedAs === 'Library' || each.fileState === 'Volume')) ||
       isStartedByApplicationShell(each, status?.violations ?? []);
@@ -97,13 +97,17 @@ export function createOperator(
       '-c',
       each.containerName,
     ]);
+    let isUnlistable = false;
     for (const words of [['violations', name], ...questions]) {
       const { stdout, stderr } = await runner.plugin([...words, '-n', namespace]);
       note(`${stdout}${stderr}`);
       const advice = (stdout + stderr).replaceAll(/To end the recording[^:]*:(?:\s+kubectl .*)+/g, '');
       const [line] = new RegExp(`kubectl runtime-enforcer policy (allow|set) ${name} .*`).exec(advice) ?? [];
       if (line !== undefined) return line;
+      isUnlistable ||= advice.includes('remedies.md#texts-that-no-entry-can-list');
     }
+    const shell = status?.violations.find(({ reason }) => reason === 'Caller');
+    if (isUnlistable && shell !== undefined) return toLastResort(policy, shell);
     throw new Error(`no command is printed for ${JSON.stringify(status?.violations)}`);
   }
 
@@ -123,7 +127,10 @@ export function createOperator(
     async follow(namespace, lines, label) {
       await store({ namespace, name: TRIAL_POLICY_NAME }, withIds(lines));
       const printed = await type(`kubectl runtime-enforcer violations -n ${namespace}`);
-      await type(label === 'You can add' ? toCommandByHand(printed) : findPrinted(printed, label));
+      // Only a preview prints the last resort.
+      const preview = `kubectl runtime-enforcer protect cluster --name ${namespace} -l ${NAMESPACE_NAME_LABEL}=${namespace} --restrict --yes --no-wait`;
+      const source = label === 'As the last resort' ? await type(preview) : printed;
+      for (const line of listPrinted(source, label)) await type(line);
       return { printed, trial: toFile(await read(namespace, TRIAL_POLICY_NAME)) };
     },
     async explain(namespace, lines) {
@@ -177,21 +184,24 @@ export function createOperator(
   };
 }
 
-/** The only command that follows the sentence of a label. */
+/** The commands that follow the sentences of a label. There is at least one. */
+function listPrinted(printed: string, label: string): string[] {
+  const lines = printed.match(new RegExp(String.raw`(?<=${label}[^:]*:\s+)kubectl runtime-enforcer .*`, 'g'));
+  if (lines === null) throw new Error(`expected a command after "${label}" in:\n${printed}`);
+  return [...new Set(lines)];
+}
+
 function findPrinted(printed: string, label: string): string {
-  const [line, ...others] =
-    printed.match(new RegExp(String.raw`(?<=${label}[^:]*:\s+)kubectl runtime-enforcer .*`, 'g')) ?? [];
-  if (line === undefined || others.length > 0)
-    throw new Error(`expected one command after "${label}" in:\n${printed}`);
+  const [line = '', ...others] = listPrinted(printed, label);
+  if (others.length > 0) throw new Error(`expected one command after "${label}" in:\n${printed}`);
   return line;
 }
 
-/** The command of the last resort, with the entry that the offer leaves to the user in place of the caller. */
-function toCommandByHand(printed: string): string {
-  const entry = /You can add `(.*)` yourself/.exec(printed)?.[1];
-  if (entry === undefined) throw new Error(`no entry to add in:\n${printed}`);
-  const operand = shellWord(`allowedShellCommands+=${entry}`);
-  return findPrinted(printed, 'As the last resort').replace(/shellCallers\+=\S+/, () => operand);
+/** The command of the manual for the last resort, which the advice on a violation only links. */
+function toLastResort({ metadata }: WorkloadPolicy, { containerName, caller = '', workloadKind = '', workloadName = '' }: ViolationRecord): string {
+  const words = [metadata.name, containerName, `shellCallers+=${caller}`, '-n', metadata.namespace];
+  words.push('--workload', `${workloadKind.toLowerCase()}/${workloadName}`);
+  return `kubectl runtime-enforcer policy set ${words.map(shellWord).join(' ')}`;
 }
 
 function withIds(lines: readonly ViolationLine[]): NumberedLine[] {

@@ -112,13 +112,12 @@ enforcedSuite(
       const isByHand = needs.kind === 'texts' && needs.hasEntryByHand === true;
       const label = needs.kind === 'shell' ? 'As the last resort' : 'To allow';
       const { printed, trial } = await callOperator('follow', application.name, lines, label);
-      if (needs.kind === 'shell' || isByHand) assert.match(printed, /WILL BE DENIED: .*no entry can list/);
+      if (needs.kind === 'shell') assert.match(printed, /WILL BE DENIED: .*no entry can list/);
+      else if (isByHand) assert.match(printed, /WILL BE DENIED: .*only wide holes fit/);
       else assert.doesNotMatch(printed, /shellCallers|WILL BE DENIED/);
       const leftOut = printed.match(/(?<=^ +text: ).*(?=\n.*\n +LEFT OUT)/gm) ?? [];
       assert.deepEqual(leftOut, needs.kind === 'texts' ? (needs.leftOut ?? []) : []);
       await load(suite, trial);
-      if (isByHand)
-        await load(suite, (await callOperator('follow', application.name, lines, 'You can add')).trial);
     }
 
     async function runTrial(scenario: Scenario): Promise<void> {

@@ -112,7 +112,13 @@ async function* makePlans(
 ): AsyncGenerator<PagePlan> {
   if (action.kind === 'allow') {
     for (const { name, ids, addContainer: addsContainer } of action.policies) {
-      const request = requestRemedies({ ...action, paths: [action.executable], ids, consents: () => false });
+      const request = requestRemedies({
+        ...action,
+        paths: [action.executable],
+        ids,
+        place: 'page',
+        consents: () => false,
+      });
       yield await planRuleUpdate(connection, { name, verb: 'allow', addsContainer, request }, terminal);
     }
   } else if (action.kind === 'acknowledge') {

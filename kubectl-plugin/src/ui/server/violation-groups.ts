@@ -1,11 +1,9 @@
-import { isDeepStrictEqual } from 'node:util';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { describeShellMismatch } from '@runtime-enforcer/api/policy/shell-mismatch';
-import { describeCosts } from '@runtime-enforcer/api/policy/remedy';
 import { nameFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import {
   mergeViolation,
@@ -17,18 +15,14 @@ import { rolloutOf } from '@runtime-enforcer/api/status/confirmation';
 import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violation-rank';
 import { withRecordedArguments } from '@runtime-enforcer/api/status/violation-rows';
 import { NamespaceEvidence } from '@runtime-enforcer/api/status/violation-evidence';
-import {
-  adviseOnNeed,
-  listAllowCommands,
-  type PolicyStep,
-  stepFor,
-  toBranches,
-} from '../../views/next-steps.ts';
+import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { findApplied } from '@runtime-enforcer/api/advice/places';
 import { describeNearby } from '../../views/violation-evidence.ts';
-import { consentFor, remedyFor, rulesFor, scopeFor } from '../../views/violation-remedies.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
 import { formatArguments } from '../../output/shell-word.ts';
 import type { Action } from './actions.ts';
+import { adviseOnNeed, listAllowCommands, type StoredGuidance, toBranches } from '../../views/next-steps.ts';
+import { guide, rulesFor } from '../../views/violation-remedies.ts';
 
 /** The violations of one executable in all pods of a workload. */
 export type ViolationGroup = ReturnType<typeof toGroup>;
@@ -48,7 +42,10 @@ export function groupViolations(policies: readonly WorkloadPolicy[]): readonly V
     ]);
   });
   const stored = new NamespaceEvidence(policies);
-  return Array.from(groups, ([key, rows]) => toGroup(key, rows, policies, stored)).sort(compareGroups);
+  const guided = new Map(
+    policies.map((each) => [each, guide(each, policies, each.status?.violations ?? [])]),
+  );
+  return Array.from(groups, ([key, rows]) => toGroup(key, rows, guided, stored)).sort(compareGroups);
 }
 
 function sumOf(rows: readonly Pick<Row, 'record'>[]): ViolationRecord {
@@ -58,7 +55,7 @@ function sumOf(rows: readonly Pick<Row, 'record'>[]): ViolationRecord {
 function toGroup(
   key: string,
   rows: readonly Row[],
-  neighbours: readonly WorkloadPolicy[],
+  guided: ReadonlyMap<WorkloadPolicy, readonly StoredGuidance[]>,
   stored: NamespaceEvidence,
 ) {
   const merged = sumOf(rows);
@@ -73,11 +70,14 @@ function toGroup(
     ids: own.map(({ record }) => record.id),
     record: sumOf(own),
   }));
+  const steps = objections.map(
+    ({ policy, ids }) => guided.get(policy)?.filter(({ exec }) => ids.includes(exec.id)) ?? [],
+  );
   const open = objections
-    .map((each) => ({ ...each, ...stepFor(each.policy, each.record, neighbours) }))
-    .filter(({ need }) => need.kind !== 'allowed');
+    .flatMap((each, index) => steps[index]?.slice(0, 1).map((step) => ({ ...each, ...step })) ?? [])
+    .filter(({ isAllowed }) => !isAllowed);
   const evidence = stored.find(rows.map(({ record }) => record));
-  const need = adviseOnNeed(open, listAllowCommands(open));
+  const need = adviseOnNeed(open, 'page', listAllowCommands(open, 'page'));
   const isConfirmed = objections.every(({ policy }) => rolloutOf(policy) === 'ready');
   const namespace = rows[0]?.namespace ?? '';
   const distinct = (field: 'parentName' | 'podName' | 'nodeName' | 'image' | 'matchedUsers') =>
@@ -111,7 +111,7 @@ function toGroup(
     /** What else its containers tried at that time. */
     nearby: describeNearby(evidence?.nearby ?? []),
     /** What to do if it is an attack, and if the workload needs it. Empty if the policies allow it now. */
-    branches: evidence === undefined || open.length === 0 ? [] : toBranches(evidence, open, need, neighbours),
+    branches: evidence === undefined || open.length === 0 ? [] : toBranches(evidence, steps.flat(), need),
     danger: dangerOf(executable)?.why,
     /** The Kubernetes users whose sessions match. */
     users: distinct('matchedUsers'),
@@ -123,7 +123,7 @@ function toGroup(
     shellMismatch: open.map(({ policy, record }) => findShellMismatch(policy, record)).find(Boolean),
     allow: { kind: 'allow', namespace, container, executable, policies: allowing } satisfies Action,
     /** Whom `allow` reaches, as one sentence for each policy. */
-    reach: open.map(({ policy, record }) => describeReach(policy, record)),
+    reach: open.map(describeReach),
     /** Why `allow` would not resolve it. */
     notAllowable:
       open.length === 0
@@ -143,25 +143,22 @@ export function compareGroups(one: ViolationGroup, other: ViolationGroup): numbe
 }
 
 /** Whom `allow` reaches. Only the preview can name the workload or image of an exception, because the plan chooses it. */
-function describeReach(policy: WorkloadPolicy, record: ViolationRecord): string {
+function describeReach({ policy, exec, scope }: Guidance): string {
   const manager = managerOf(policy);
   const name = manager ?? policy.metadata.name;
-  if (manager === undefined && scopeFor(policy, record) === undefined)
-    return `The change applies to container ${record.containerName} in every pod that uses ${name}.`;
+  if (manager === undefined && scope === undefined)
+    return `The change applies to container ${exec.containerName} in every pod that uses ${name}.`;
   const holder = isTrial(policy) ? `The trial of ${name}` : `Policy ${name}`;
   return `${holder} gets an exception, and the preview names the containers that it covers.`;
 }
 
-/** The page offers no remedy that gives up more than some files, and none for a payload or an injection. */
-function findObstacle({ policy, exec, need, suspicion }: PolicyStep): string | undefined {
-  const refuse = (why: string) => `The page does not allow this, because ${why}.`;
-  if (need.kind === 'record') return 'A narrow change needs the arguments.';
-  if (suspicion?.kind === 'injection') return refuse(suspicion.why);
-  if (need.kind !== 'change' && need.kind !== 'lastResort') return 'No change of the policy allows it.';
-  if (consentFor(need.settings) !== 'none')
-    return refuse(`then ${describeCosts(need.settings).join(' and ')}`);
-  if (suspicion?.kind === 'droppedProgram') return refuse('the container may have written this file');
-  // The button does what `policy allow --from-violations` does.
-  const isSame = isDeepStrictEqual(remedyFor(policy, exec), need);
-  return isSame ? undefined : refuse('listing the shell would allow every text');
+function findObstacle({ options, suspicion }: Guidance): string | undefined {
+  if (findApplied(options, 'page') !== undefined) return undefined;
+  const [option] = options.filter(({ kind }) => kind !== 'shellPath' && kind !== 'lastResort');
+  if (option?.kind === 'record') return 'A narrow change needs the arguments.';
+  const isOfSuspicion = suspicion?.kind === 'injection' || option?.kind === 'writtenFile';
+  const why = isOfSuspicion ? suspicion?.why : option && `then ${option.costs.join(' and ')}`;
+  return why === undefined
+    ? 'No change of the policy allows it.'
+    : `The page does not allow this, because ${why}.`;
 }

@@ -78,7 +78,7 @@ function describeObstacle(obstacle: Obstacle): string {
 }
 
 const SHELL_CAUSES = {
-  varies: 'with texts that vary; if an attack caused that, state its commands with proposal allow --command',
+  varies: 'with texts that vary; if they should not, state its commands with proposal allow --command',
   notRecorded:
     'and no text was recorded; for a constant "-c TEXT", enable learning.commands (--learn-commands), delete the proposal and restart the workload',
   outside: 'below a probe, a hook or kubectl exec, where texts are never recorded',

@@ -4,7 +4,6 @@ import { parseExecutablePath } from '../paths/executable-path.ts';
 import { generatedPattern } from '../paths/generated-name.ts';
 import { findLibraryEntries } from '../policy/library-pattern.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
-import { toMarked } from '../policy/condition-remedy.ts';
 import { isCovered, isRestrictedPath } from '../policy/matcher.ts';
 import { listablePath } from '../policy/recorded-exec.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
@@ -25,6 +24,7 @@ import {
   MAX_MARKED_BYTES,
   type ListEntry,
   type Settings,
+  toMarked,
 } from '../resources/rule-settings.ts';
 import type { LoadedFile, Observation, ObservedLoads } from '../resources/workload-policy-proposal.ts';
 import type { Writable } from '../base/writable.ts';

@@ -1,6 +1,6 @@
 // Checks a policy before its promotion: decides everything that the proposal has learned under the future rules.
 import { isCovered, isRestrictedPath } from '../policy/matcher.ts';
-import { describeCosts } from '../policy/remedy.ts';
+import { describeCosts } from '../policy/setting-texts.ts';
 import { describeCaller, RUNTIME } from '../resources/exec-origin.ts';
 import { entriesOf, hasConditions, isEnabled, type Settings } from '../resources/rule-settings.ts';
 import { isConditionReason } from '../resources/violation.ts';

@@ -3,15 +3,26 @@ import { escapeArgument } from '../paths/executable-path.ts';
 import { hasShellName } from '../shell/known-programs.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import { isChanged } from '../resources/file-state.ts';
-import type { ViolationRecord } from '../resources/violation.ts';
+import type { ViolationAction, ViolationRecord } from '../resources/violation.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { type Call, handlersOf, isProgram, observationsOf, withoutPersonalCalls } from './call-graph.ts';
-import type { ShellStart } from '../policy/shell-offer/start-offer.ts';
 import type { Writable } from '../base/writable.ts';
 import type { RecordedExec } from '../policy/recorded-exec.ts';
 
 /** A program that starts within this time after a shell counts as started by it. */
 const CHILD_MS = 5_000;
+
+/** The starts of a shell or a wrapper by one caller, with the same arguments if those were recorded. */
+export interface ShellStart extends RecordedExec {
+  /** Of a violation. */
+  readonly action?: ViolationAction;
+  readonly count: number;
+  /** RFC 3339. */
+  readonly firstSeen: string;
+  readonly lastSeen: string;
+  /** The programs that the shell was seen to start at that time. */
+  readonly children: readonly string[];
+}
 
 type Times = Pick<ShellStart, 'firstSeen' | 'lastSeen'>;
 

@@ -14,8 +14,9 @@ import { decide, decidePath, toAttempt, type AttemptFacts } from './matcher.ts';
 import { pathWarnings } from './path-warnings.ts';
 import { policyDigest } from './policy-digest.ts';
 import { asViolation, decideRecorded, type RecordedExec } from './recorded-exec.ts';
-import { describeRemedy, findRemedy } from './remedy.ts';
+import { describeRemedy, findRemedy } from '../advice/remedy.ts';
 import { allowEntries, allRules, compareRules, writtenRules } from './rule-changes.ts';
+import { describeEventCause } from '../advice/event-cause.ts';
 
 const [SERVER, SHELL] = ['/usr/bin/postgres', '/usr/bin/dash'];
 const PROBE = ['sh', '-c', 'pg_isready -q'];
@@ -248,13 +249,13 @@ describe('the remedy', () => {
     [SHELL, { caller: SERVER, arguments: ID, argumentsTruncated: true }, 'too long'],
   ])('for %s with %j', (executablePath, facts, expected) => {
     const exec = { containerName: 'app', executablePath, fileState: 'Image', ...facts } as const;
-    if (typeof expected === 'string') expect(describeRemedy(exec, rulesIn(specOf()))).toContain(expected);
-    else expect(findRemedy(rulesIn(specOf()), exec)).toEqual({ kind: 'change', settings: expected });
+    if (typeof expected === 'string') expect(describeRemedy(exec, rulesIn(specOf()), [])).toContain(expected);
+    else expect(findRemedy(rulesIn(specOf()), exec, [])).toEqual({ kind: 'change', settings: expected });
   });
 
   it('has no arguments where the policy is not known, as in an Event', () => {
     const exec = { containerName: 'app', executablePath: SHELL, caller: SERVER, arguments: ['secret'] };
-    expect(describeRemedy({ ...exec, reason: 'Caller' })).toBe(
+    expect(describeEventCause({ ...exec, reason: 'Caller' })).toBe(
       `the policy keeps it from the application, and its caller ${SERVER} may not start it`,
     );
   });
@@ -291,7 +292,7 @@ describe('the remedy', () => {
       fc.property(rules, record, (given, facts) => {
         const spec = specOf(given);
         const exec = { containerName: 'app', ...facts };
-        const remedy = findRemedy(rulesIn(spec), exec);
+        const remedy = findRemedy(rulesIn(spec), exec, []);
         if (remedy.kind !== 'change') return;
         changes++;
         const changed = allowEntries(writtenRules(spec), 'app', { settings: remedy.settings });

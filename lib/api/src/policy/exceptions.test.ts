@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { findShellOffer } from './shell-offer/start-offer.ts';
+import { findShellOffer } from '../advice/start-offer.ts';
 import { findLearnedStarts } from '../learning/shell-starts.ts';
 import { GRANTED_BY_ANNOTATION } from '../resources/api-names.ts';
 import { MAX_EXCEPTIONS, policyExceptions } from '../resources/policy-exception.ts';
@@ -134,6 +134,7 @@ describe('the shells that learning has seen', () => {
     findShellOffer(
       rulesIn(specWith(...exceptions)),
       findLearnedStarts(learnChain(chain), 'app', podSpecOf(chain)),
+      () => undefined,
     );
   const withoutTexts = (chain: Chain) => ({
     ...chain,

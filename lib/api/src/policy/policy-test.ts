@@ -21,7 +21,7 @@ import {
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { resolveRules, type EffectiveRules } from './effective-rules.ts';
 import { describePodScope } from './compared-scopes.ts';
-import { describeException } from './remedy.ts';
+import { describeException } from './setting-texts.ts';
 import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
 import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
 import { timestamp } from '../schema/timestamp.ts';

@@ -8,7 +8,8 @@ import {
   type ExecutableKind,
   type ExecutablePath,
 } from '../paths/executable-path.ts';
-import { toFileFacts, type FileFacts } from '../resources/file-state.ts';
+import { isWorldWritable } from '../paths/world-writable.ts';
+import { isChanged, toFileFacts, type FileFacts } from '../resources/file-state.ts';
 import { hasValidFacts, isHostFile, type ExecFacts, type ViolationReason } from '../resources/violation.ts';
 import {
   decide,
@@ -159,4 +160,22 @@ export function toRecordedCall(source: RecordedCall): RecordedCall {
 /** A file that caused a violation is not assumed to be the image's. */
 export function asViolation<T extends RecordedExec>(exec: T): T {
   return { fileState: exec.reason === 'Changed' ? 'Modified' : 'Volume', ...exec };
+}
+
+/**
+ * Whether the container may have written the file of an exec. With a read-only root, a
+ * writable volume is the only place for that. Of a file whose state was not recorded, only the path is known.
+ */
+export function mayBeDropped(exec: RecordedExec): boolean {
+  const { reason, fileState, executablePath, foreignRoot } = exec;
+  if (foreignRoot === true || reason === 'OtherMountNamespace') return false;
+  if (reason === 'Changed' || reason === 'Memfd' || reason === 'Unlinked') return true;
+  if (fileState === undefined) return isWorldWritable(executablePath);
+  if (exec.initFile === 'Left') return false;
+  return isChanged(fileState) || isOnWritableVolume(exec);
+}
+
+/** Only a record that has the state of its file can show this. */
+export function isOnWritableVolume({ fileState, readOnlyVolume }: RecordedExec): boolean {
+  return fileState === 'Volume' && readOnlyVolume !== true;
 }

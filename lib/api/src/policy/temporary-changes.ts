@@ -4,7 +4,7 @@ import { hasSettings } from '../resources/rule-settings.ts';
 import { fromExceptedWorkload } from '../resources/workload.ts';
 import { grantsOf, isOpening } from './exception-edits.ts';
 import { describeScope, hasEnded } from './exceptions.ts';
-import { describeException } from './remedy.ts';
+import { describeException } from './setting-texts.ts';
 import { TEMPORARY_EXCEPTIONS_KEY } from '../resources/api-names.ts';
 
 export const DOES_NOT_BELONG_IN_FILES = `a file with the label and the annotation ${TEMPORARY_EXCEPTIONS_KEY} replaces the openings at each sync, and does not belong in git; remove both, or save the policy with kubectl runtime-enforcer export`;

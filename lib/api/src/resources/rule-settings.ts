@@ -263,6 +263,12 @@ export function switchValue(settings: Settings | undefined, name: SwitchName): s
   return SWITCHES[name][isEnabled(settings, name) ? 'on' : 'off'];
 }
 
+/** Empty if a list with a mark cannot hold the text. */
+export function toMarked(text: string): ListEntry[] {
+  const entry = parseMarkedEntry(text);
+  return entry.ok ? [entry.value] : [];
+}
+
 export function entriesOf(settings: Settings | undefined, name: ListName): readonly ListEntry[] {
   return settings?.[name] ?? [];
 }

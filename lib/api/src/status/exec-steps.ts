@@ -17,7 +17,7 @@ import type { JudgedExec, KnownFile } from './known-file.ts';
 import type { MatcherStep } from '../policy/matcher.ts';
 import { decideRecorded, toCallFacts, type RecordedExec } from '../policy/recorded-exec.ts';
 import { describeShellMismatch } from '../policy/shell-mismatch.ts';
-import { describeException } from '../policy/remedy.ts';
+import { describeException } from '../policy/setting-texts.ts';
 import { resolveRules, type EffectiveRules } from '../policy/effective-rules.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 

@@ -2,7 +2,7 @@
  * Decides which violations raise an alert, and with which severity. The result depends only on the statuses of a
  * namespace and on the time, so a new leader finds the same alerts as the previous one.
  */
-import { mayBeDropped } from '../policy/remedy.ts';
+import { mayBeDropped } from '../policy/recorded-exec.ts';
 import { structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../resources/pod-workload.ts';

@@ -133,9 +133,10 @@ describe('an argument that varies, or that holds a date or a generated name, bec
 
 it('names the entry that a user can add for quoted values of a program that runs its operands', () => {
   const texts = ['shop', 'blog'].map((name) => `'git' '--git-dir=/srv/${name}.git' 'archive' 'HEAD'`);
-  const { settings, unlistable, said } = offer(texts);
+  const { settings, unlistable } = offer(texts);
   expect([settings, unlistable]).toEqual([{}, texts]);
-  const [, entry = ''] = /You can add `(.*)` yourself/.exec(said) ?? [];
+  const [first] = offerCommands(texts.map((each) => toSeen(each)));
+  const entry = first?.kind === 'unlistable' ? (first.wider?.entry ?? '') : '';
   const [text = ''] = texts;
   const passing = [text, `${text}; id`].filter((each) =>
     runs({ allowedShellCommands: [entry] }, ['sh', '-c', each]),
@@ -306,4 +307,14 @@ it.each([
   expect(settings).toEqual({ allowedShellCommands: [form.replace('DAY.csv', '{}{}')] });
   const days = ['2027-01-01', 'a\nid #', 'a; id #', '$(id)'];
   expect(days.filter((day) => runs(settings, ['sh', '-c', textOf(day)]))).toEqual(['2027-01-01']);
+});
+
+it.each([
+  ['echo NAME > /data/NAME', 1],
+  ['date > NAME', 1],
+  ['gzip /data/NAME', 1],
+  ['echo NAME > /data/log', 0],
+])('says of %s %i times that a directory does not confine a value', (form, times) => {
+  const { said } = offer(['a', 'b'].map((name) => form.replaceAll('NAME', name)));
+  expect(said.split('a value can contain ../').length - 1).toBe(times);
 });

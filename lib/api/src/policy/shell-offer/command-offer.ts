@@ -2,7 +2,6 @@
 // and the browser page all get their answer here.
 import { findCommandProblem, uniqueCommands, type AllowedCommand } from '../../resources/allowed-command.ts';
 import type { Settings } from '../../resources/rule-settings.ts';
-import { toOperand } from '../../resources/shell-commands.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
 import { HOLE } from '../../shell/holes.ts';
 import { toUsualName } from '../../shell/operand-use.ts';
@@ -39,7 +38,13 @@ export type Answer =
    * No entry can list the commands, and none of them is stored. `varies`: the next one will differ. `openShell`: the
    * arguments do not show what runs. `tooLong`: the kernel cannot compare them.
    */
-  | { readonly kind: 'unlistable'; readonly cause: 'varies' | 'openShell' | 'tooLong'; readonly why: string };
+  | {
+      readonly kind: 'unlistable';
+      readonly cause: 'varies' | 'openShell' | 'tooLong';
+      readonly why: string;
+      /** An entry that fits, and whose program can run a value. */
+      readonly wider?: { readonly entry: string; readonly costs: readonly string[] };
+    };
 
 export type CommandOffer<Seen extends SeenCommand> = Answer & { readonly seen: readonly Seen[] };
 
@@ -163,11 +168,16 @@ function offerHoles<Seen extends SeenCommand>(
       seen: fitting,
     });
   if (others === undefined) return offers;
-  const needsWider = widerEntry !== undefined && others.every((each) => fits(widerEntry, each));
-  const why = needsWider
-    ? `a value is quoted, and its program can run it. You can add \`${toOperand(widerEntry)}\` yourself: it denies an added command, but SHELL then says allowed`
-    : `a value does not fit \`${entry}\``;
-  return [...offers, { ...toVarying(why), seen: others }];
+  if (widerEntry === undefined || !others.every((each) => fits(widerEntry, each)))
+    return [...offers, { ...toVarying(`a value does not fit \`${entry}\``), seen: others }];
+  const why = 'these texts vary, and only wide holes fit their quoted values';
+  const costs = [
+    'the program can run a value as a command, so SHELL says allowed; a command that is added to the text stays denied',
+  ];
+  return [
+    ...offers,
+    { kind: 'unlistable', cause: 'varies', why, wider: { entry: widerEntry, costs }, seen: others },
+  ];
 }
 
 function offerPrefix<Seen extends SeenCommand>(
@@ -200,8 +210,8 @@ export function toConstant(equal: readonly SeenCommand[]): Answer {
   if (kind !== 'fixed') {
     const why =
       kind === 'input'
-        ? 'its command is a shell that runs whatever it is given, so listing it would lift the conditions'
-        : 'its arguments do not show what it runs, so it may be a shell; if it is none, add it to allowedCommands with policy set';
+        ? 'its command is a shell that runs whatever it is given, so no entry can list it'
+        : 'its arguments do not show what it runs, so it may be a shell, which no entry can list; if it is none, add it to allowedCommands with policy set';
     return { kind: 'unlistable', cause: 'openShell', why };
   }
   const hasValue = structureOf(first).pieces.some((piece) => piece.kind === 'operand');
@@ -263,7 +273,7 @@ function toVarying(why: string): Answer {
 
 function toTooLong(): Answer {
   const why =
-    'its command is too long for allowedCommands, or is not text; move it into a script of the image';
+    'its command is too long, or is not text, so no entry can list it; move it into a script of the image';
   return { kind: 'unlistable', cause: 'tooLong', why };
 }
 

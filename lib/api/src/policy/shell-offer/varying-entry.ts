@@ -14,13 +14,14 @@ export type VaryingEntry<Entry> =
       readonly ok: true;
       readonly entry: Entry;
       readonly caveats: readonly string[];
-      /** With wide holes also where a program can run the value. It is never offered. */
+      /** With wide holes also where a program can run the value. No command applies it. */
       readonly widerEntry?: string;
     }
   | { readonly ok: false; readonly why: string };
 
 const PLAIN_ONLY =
   'only letters, digits and _./:,=+@%- fit {}, and a value with quotes or any other character will be denied';
+const UNCONFINED = 'a value can contain ../, so a hole after a directory or a redirection can name any file';
 /** A path below a variable, as in `"$PGDATA/log/a.log"`. */
 const BELOW_VARIABLE = /^("?\$\{?\w+\}?"?\/)[\w./:,=+@%-]+("?)$/;
 /** A value that begins with a program and continues with its arguments is meant for a second shell. */
@@ -42,6 +43,7 @@ export function toShellEntry(
   const words = pieces.map(({ raw }) => raw);
   const widerWords = [...words];
   let hasPlainHole = false;
+  let namesFile = false;
   for (const [index, piece] of pieces.entries()) {
     const pattern = patterns[index];
     if (pattern === undefined) continue;
@@ -55,6 +57,8 @@ export function toShellEntry(
     words[index] = word;
     widerWords[index] = wide ?? word;
     hasPlainHole ||= !isWide;
+    const previous = pieces.slice(0, index).findLast(({ kind }) => kind !== 'blank');
+    namesFile ||= word.includes('/') || previous?.kind === 'redirection';
   }
 
   const entry = words.join('');
@@ -63,7 +67,7 @@ export function toShellEntry(
   const problem = findEntryProblem(entry);
   if (problem !== undefined) return refuse(problem.message);
   if (review.opensShell) return refuse(review.risks.join('; '));
-  const caveats = [...review.risks, describeUnknownPrograms(entry) ?? []].flat();
+  const caveats = [...review.risks, describeUnknownPrograms(entry) ?? [], namesFile ? UNCONFINED : []].flat();
   if (!hasPlainHole) return { ok: true, entry, caveats };
   const plain = { ok: true, entry, caveats: [...caveats, PLAIN_ONLY] } as const;
   const widerEntry = widerWords.join('');

@@ -1,6 +1,5 @@
-// Finds what makes a violation look like an attack: its file, its text, or the program that has started it.
+// The facts that put the response to an attack first: a violation's file, its text, or the program that has started it.
 import { setNewest } from '../base/bounded-map.ts';
-import { isOfSameContainer, type WorkloadExec } from '../policy/remedy.ts';
 import {
   listedTexts,
   offerCommands,
@@ -11,7 +10,8 @@ import { toShellCommand } from '../policy/shell-offer/text-structure.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { hasShellName } from '../shell/known-programs.ts';
-import { causeOf } from './violation-alerts.ts';
+import { causeOf } from '../status/violation-alerts.ts';
+import { isOfSameContainer, type WorkloadExec } from './remedy.ts';
 
 /** A program counts as started by a violation until this long after the last occurrence of that violation. */
 const CHILD_MS = 5_000;
@@ -19,15 +19,12 @@ const CACHED_COMPARISONS = 32;
 
 const comparisons = new Map<string, ReadonlyMap<string, string>>();
 
-/**
- * The gravest comes first.
- * - `injection`: the text adds to another text of its caller, or such a text has started the program.
- * - `startedBySuspect`: a dropped program or an application's shell has started the program.
- */
-const SUSPICIONS = ['injection', 'droppedProgram', 'applicationShell', 'startedBySuspect'] as const;
-
 export interface Suspicion {
-  readonly kind: (typeof SUSPICIONS)[number];
+  /**
+   * - `injection`: the text adds to another text of its caller, or such a text has started the program.
+   * - `startedBySuspect`: a dropped program or an application's shell has started the program.
+   */
+  readonly kind: 'injection' | 'droppedProgram' | 'applicationShell' | 'startedBySuspect';
   /** A clause. It can quote a tenant's paths and texts. */
   readonly why: string;
 }
@@ -44,11 +41,11 @@ export type SuspectedExec = WorkloadExec &
 export function findSuspicion(
   exec: SuspectedExec,
   all: readonly ViolationRecord[],
-  rules?: Settings,
+  rules: Settings | undefined,
 ): Suspicion | undefined {
   const cause = causeOf(exec);
   if (cause === 'applicationShell') {
-    const addition = findInjectedTexts(exec, all, rules).get(textOf(exec) ?? '');
+    const addition = findInjection(exec, all, rules);
     if (addition !== undefined)
       return {
         kind: 'injection',
@@ -59,25 +56,27 @@ export function findSuspicion(
   const injected = ancestors.find((shell) => isAddedBy(exec, shell, all, rules));
   if (injected !== undefined)
     return { kind: 'injection', why: `the text \`${textOf(injected) ?? ''}\` has started it` };
-  if (cause === 'droppedProgram')
-    return { kind: cause, why: 'the container may have written this file, as it does with a payload' };
-  if (cause === 'applicationShell')
-    return { kind: cause, why: 'the application asked for a shell, as it does in a command injection' };
+  if (cause === 'droppedProgram') return { kind: cause, why: 'the container may have written this file' };
+  if (cause === 'applicationShell') return { kind: cause, why: 'the application asked for a shell' };
   const suspect = ancestors.find((each) => ['droppedProgram', 'applicationShell'].includes(causeOf(each)));
   if (suspect === undefined) return undefined;
   return { kind: 'startedBySuspect', why: `${suspect.executablePath} started it, and is a violation too` };
 }
 
-/** Sorts the gravest suspicion first. */
-export function compareSuspicions(one: Suspicion, other: Suspicion): number {
-  return SUSPICIONS.indexOf(one.kind) - SUSPICIONS.indexOf(other.kind);
+/** What the text of a shell adds to another text of its caller, as a clause. */
+export function findInjection(
+  exec: WorkloadExec,
+  all: readonly ViolationRecord[],
+  rules: Settings | undefined,
+): string | undefined {
+  return findInjectedTexts(exec, all, rules).get(textOf(exec) ?? '');
 }
 
 /** Whether any text of the exec's caller looks like an injection. */
 export function hasInjectedText(
   exec: WorkloadExec,
   all: readonly ViolationRecord[],
-  rules?: Settings,
+  rules: Settings | undefined,
 ): boolean {
   return findInjectedTexts(exec, all, rules).size > 0;
 }
@@ -93,7 +92,6 @@ function findInjectedTexts(
   all: readonly ViolationRecord[],
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
-  if (exec.arguments === undefined) return new Map();
   const commands = new Map<string, SeenCommand>();
   for (const start of findShellStarts(exec, all)) {
     const command = toShellCommand(start);

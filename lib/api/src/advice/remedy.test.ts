@@ -6,9 +6,10 @@ import { FILE_STATES, FILE_USES } from '../resources/file-state.ts';
 import { SWITCHES } from '../resources/rule-settings.ts';
 import { VIOLATION_REASONS } from '../resources/violation.ts';
 import { policyWith, rulesIn } from '../testing/rules-example.ts';
-import { asViolation, decideRecorded, type RecordedExec } from './recorded-exec.ts';
+import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
 import { findAdvice, describeRemedy, findRemedy } from './remedy.ts';
-import { allowEntries, writtenRules } from './rule-changes.ts';
+import { allowEntries, writtenRules } from '../policy/rule-changes.ts';
+import { describeEventCause } from './event-cause.ts';
 
 const UUID = '123e4567-e89b-12d3-a456-426614174000';
 const specOf = (executables: object) =>
@@ -77,8 +78,8 @@ describe('findRemedy', () => {
     ['/app/a.py', { ...library, loadedAs: 'Script' }, 'never denied'],
   ])('%s, %j', (executablePath, facts, expected) => {
     const exec = { containerName: 'app', executablePath, ...facts };
-    if (typeof expected === 'string') expect(describeRemedy(exec)).toContain(expected);
-    else expect(findRemedy(rulesIn(IMAGE_ONLY), exec)).toEqual({ kind: 'change', settings: expected });
+    if (typeof expected === 'string') expect(describeEventCause(exec)).toContain(expected);
+    else expect(findRemedy(rulesIn(IMAGE_ONLY), exec, [])).toEqual({ kind: 'change', settings: expected });
   });
 
   it.each([
@@ -91,7 +92,9 @@ describe('findRemedy', () => {
   ])('with %s listed, gives %s on a volume the pattern %s', (listed, executablePath, pattern) => {
     const spec = specOf({ drift: 'Deny', allowed: [listed] });
     const settings = pattern === undefined ? { allowed: [executablePath] } : { allowedPatterns: [pattern] };
-    expect(findRemedy(rulesIn(spec), { containerName: 'app', executablePath, fileState: 'Volume' })).toEqual({
+    expect(
+      findRemedy(rulesIn(spec), { containerName: 'app', executablePath, fileState: 'Volume' }, []),
+    ).toEqual({
       kind: 'change',
       settings,
     });
@@ -179,7 +182,7 @@ describe('findRemedy', () => {
       fc.property(rules, facts, template, number, number, (executables, known, path, first, next) => {
         const spec = specOf(executables);
         const exec = { containerName: 'app', executablePath: path.replace('#', first), ...known };
-        const remedy = findRemedy(rulesIn(spec), exec);
+        const remedy = findRemedy(rulesIn(spec), exec, []);
         if (remedy.kind !== 'change') return;
         changes++;
         const changed = allowEntries(writtenRules(spec), 'app', { settings: remedy.settings });
@@ -208,11 +211,11 @@ it.each([
 it('advises removing a written memoryFiles: Deny for a shared mapping, and names what libraries: Allow opens', () => {
   const load = { containerName: 'app', loadedAs: 'Library', fileState: 'Volume' } as const;
   const shared = { ...load, executablePath: '/memfd:jit', reason: 'Memfd', sharedMapping: true } as const;
-  expect(describeRemedy(shared, rulesIn(specOf({ drift: 'Deny', memoryFiles: 'Deny' })))).toMatch(
+  expect(describeRemedy(shared, rulesIn(specOf({ drift: 'Deny', memoryFiles: 'Deny' })), [])).toMatch(
     /remove memoryFiles: Deny from the policy.*otherwise, add memoryFiles: Allow/,
   );
   const long = { ...load, executablePath: `/${'x'.repeat(240)}.so`, fileState: 'Created' } as const;
-  expect(describeRemedy(long, rulesIn(IMAGE_ONLY))).toContain(SWITCHES.memoryFiles.opens);
+  expect(describeRemedy(long, rulesIn(IMAGE_ONLY), [])).toContain(SWITCHES.memoryFiles.opens);
 });
 
 it('names no change for a dropped library in an Event', () => {
@@ -222,5 +225,5 @@ it('names no change for a dropped library in an Event', () => {
     loadedAs: 'Library',
     fileState: 'Volume',
   } as const;
-  expect(describeRemedy(exec)).toBe('it is a library that is not from the image');
+  expect(describeEventCause(exec)).toBe('it is a library that is not from the image');
 });

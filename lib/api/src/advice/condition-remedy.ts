@@ -1,18 +1,18 @@
 import { parseExecutablePath } from '../paths/executable-path.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
-import { isEnabled, parseMarkedEntry, type ListEntry, type Settings } from '../resources/rule-settings.ts';
-import { isCovered, isDeniedShell, isRestrictedPath } from './matcher.ts';
-import { listablePath, toCallFacts, type RecordedExec } from './recorded-exec.ts';
+import { isEnabled, type ListEntry, type Settings, toMarked } from '../resources/rule-settings.ts';
+import { isCovered, isDeniedShell, isRestrictedPath } from '../policy/matcher.ts';
+import { listablePath, toCallFacts, type RecordedExec } from '../policy/recorded-exec.ts';
 import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
-import { answerFor, type SeenCommand, toConstant } from './shell-offer/command-offer.ts';
-import { toShellCommand } from './shell-offer/text-structure.ts';
+import { answerFor, type SeenCommand, toConstant } from '../policy/shell-offer/command-offer.ts';
+import { toShellCommand } from '../policy/shell-offer/text-structure.ts';
 
 type CountedViolation = RecordedExec & { readonly occurrences?: number };
 
 /**
- * The changes that may let an exec pass under rules with conditions, from narrow to wide. None of them opens a shell
- * to every caller.
+ * The changes that may let an exec pass under rules with conditions, from narrow to wide. None of them gives
+ * the application a shell.
  * @param listings the changes that put the file on the allow-list
  * @param similar the violations of the same container and workload
  */
@@ -27,12 +27,8 @@ export function conditionalCandidates(
   const listed = listCommand(exec, rules, similar);
   const commands = typeof listed === 'string' ? [] : [listed];
   const { caller = '' } = exec;
-  if (isDeniedShell(rules, path) && !isRestrictedPath(rules, path) && !isEnabled(rules, 'unlistedCommands')) {
-    // Only a known text can show that no entry lists it.
-    if (exec.arguments === undefined) return [...listings];
-    const callers = caller.includes('*') ? [] : toMarked(caller).map((each) => ({ shellCallers: [each] }));
-    return [...listings, ...commands, ...callers, { shells: 'Allow' }];
-  }
+  if (isDeniedShell(rules, path) && !isRestrictedPath(rules, path) && !isEnabled(rules, 'unlistedCommands'))
+    return [...listings, ...commands];
   const isNew = !isCovered(rules, path) && !isRestrictedPath(rules, path);
   const pattern = listings.flatMap(({ allowedPatterns = [] }) => allowedPatterns).at(0);
   const restricted = isNew && belongsToScripts(exec, rules) ? toRestriction(pattern ?? path) : [];
@@ -57,12 +53,6 @@ function belongsToScripts({ executablePath: path, caller }: RecordedExec, { allo
 
 function toRestriction(text: string): { allowedInScripts: ListEntry[] }[] {
   return toMarked(text).map((entry) => ({ allowedInScripts: [entry] }));
-}
-
-/** Empty if a list with a mark cannot hold the text. */
-export function toMarked(text: string): ListEntry[] {
-  const entry = parseMarkedEntry(text);
-  return entry.ok ? [entry.value] : [];
 }
 
 /** The entry that lists the command of an exec, or a clause that says why there is none. */

@@ -1,15 +1,22 @@
 // Finds the narrowest change of a policy that lets a violation pass. It tries candidates from narrow to wide with the
 // matcher.
+import type { Writable } from '../base/writable.ts';
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { generatedPattern } from '../paths/generated-name.ts';
-import { findLibraryEntries } from './library-pattern.ts';
 import { findPattern, type PathPattern } from '../paths/path-pattern.ts';
 import { directoryPattern, fileNamePattern } from '../paths/sibling-pattern.ts';
-import { formatCommand } from '../resources/allowed-command.ts';
-import { withExecutables, type ExecutableRules } from '../resources/container-rules.ts';
-import { isChanged } from '../resources/file-state.ts';
-import { toOperand } from '../resources/shell-commands.ts';
-import { isConditionReason } from '../resources/violation.ts';
+import { withSettings, type EffectiveRules } from '../policy/effective-rules.ts';
+import { findLibraryEntries } from '../policy/library-pattern.ts';
+import {
+  asViolation,
+  decideRecorded,
+  isOnWritableVolume,
+  isUnderstood,
+  listablePath,
+  type RecordedExec,
+} from '../policy/recorded-exec.ts';
+import { describeChange, describeCosts } from '../policy/setting-texts.ts';
+import type { ExecutableRules } from '../resources/container-rules.ts';
 import {
   allowsSharedMappings,
   entriesOf,
@@ -17,29 +24,13 @@ import {
   isEnabled,
   isPattern,
   parseMarkedEntry,
-  SWITCH_NAMES,
-  SWITCHES,
   type Settings,
-  withoutServerDefault,
-} from '../resources/rule-settings.ts';
-import {
-  conditionalCandidates,
-  describeCondition,
-  describeMissingCommand,
+  SWITCHES,
   toMarked,
-} from './condition-remedy.ts';
+} from '../resources/rule-settings.ts';
+import { isConditionReason } from '../resources/violation.ts';
 import { isShell } from '../shell/known-programs.ts';
-import {
-  asViolation,
-  decideRecorded,
-  isUnderstood,
-  listablePath,
-  type RecordedExec,
-} from './recorded-exec.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
-import { toProtectingRules, withSettings, type EffectiveRules } from './effective-rules.ts';
-import { isWorldWritable } from '../paths/world-writable.ts';
-import type { Writable } from '../base/writable.ts';
+import { conditionalCandidates, describeCondition, describeMissingCommand } from './condition-remedy.ts';
 
 export type Remedy =
   | { readonly kind: 'allowed' }
@@ -48,7 +39,7 @@ export type Remedy =
   /** `why` is a clause. */
   | { readonly kind: 'none'; readonly why: string };
 
-const LEFT_BY_INIT = 'an init container left it on a volume';
+export const LEFT_BY_INIT = 'an init container left it on a volume';
 const PROGRAM_LISTS = ['allowed', 'allowedPatterns', 'allowedInScripts'] as const;
 
 interface KnownCause {
@@ -116,7 +107,7 @@ export type WorkloadExec = RecordedExec & {
 export function findRemedy(
   rules: EffectiveRules,
   violation: WorkloadExec,
-  others: readonly WorkloadExec[] = [],
+  others: readonly WorkloadExec[],
 ): Remedy {
   const exec = asViolation(violation);
   const decision = decideRecorded(rules, exec);
@@ -206,24 +197,6 @@ function libraryEntriesOf(exec: RecordedExec) {
   return path && exec.initFile !== 'Left' ? findLibraryEntries(path, exec) : undefined;
 }
 
-/**
- * Whether the container may have written the file of an exec, as an attacker does with a payload. With a read-only root, a
- * writable volume is the only place for one. Of a file whose state was not recorded, only the path is known.
- */
-export function mayBeDropped(exec: RecordedExec): boolean {
-  const { reason, fileState, executablePath, foreignRoot } = exec;
-  if (foreignRoot === true || reason === 'OtherMountNamespace') return false;
-  if (reason === 'Changed' || reason === 'Memfd' || reason === 'Unlinked') return true;
-  if (fileState === undefined) return isWorldWritable(executablePath);
-  if (exec.initFile === 'Left') return false;
-  return isChanged(fileState) || isOnWritableVolume(exec);
-}
-
-/** Only a record that has the state of its file can show this. */
-function isOnWritableVolume({ fileState, readOnlyVolume }: RecordedExec): boolean {
-  return fileState === 'Volume' && readOnlyVolume !== true;
-}
-
 function listingsOf(
   exec: WorkloadExec,
   current: ExecutableRules | undefined,
@@ -295,45 +268,6 @@ function findDenied(settings: Settings | undefined, exec: RecordedExec): string 
   return settings?.denied?.find((entry) => entry === path) ?? (path && findPattern(patterns, path));
 }
 
-/** What a change sets, such as `allowedLibraries: /tmp/jna*.tmp`. */
-export function formatSettings(settings: Settings): string {
-  return Object.entries(settings)
-    .map(
-      ([name, value]) =>
-        `${name}: ${[value]
-          .flat()
-          .map((each) => (typeof each === 'string' ? toOperand(each) : formatCommand(each)))
-          .join(', ')}`,
-    )
-    .join(', ');
-}
-
-/** What an exception changes, and until when. */
-export function describeException({ mode, executables = {}, until }: PolicyException): string {
-  const settings = formatSettings(withoutServerDefault(executables));
-  return [mode && `mode: ${mode}`, settings, until && `until ${until}`].filter(Boolean).join(', ');
-}
-
-/** What added settings allow beyond single files, as clauses. */
-export function describeCosts(settings: Settings): string[] {
-  const libraries = settings.allowedLibraries?.filter((entry) => entry.includes('*')) ?? [];
-  const weakened = SWITCH_NAMES.filter(
-    (name) => settings[name] === SWITCHES[name][SWITCHES[name].effect === 'restricts' ? 'off' : 'on'],
-  );
-  return [
-    ...(settings.allowedPatterns ?? []).map((pattern) => `any file that matches ${pattern} may run`),
-    ...libraries.map((pattern) => `any file that matches ${pattern} may be loaded as code`),
-    ...(settings.allowedInScripts ?? []).map(
-      (entry) => `${entry} may start every program of allowedInScripts`,
-    ),
-    ...(settings.allowedDrift ?? []).map((entry) => `${entry} may run after the container has written it`),
-    ...(settings.shellCallers ?? []).map(
-      (entry) => `${entry} may start every shell, with any command, also an injected one`,
-    ),
-    ...weakened.map((name) => SWITCHES[name].opens),
-  ];
-}
-
 /** If a remedy adds a pattern for a file on a writable volume: what that means, as a clause. */
 export function describeWritable(exec: RecordedExec, settings: Settings): string | undefined {
   const { allowedPatterns = [], allowedLibraries = [], allowedInScripts = [] } = settings;
@@ -345,54 +279,33 @@ export function describeWritable(exec: RecordedExec, settings: Settings): string
     : undefined;
 }
 
-/** Whether a change lets a program start a shell with any text. That is the last resort. */
-export function allowsAnyText(settings: Settings): boolean {
-  return settings.shellCallers !== undefined || settings.shells === 'Allow';
-}
-
 /** How to change the application instead of the policy, if the cause is a known one. */
 export function findAdvice(exec: RecordedExec): string | undefined {
   const known = KNOWN_CAUSES.filter(({ matches }) => matches(exec));
   return known.length === 0 ? undefined : known.map(({ advice }) => advice).join('; ');
 }
 
-/**
- * The cause and remedy of a violation, as a clause. Undefined if it is allowed now, or needs only its path listed.
- * Without the rules, as in an Event, it assumes those that the violation implies, and names no change for a dropped file.
- */
+/** The cause and remedy of a violation, as a clause. Undefined if it is allowed now, or needs only its path listed. */
 export function describeRemedy(
   exec: WorkloadExec,
-  known?: EffectiveRules,
-  others: readonly WorkloadExec[] = [],
+  rules: EffectiveRules,
+  others: readonly WorkloadExec[],
 ): string | undefined {
-  // Without the rules, only the cause is named. The remedy depends on the policy, and would put arguments into an Event.
-  if (known === undefined && isConditionReason(exec.reason)) return describeCondition(exec, exec.reason);
-  if (known === undefined && exec.initFile === 'Left') return LEFT_BY_INIT;
-  const rules = known ?? impliedRules(exec);
   if (listablePath(exec) === undefined && (exec.reason ?? 'Unlisted') === 'Unlisted') return undefined;
   const remedy = findRemedy(rules, exec, others);
-  if (remedy.kind === 'allowed') return undefined;
-  if (remedy.kind === 'none') return remedy.why;
+  if (remedy.kind !== 'change') return remedy.kind === 'none' ? remedy.why : undefined;
+  const { settings } = remedy;
   const advice = findAdvice(exec);
-  if (Object.keys(remedy.settings).join() === 'allowed')
-    return exec.initFile === undefined ? undefined : advice;
-  const cause = describeCause(rules, exec, remedy.settings);
-  if (known === undefined && mayBeDropped(exec))
-    return [cause, describeWritable(exec, remedy.settings), advice].filter(Boolean).join('; ');
-  const costs = [...describeCosts(remedy.settings), describeWritable(exec, remedy.settings) ?? []].flat();
+  if (Object.keys(settings).join() === 'allowed') return exec.initFile === undefined ? undefined : advice;
+  const costs = [...describeCosts(settings), describeWritable(exec, settings) ?? []].flat();
   // An absent `memoryFiles` follows `libraries`. Writing it would also deny the shared mappings that pass today.
-  if (remedy.settings.libraries === 'Allow' && allowsSharedMappings(rules.executables))
+  if (settings.libraries === 'Allow' && allowsSharedMappings(rules.executables))
     costs.push(SWITCHES.memoryFiles.opens);
-  const change = `${formatSettings(remedy.settings)}${costs.length > 0 ? `, at the cost that ${costs.join(' and ')}` : ''}`;
-  if (allowsAnyText(remedy.settings)) {
-    const similar = others.filter((other) => isOfSameContainer(other, exec));
-    const missing = describeMissingCommand(exec, rules.executables, similar) ?? 'no command fits';
-    return `${cause}; ${missing}; as the last resort, add ${change}`;
-  }
-  return `${cause}; ${advice === undefined ? 'if that is intended' : `${advice}; otherwise`}, add ${change}`;
+  const condition = advice === undefined ? 'if that is intended' : `${advice}; otherwise`;
+  return `${describeCause(rules, exec, settings)}; ${condition}, ${describeChange(settings, costs)}`;
 }
 
-function describeCause(rules: EffectiveRules, exec: RecordedExec, settings: Settings): string {
+export function describeCause(rules: EffectiveRules, exec: RecordedExec, settings: Settings): string {
   const { loadedAs, reason, fileState } = exec;
   const decision = decideRecorded(rules, asViolation(exec));
   if (decision.outcome === 'violation' && isConditionReason(decision.reason))
@@ -411,15 +324,6 @@ function describeCause(rules: EffectiveRules, exec: RecordedExec, settings: Sett
   return fileState === 'Metadata'
     ? 'its mode, owner or name was changed in the container'
     : 'it was changed in the container, which chmod and chown also do';
-}
-
-function impliedRules(exec: RecordedExec): EffectiveRules {
-  const path = listablePath(exec);
-  const settings: Writable<Settings> = {};
-  if (exec.loadedAs !== undefined || isChanged(asViolation(exec).fileState)) settings.drift = 'Deny';
-  if (exec.reason === 'Denied' && path !== undefined) settings.denied = [path];
-  const { executables } = withExecutables(undefined, settings);
-  return toProtectingRules(executables);
 }
 
 function named(path: RegExp): KnownCause['matches'] {

@@ -1,27 +1,14 @@
 // The offer for the shells that the application of one container has started: the answers of command-offer.ts, each
 // checked against the rules and given its evidence, and the starts that have no recorded command.
-import { isEnabled, joinSettings, type Settings } from '../../resources/rule-settings.ts';
-import type { ViolationAction } from '../../resources/violation.ts';
-import { earlier, later } from '../../schema/timestamp.ts';
-import { HOLE } from '../../shell/holes.ts';
-import { hasShellName, isLauncher } from '../../shell/known-programs.ts';
-import { toMarked } from '../condition-remedy.ts';
-import { type EffectiveRules, withSettings } from '../effective-rules.ts';
-import { asViolation, decideRecorded, type RecordedExec } from '../recorded-exec.ts';
-import { type Answer, listedTexts, offerCommands, showCommand } from './command-offer.ts';
-import { programsOf, structureOf, toShellCommand } from './text-structure.ts';
-
-/** The starts of a shell or a wrapper by one caller, with the same arguments if those were recorded. */
-export interface ShellStart extends RecordedExec {
-  /** Of a violation. */
-  readonly action?: ViolationAction;
-  readonly count: number;
-  /** RFC 3339. */
-  readonly firstSeen: string;
-  readonly lastSeen: string;
-  /** The programs that the shell was seen to start at that time. */
-  readonly children: readonly string[];
-}
+import type { ShellStart } from '../learning/shell-starts.ts';
+import { type EffectiveRules, withSettings } from '../policy/effective-rules.ts';
+import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
+import { type Answer, listedTexts, offerCommands, showCommand } from '../policy/shell-offer/command-offer.ts';
+import { programsOf, structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
+import { isEnabled, type Settings, toMarked } from '../resources/rule-settings.ts';
+import { earlier, later } from '../schema/timestamp.ts';
+import { HOLE } from '../shell/holes.ts';
+import { hasShellName, isLauncher } from '../shell/known-programs.ts';
 
 /**
  * Starts without a command.
@@ -44,6 +31,8 @@ export type OfferedEntry = (Answer | Textless) & {
   readonly programs: readonly string[];
   /** For `unlistable` and `unrecorded`: what gives the caller a shell for any text, also an injected one. */
   readonly lastResort: Settings | undefined;
+  /** A text of its caller is left out. */
+  readonly isBesideInjection: boolean;
 };
 
 const TOO_MANY: Answer = {
@@ -52,53 +41,48 @@ const TOO_MANY: Answer = {
   why: 'with this entry, the texts of the container are too large for the kernel',
 };
 
-/** Whether the rules deny an exec only because the application has started a shell, and an exception can allow that. */
-export function isShellStart(rules: EffectiveRules, exec: RecordedExec): boolean {
-  return findLastResort(rules, exec) !== undefined;
-}
-
-/** The entries for the starts in one container of one workload. Starts that the rules allow are ignored. */
-export function findShellOffer(rules: EffectiveRules, starts: readonly ShellStart[]): OfferedEntry[] {
-  const denied = starts.filter((start) => isShellStart(rules, start));
+/**
+ * The entries for the starts in one container of one workload. It ignores a start unless the rules deny it only because
+ * the application has started a shell, and an exception can allow that.
+ * @param findAddition what a start adds to a text that is not among these starts
+ */
+export function findShellOffer(
+  rules: EffectiveRules,
+  starts: readonly ShellStart[],
+  findAddition: (start: ShellStart) => string | undefined,
+): OfferedEntry[] {
+  const denied = starts.filter((start) => findLastResort(rules, start) !== undefined);
   const entries: OfferedEntry[] = [];
   for (const own of Map.groupBy(denied, ({ caller }) => caller).values()) {
     const seen = own.flatMap((start) => {
       const command = toShellCommand(start);
-      return command === undefined ? [] : { ...command, count: start.count, start };
+      return command === undefined ? [] : { ...command, count: start.count, start, why: findAddition(start) };
     });
-    for (const { seen: covered, ...answer } of offerCommands(seen, rules.executables)) {
+    const { regular = [], added = [] } = Object.groupBy(seen, ({ why }) =>
+      why === undefined ? 'regular' : 'added',
+    );
+    const offers = offerCommands(regular, rules.executables);
+    for (const equal of Map.groupBy(added, showCommand).values())
+      offers.push({ kind: 'leftOut', why: equal[0]?.why ?? '', seen: equal });
+    const isBesideInjection = offers.some(({ kind }) => kind === 'leftOut');
+    for (const { seen: covered, ...answer } of offers) {
       const some = covered.map(({ start }) => start);
       const isRefused =
         answer.kind === 'listed' && !some.every((each) => passes(rules, answer.settings, each));
-      entries.push(toEntry(rules, isRefused ? TOO_MANY : withReceiverCaveat(rules, answer), some));
+      entries.push(
+        toEntry(rules, isRefused ? TOO_MANY : withReceiverCaveat(rules, answer), some, { isBesideInjection }),
+      );
     }
 
-    const hasTexts = seen.length > 0 || hasListedRecording(rules);
+    // Accepting an offer removes its violations, so only the rules show that there were texts.
+    const hasListed =
+      isEnabled(rules.executables, 'violationArguments') && listedTexts(rules.executables).length > 0;
+    const hasTexts = seen.length > 0 || hasListed;
     const textless = own.filter((start) => start.arguments === undefined);
     for (const [kind, some] of Map.groupBy(textless, (start) => kindOfTextless(start, { hasTexts })))
-      entries.push(toEntry(rules, { kind }, some));
+      entries.push(toEntry(rules, { kind }, some, { isBesideInjection }));
   }
   return entries;
-}
-
-/** Whether a violation lacks its text only because it preceded the recording, or because a recorded text covers it. */
-export function isRecordedSince(rules: EffectiveRules, exec: RecordedExec): boolean {
-  const isTextless = exec.arguments === undefined && exec.argumentsTruncated !== true;
-  return isTextless && exec.caller !== undefined && hasListedRecording(rules) && isShellStart(rules, exec);
-}
-
-/** Accepting an offer removes its violations, so only the rules show that there were texts. */
-function hasListedRecording({ executables }: EffectiveRules): boolean {
-  return isEnabled(executables, 'violationArguments') && listedTexts(executables).length > 0;
-}
-
-/** What the listed entries allow. */
-export function joinListed(entries: readonly OfferedEntry[]): Settings | undefined {
-  return joinAll(entries.flatMap((entry) => (entry.kind === 'listed' ? entry.settings : [])));
-}
-
-export function joinLastResorts(entries: readonly OfferedEntry[]): Settings | undefined {
-  return joinAll(entries.flatMap(({ lastResort }) => lastResort ?? []));
 }
 
 /** Without `shells: Deny`, only `allowedInScripts` guards the shell, and its programs may start each other. */
@@ -128,7 +112,7 @@ function findLastResort(rules: EffectiveRules, exec: RecordedExec): Settings | u
   return candidates.find((settings) => passes(rules, settings, exec));
 }
 
-function passes(rules: EffectiveRules, added: Settings, exec: RecordedExec): boolean {
+export function passes(rules: EffectiveRules, added: Settings, exec: RecordedExec): boolean {
   return decideRecorded(withSettings(rules, added), asViolation(exec)).outcome !== 'violation';
 }
 
@@ -136,6 +120,7 @@ function toEntry(
   rules: EffectiveRules,
   answer: Answer | Textless,
   starts: readonly ShellStart[],
+  { isBesideInjection }: Pick<OfferedEntry, 'isBesideInjection'>,
 ): OfferedEntry {
   const [first] = starts;
   const command = first && toShellCommand(first);
@@ -148,14 +133,11 @@ function toEntry(
     text: command && showCommand(command),
     ...answer,
     starts,
+    isBesideInjection,
     count: starts.reduce((total, { count }) => total + count, 0),
     firstSeen: starts.map(({ firstSeen }) => firstSeen).reduce((one, other) => earlier(one, other)),
     lastSeen: starts.map(({ lastSeen }) => lastSeen).reduce((one, other) => later(one, other)),
     programs: [...new Set([...named, ...children])],
     lastResort: needsShell ? first && findLastResort(rules, first) : undefined,
   };
-}
-
-function joinAll(all: readonly Settings[]): Settings | undefined {
-  return all.length === 0 ? undefined : joinSettings({}, ...all);
 }

@@ -1,0 +1,301 @@
+// The one function that says what can be done about violations: their facts, and their options, narrowest first. Commands
+// and the browser page only format its answer, and places.ts says which options each of them may use.
+import { type ShellStart, toReportedStart } from '../learning/shell-starts.ts';
+import { isImplicit, isTrial } from '../policy/applied-policies.ts';
+import { type EffectiveRules, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
+import { recordsOf } from '../policy/links.ts';
+import { isInScope, type NarrowScope, type PlacedContainer, scopeFor } from '../policy/narrow-scope.ts';
+import { asViolation, decideRecorded, mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
+import { describeChange, describeCosts } from '../policy/setting-texts.ts';
+import { isReadable } from '../resources/policy-outline.ts';
+import { isEnabled, joinSettings, type Settings, toMarked } from '../resources/rule-settings.ts';
+import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
+import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
+import { causeOf } from '../status/violation-alerts.ts';
+import { describeCondition } from './condition-remedy.ts';
+import type { Option, OptionKind } from './places.ts';
+import { describeRemedy, describeWritable, findAdvice, findDirectoryRemedy, findRemedy } from './remedy.ts';
+import { findShellOffer, type OfferedEntry, passes } from './start-offer.ts';
+import {
+  findInjection,
+  findSuspicion,
+  hasInjectedText,
+  isStartedByApplicationShell,
+  type SuspectedExec,
+  type Suspicion,
+} from './suspicion.ts';
+
+/** A violation, a start that learning has seen, or an exec that a user asks about. */
+export type AdvisedExec = SuspectedExec &
+  PlacedContainer &
+  Partial<Pick<ViolationRecord, 'id'>> & { readonly isLearned?: true };
+
+export interface Question {
+  /** The policy that would be changed. Its active violations show which texts and directories vary. */
+  readonly policy: WorkloadPolicy;
+  /** All policies of the namespace. Their violations show what has started an exec. */
+  readonly policies: readonly WorkloadPolicy[];
+  readonly nowMs: number;
+}
+
+/** What can be done about one exec under one policy. Its texts are clauses, and can quote a tenant's paths and texts. */
+export interface Guidance<Exec extends AdvisedExec = AdvisedExec> extends Question {
+  readonly exec: Exec;
+  /** Whom an exception covers. Undefined: an option goes into the policy's own rules. */
+  readonly scope: NarrowScope | undefined;
+  readonly isAllowed: boolean;
+  /** If it is set, the response to an attack comes before the options. */
+  readonly suspicion: Suspicion | undefined;
+  /** Such a program shares no command with another one. */
+  readonly isFromApplicationShell: boolean;
+  /** With the narrowest change and its cost. Undefined if the exec needs only its path listed. */
+  readonly cause: string | undefined;
+  /** How to change the application instead of the policy, or else what to know about the change. */
+  readonly hint: string | undefined;
+  /** For a shell of the application: its entry, which it shares with the starts that differ only in values. */
+  readonly entry: OfferedEntry | undefined;
+  readonly options: readonly Option[];
+}
+
+/** The only advice where no narrow option exists. That page has the command, and its cost. */
+export const LAST_RESORT_PAGE =
+  'for the other ways out, see the manual: docs/reference/remedies.md#texts-that-no-entry-can-list';
+/** What the user consents to by recording arguments, as a clause. */
+export const RECORDING_COST = 'they can hold secrets, and everybody who can read violations sees them';
+const RECORD: Option = {
+  kind: 'record',
+  settings: { violationArguments: 'Record' },
+  costs: [RECORDING_COST],
+};
+
+/** An exec, and what the policy has for its container. */
+interface Case<Exec extends AdvisedExec = AdvisedExec> extends Question {
+  readonly exec: Exec;
+  readonly scope: NarrowScope | undefined;
+  readonly rules: EffectiveRules;
+  /** For a shell that the allow-list lacks. Listing its path would allow every text, so it is restricted. */
+  readonly restriction: Settings | undefined;
+  readonly restricted: EffectiveRules;
+  /** That listing, if it is the plain remedy. */
+  readonly listing: Settings | undefined;
+  /** The active violations of the policy, and all violations of the namespace. */
+  readonly own: readonly ViolationRecord[];
+  readonly all: readonly ViolationRecord[];
+}
+
+type Answer = Pick<Guidance, 'cause' | 'options'>;
+
+/** One answer for each exec, in their order. */
+export function advise<Exec extends AdvisedExec>(
+  question: Question,
+  execs: readonly Exec[],
+): Guidance<Exec>[] {
+  const all = question.policies.flatMap(recordsOf);
+  const cases = execs.map((exec) => toCase(question, exec, all));
+  const entries = findEntries(cases);
+  return cases.map((each) => {
+    const { policy, exec, scope, rules } = each;
+    const isAllowed = isReadable(policy) && decideRecorded(rules, asViolation(exec)).outcome !== 'violation';
+    const suspicion = isAllowed ? undefined : findSuspicion(exec, all, rules.executables);
+    const entry = entries.get(exec);
+    let answer: Answer = { cause: isAllowed ? undefined : 'this version cannot read its rules', options: [] };
+    if (!isAllowed && isReadable(policy)) answer = findAnswer(each, entry, suspicion);
+    const hint = findAdvice(exec) ?? describeWritable(exec, answer.options[0]?.settings ?? {});
+    const isFromApplicationShell = isStartedByApplicationShell(exec, all);
+    return { ...question, exec, scope, isAllowed, suspicion, isFromApplicationShell, hint, entry, ...answer };
+  });
+}
+
+function toCase<Exec extends AdvisedExec>(question: Question, exec: Exec, all: Case['all']): Case<Exec> {
+  const { policy, nowMs } = question;
+  const rules = rulesForRecord(policy.spec, exec, nowMs);
+  const own = policy.status?.violations ?? [];
+  const plain = { ...question, exec, scope: scopeFor(policy, exec), rules, restricted: rules, own, all };
+  const unrestricted = { ...plain, restriction: undefined, listing: undefined };
+  if (
+    !isShell(exec.executablePath) ||
+    exec.loadedAs === 'Library' ||
+    isEnabled(rules.executables, 'imageFiles')
+  )
+    return unrestricted;
+
+  const remedy = findRemedy(rules, exec, own);
+  const settings = remedy.kind === 'change' ? remedy.settings : {};
+  const [listed] = settings.allowed ?? settings.allowedPatterns ?? [];
+  const listing = listed === undefined || isEnabled(rules.executables, 'shells') ? undefined : settings;
+  const decision = decideRecorded(rules, asViolation(exec));
+  const isUnlisted = decision.outcome === 'violation' && decision.reason === 'Unlisted';
+  if (listing === undefined && !(isUnlisted && causeOf(exec) === 'applicationShell')) return unrestricted;
+  const restriction = { allowedInScripts: toMarked(listed ?? exec.executablePath) };
+  return { ...plain, restriction, restricted: withSettings(rules, restriction), listing };
+}
+
+/** An entry serves all the starts that its exception would cover, so it is the same whichever of them is asked about. */
+function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, OfferedEntry> {
+  const entries = new Map<AdvisedExec, OfferedEntry>();
+  const isShellLike = ({ executablePath }: AdvisedExec) => hasShellName(executablePath, 'restricted');
+  const groups = Map.groupBy(
+    cases.filter(({ exec }) => isShellLike(exec)),
+    ({ exec, scope, restriction }) => JSON.stringify([exec.containerName, scope, restriction]),
+  );
+  for (const [first, ...others] of groups.values()) {
+    if (first === undefined || !isReadable(first.policy)) continue;
+    const { scope, restricted, own, all } = first;
+    const asked = [first, ...others].map(({ exec }) => exec);
+    const ids = new Set(asked.map(({ id }) => id));
+    const peers = own.filter(
+      (each) =>
+        !ids.has(each.id) &&
+        isShellLike(each) &&
+        each.containerName === first.exec.containerName &&
+        isInScope(each, scope),
+    );
+    const execs = new Map([...asked, ...peers].map((exec) => [toStart(exec, own), exec]));
+    const findAddition = (start: ShellStart) => findInjection(start, all, restricted.executables);
+    for (const entry of findShellOffer(restricted, [...execs.keys()], findAddition)) {
+      for (const exec of entry.starts.flatMap((start) => execs.get(start) ?? []))
+        if (asked.includes(exec)) entries.set(exec, entry);
+    }
+  }
+  return entries;
+}
+
+/** If an exec that a user asks about has happened, one of the violations counts it. */
+function toStart(exec: AdvisedExec, own: readonly ViolationRecord[]): ShellStart {
+  const record = own.find(({ id }) => id === exec.id);
+  if (record !== undefined) return toReportedStart(record, own);
+  return { count: exec.occurrences ?? 0, firstSeen: '', lastSeen: '', children: [], ...exec };
+}
+
+function findAnswer(each: Case, entry: OfferedEntry | undefined, suspicion: Suspicion | undefined): Answer {
+  const { exec, rules, listing, all } = each;
+  const isInjection = suspicion?.kind === 'injection' || entry?.kind === 'leftOut';
+  const answer =
+    entry === undefined || isInjection ? answerForFile(each, suspicion) : answerForText(each, entry);
+  if (isInjection) {
+    const narrow = answer.options.filter(({ kind }) => kind !== 'record' && kind !== 'unchecked').slice(0, 1);
+    return {
+      cause: 'it looks like an injection, so only "policy allow --from-violations --id" allows it',
+      options: narrow.map((option) => ({ ...option, kind: 'injection' })),
+    };
+  }
+  const options = [...answer.options];
+  const directory = findDirectoryRemedy(rules, exec);
+  if (directory !== undefined)
+    options.push({
+      kind: 'directory',
+      settings: directory,
+      costs: ['a process that can write there can run any native code'],
+    });
+  const isAttacked = (other: ViolationRecord) =>
+    other.containerName === exec.containerName &&
+    other.executablePath === exec.executablePath &&
+    findInjection(other, all, rules.executables) !== undefined;
+  if (listing !== undefined && !all.some(isAttacked)) options.push(toOption('shellPath', listing));
+  return { ...answer, options };
+}
+
+function answerForText(each: Case, entry: OfferedEntry): Answer {
+  const { exec, rules, restriction = {}, restricted, all } = each;
+  const condition =
+    each.restriction === undefined
+      ? describeCondition(exec, 'Caller', rules.executables)
+      : 'it is on no list, and listing a shell would allow every text';
+  const isBesideInjection = entry.isBesideInjection || hasInjectedText(exec, all, rules.executables);
+  const toAnswer = (kind: OptionKind, added: Settings, costs: readonly string[], why: string): Answer => {
+    const settings = joinSettings(restriction, added);
+    const cause = [`${condition}; ${why}${describeChange(settings, [])}`, ...costs].join('; ');
+    return { cause, options: [{ kind, settings, costs }] };
+  };
+  if (entry.kind === 'listed')
+    return toAnswer(
+      isBesideInjection ? 'textBesideInjection' : 'text',
+      entry.settings,
+      entry.caveats,
+      'if that is intended, ',
+    );
+  if (entry.kind === 'unlistable' && entry.wider !== undefined) {
+    const { entry: text, costs } = entry.wider;
+    const wider = { allowedShellCommands: [text] };
+    if (passes(restricted, wider, exec))
+      return toAnswer('wideText', wider, costs, 'only wide holes fit, so ');
+  }
+
+  const answer =
+    entry.kind === 'unlistable'
+      ? { cause: `${condition}; ${entry.why}; ${LAST_RESORT_PAGE}`, options: [] }
+      : (answerForRecording(each) ?? { cause: describeRemedy(exec, restricted, each.own), options: [] });
+  const options = [...answer.options];
+  if (entry.lastResort === undefined || isBesideInjection) return answer;
+  if (entry.kind === 'unlistable' && !isDeniedToday(each))
+    options.push(toOption('lastResort', entry.lastResort));
+  // Texts that vary or are too long can come from a scanner, and so can any text in a trial.
+  const readsInput = entry.kind === 'unlistable' && entry.cause === 'openShell';
+  if (exec.isLearned === true && (readsInput || entry.kind === 'unrecorded'))
+    options.push(toOption('learnedShell', entry.lastResort));
+  return { ...answer, options };
+}
+
+/** The workload has lived without such a text, so a preview has no reason to open a shell for it. */
+function isDeniedToday({ exec, policies, all, nowMs }: Case): boolean {
+  const keyOf = (each: AdvisedExec) =>
+    JSON.stringify([each.workloadName, each.containerName, each.caller, each.arguments]);
+  const denies = ({ spec }: WorkloadPolicy) => {
+    const decision = decideRecorded(rulesForRecord(spec, exec, nowMs), asViolation(exec));
+    return decision.outcome === 'violation' && decision.action === 'protect';
+  };
+  return (
+    all.some((each) => each.action === 'protect' && keyOf(each) === keyOf(exec)) ||
+    policies.some((policy) => isImplicit(policy) && !isTrial(policy) && denies(policy))
+  );
+}
+
+function answerForRecording({ exec, rules }: Case): Answer | undefined {
+  if (exec.arguments !== undefined || isEnabled(rules.executables, 'violationArguments')) return undefined;
+  const cause =
+    'only its arguments show what it runs; record them, or give its command to explain after "--"';
+  return { cause, options: [RECORD] };
+}
+
+function answerForFile(each: Case, suspicion: Suspicion | undefined): Answer {
+  const { exec, rules, restriction, restricted, own, all } = each;
+  const remedy = findRemedy(restricted, exec, own);
+  const cause = describeRemedy(exec, restricted, own);
+  if (remedy.kind === 'none') {
+    const needsText = restriction !== undefined || isConditionReason(exec.reason);
+    return (needsText ? answerForRecording(each) : undefined) ?? { cause, options: [] };
+  }
+  const settings = joinSettings(restriction ?? {}, remedy.kind === 'change' ? remedy.settings : {});
+  const { arguments: _text, ...withoutText } = exec;
+  const { caller = '' } = toCallFacts(exec);
+  // A program of `allowedInScripts` may start a shell of that list with any text.
+  if (
+    remedy.kind === 'allowed' &&
+    caller.startsWith('/') &&
+    !isLauncher(caller) &&
+    passes(restricted, {}, withoutText)
+  )
+    return {
+      cause: `no entry can list the texts of ${caller}, because it is in allowedInScripts; ${LAST_RESORT_PAGE}`,
+      options: [],
+    };
+
+  let kind: OptionKind = suspicion === undefined ? 'program' : 'suspectProgram';
+  if (isShell(exec.executablePath) && hasInjectedText(exec, all, rules.executables))
+    kind = 'textBesideInjection';
+  if (mayBeDropped(exec)) kind = 'writtenFile';
+  if (flagFor(settings) !== undefined) kind = 'flagged';
+  if (settings.otherMountNamespaces !== undefined || settings.libraries === 'Allow') kind = 'unchecked';
+  const ofRestriction = `it is on no list, and listing a shell would allow every text; ${describeChange(settings, [])}`;
+  return { cause: restriction === undefined ? cause : ofRestriction, options: [toOption(kind, settings)] };
+}
+
+function toOption(kind: OptionKind, settings: Settings): Option {
+  return { kind, settings, costs: describeCosts(settings), flag: flagFor(settings) };
+}
+
+function flagFor({ foreignRoot, drift, allowedDrift }: Settings): Option['flag'] {
+  if (foreignRoot !== undefined) return 'foreign-root';
+  return (drift ?? allowedDrift) === undefined ? undefined : 'allow-drift';
+}

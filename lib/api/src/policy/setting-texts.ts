@@ -1,0 +1,49 @@
+// Settings and exceptions in words.
+import { formatCommand } from '../resources/allowed-command.ts';
+import type { PolicyException } from '../resources/policy-exception.ts';
+import { type Settings, SWITCH_NAMES, SWITCHES, withoutServerDefault } from '../resources/rule-settings.ts';
+import { toOperand } from '../resources/shell-commands.ts';
+
+/** What a change sets, such as `allowedLibraries: /tmp/jna*.tmp`. */
+export function formatSettings(settings: Settings): string {
+  return Object.entries(settings)
+    .map(
+      ([name, value]) =>
+        `${name}: ${[value]
+          .flat()
+          .map((each) => (typeof each === 'string' ? toOperand(each) : formatCommand(each)))
+          .join(', ')}`,
+    )
+    .join(', ');
+}
+
+/** What an exception changes, and until when. */
+export function describeException({ mode, executables = {}, until }: PolicyException): string {
+  const settings = formatSettings(withoutServerDefault(executables));
+  return [mode && `mode: ${mode}`, settings, until && `until ${until}`].filter(Boolean).join(', ');
+}
+
+/** What added settings allow beyond single files, as clauses. */
+export function describeCosts(settings: Settings): string[] {
+  const libraries = settings.allowedLibraries?.filter((entry) => entry.includes('*')) ?? [];
+  const weakened = SWITCH_NAMES.filter(
+    (name) => settings[name] === SWITCHES[name][SWITCHES[name].effect === 'restricts' ? 'off' : 'on'],
+  );
+  return [
+    ...(settings.allowedPatterns ?? []).map((pattern) => `any file that matches ${pattern} may run`),
+    ...libraries.map((pattern) => `any file that matches ${pattern} may be loaded as code`),
+    ...(settings.allowedInScripts ?? []).map(
+      (entry) => `${entry} may start every program of allowedInScripts`,
+    ),
+    ...(settings.allowedDrift ?? []).map((entry) => `${entry} may run after the container has written it`),
+    ...(settings.shellCallers ?? []).map(
+      (entry) => `${entry} may start every shell, with any command, also an injected one`,
+    ),
+    ...weakened.map((name) => SWITCHES[name].opens),
+  ];
+}
+
+/** `add SETTINGS, at the cost that COSTS` */
+export function describeChange(settings: Settings, costs: readonly string[]): string {
+  return `add ${formatSettings(settings)}${costs.length > 0 ? `, at the cost that ${costs.join(' and ')}` : ''}`;
+}
