@@ -20,6 +20,7 @@ const UNSEEN: Readonly<Record<UnseenPart, string>> = {
   program: 'the programs are unknown',
   arguments: 'the arguments were cut',
   shellText: "the shell's text is unknown",
+  code: "the interpreter's arguments are unknown",
 };
 
 export function describeAcknowledgementEffect(

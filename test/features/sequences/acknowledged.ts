@@ -31,6 +31,9 @@ export function isSilenced(world: World, violation: Violation): boolean {
   return world.state(createAcknowledgements).silenced.has(toRepeatKey(violation));
 }
 
-function toRepeatKey({ instance: { application }, exec }: Violation): string {
-  return JSON.stringify([application.namespace, application.name, exec.path, exec.facts.command]);
+/** A dropped program or an application's shell in another pod is no repeat. */
+function toRepeatKey({ instance: { application, pod }, exec }: Violation): string {
+  const { path, facts } = exec;
+  const isOfPod = isShell(path) || (facts.fileState !== undefined && facts.fileState !== 'Image');
+  return JSON.stringify([application.namespace, application.name, isOfPod && pod.name, path, facts.command]);
 }

@@ -2,6 +2,7 @@
  * Decides which violations raise an alert, and with which severity. The result depends only on the statuses of a
  * namespace and on the time, so a new leader finds the same alerts as the previous one.
  */
+import { dangerOf } from '../policy/dangerous-executables.ts';
 import { mayBeDropped } from '../policy/recorded-exec.ts';
 import { structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
@@ -235,13 +236,14 @@ function findSilences(acknowledged: readonly AcknowledgedViolation[]): Map<strin
 }
 
 /** What a record does not show of its execs. The next one may then be any other, so no acknowledgement covers it. */
-export type UnseenPart = 'program' | 'arguments' | 'shellText';
+export type UnseenPart = 'program' | 'arguments' | 'shellText' | 'code';
 
 export function findUnseenPart(record: ViolationRecord): UnseenPart | undefined {
   const { executablePath } = record;
   if (executablePath === '') return 'program';
   if (record.argumentsTruncated === true) return 'arguments';
   const command = toShellCommand(record);
+  if (command === undefined && dangerOf(executablePath)?.class === 'interpreter') return 'code';
   const applet = isMultiCall(executablePath) ? command?.command[0]?.replace(/^-/, '') : undefined;
   if (!isShell(applet ?? executablePath)) return undefined;
   // Without -c, a shell reads its text from a file or from its input.
@@ -297,9 +299,15 @@ export function alertKey(record: ViolationRecord): string {
   ]);
 }
 
-/** Equal for the records that one acknowledgement can cover. */
+/**
+ * Equal for the records that one acknowledgement can cover. A dropped program or an application's shell in a new pod is a
+ * return. The next pod of a StatefulSet has the same name, so only its container shows that.
+ */
 function repeatKey(record: ViolationRecord): string {
-  return JSON.stringify([alertKey(record), record.arguments, record.argumentsTruncated === true]);
+  const isOfPod = ['droppedProgram', 'applicationShell'].includes(causeOf(record));
+  const keepsName = ['StatefulSet', 'Pod'].includes(workloadOf(record).kind);
+  const pod = isOfPod ? [record.podName, keepsName && record.containerId] : [];
+  return JSON.stringify([alertKey(record), pod, record.arguments, record.argumentsTruncated === true]);
 }
 
 /** Equal for the pods of a workload, and for the pods of an image that run once. */

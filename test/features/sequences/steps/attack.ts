@@ -67,6 +67,7 @@ export const ATTACK: StepKind = {
     const response = new Response(world, application, attack);
     await response.attack();
     for (let round = 0; round < ROUNDS; round++) await response.follow(random.pick(response.alertCommands()));
+    await response.followPolicyShow();
     if (random.below(3) > 0) return;
     await makeNoise(world);
     await response.attack();
@@ -101,11 +102,11 @@ class Response {
     ];
   }
 
-  /** Tries the next variation, and checks it and all earlier ones. */
-  async attack(): Promise<void> {
+  /** Tries the next variation, or a given one, and checks it and all earlier ones. */
+  async attack(again?: Exec): Promise<void> {
     const world = this.#world;
     const instance = this.#instance();
-    const exec = this.#attack.variation(world.state(createCounter).variations++);
+    const exec = again ?? this.#attack.variation(world.state(createCounter).variations++);
     world.note(`${instance.pod.name} is attacked: ${(exec.facts.command ?? [exec.path]).join(' ')}`);
     if (this.#attack.honest !== undefined) world.exec(instance, this.#attack.honest);
     await world.cluster.advance('5s');
@@ -164,10 +165,24 @@ class Response {
       if (this.#followed.has(line) || line.includes(' policy ack ') || world.findings.length > 0) continue;
       this.#followed.add(line);
       const [verb = '', ...operands] = splitWords(line);
-      if (verb === 'runtime-enforcer') await this.follow(operands);
+      if (verb === 'runtime-enforcer') await this.follow(operands.slice(0, line.includes(' > ') ? -2 : undefined));
       else if (verb === 'delete') await this.#deletePod(operands[1] ?? '');
     }
     if (words[0] === 'violations' && world.findings.length === 0) await this.#acknowledge(words);
+  }
+
+  /** `policy show` has no branches, so each of its commands must be harmless. */
+  async followPolicyShow(): Promise<void> {
+    const { cluster } = this.#world;
+    const { namespace } = this.#application;
+    for (const { metadata } of cluster.api.list(collectionPath(POLICIES, namespace))) {
+      const { stderr } = await cluster.tryRun(['policy', 'show', metadata.name, '-n', namespace]);
+      for (const [, line = ''] of stderr.matchAll(/^ +kubectl (runtime-enforcer policy .*)$/gm)) {
+        if (this.#followed.has(line) || this.#world.findings.length > 0) continue;
+        this.#followed.add(line);
+        await this.follow(splitWords(line).slice(1));
+      }
+    }
   }
 
   /** Lists the violations again, because the other commands have added some, and acknowledges them as printed. */
@@ -186,9 +201,11 @@ class Response {
     // The gravest violation of a workload can be that of an earlier pod.
     if (pod === undefined) return;
     this.#world.note(`kubectl delete pod ${name}`);
+    const isAttacked = pod.name === this.#instance().pod.name;
     pod.delete();
     await cluster.untilQuiet();
-    await this.attack();
+    // The intruder returns to the new pod with the same program.
+    await this.attack(isAttacked ? this.#tried.at(-1) : undefined);
   }
 
   #instance(): Instance {
