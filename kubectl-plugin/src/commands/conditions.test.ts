@@ -132,7 +132,7 @@ describe('explain', () => {
     [`${SHELL} --caller FirstProgram`, 0, 'Who starts it? the runtime as the first program'],
     [`${SHELL} --caller runtime`, 2, 'FirstProgram or Runtime'],
   ])('%s exits with %i', async (operands, code, text) => {
-    const result = await clusterWith().run(`explain db-0 ${operands}`);
+    const result = await clusterWith().run(`explain db-0 -o wide ${operands}`);
     expect(result.stdout + result.stderr).toContain(text);
     expect(result.code).toBe(code);
   });
@@ -142,7 +142,7 @@ describe('explain', () => {
   it('offers kubectl debug first, except for a probe', async () => {
     const cluster = clusterWith();
     expect((await cluster.run(EXEC)).stderr).toMatch(
-      /^To see all .*\nInstead of kubectl exec.*\n {2}kubectl debug -it db-0 -n \w+ --image=busybox --target=app\nCause.*\nTo allow it/,
+      /^To see each step .*\nInstead of kubectl exec.*\n {2}kubectl debug -it db-0 -n \w+ --image=busybox --target=app\nCause.*\nTo allow it/,
     );
     const probe = EXEC.replace(/id$/, 'ready');
     const { stderr } = await cluster.run(probe);

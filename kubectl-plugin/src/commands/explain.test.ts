@@ -59,7 +59,7 @@ function createShop(status: object = {}, executables: object = { allowed: ['/app
 
 /** Without the command that saves the evidence. */
 const commandsIn = (text: string) =>
-  Array.from(text.matchAll(/kubectl runtime-enforcer (?!violations --pod)(.*)/g), ([, line = '']) => line);
+  Array.from(text.matchAll(/kubectl runtime-enforcer (?!violations -n)(.*)/g), ([, line = '']) => line);
 
 describe('what the node has confirmed', () => {
   it('comes first', async () => {
@@ -216,7 +216,7 @@ it("judges an image by its name in the pod's spec, and names that image in the r
     spec: { nodeName: 'node-1', containers: [{ name: 'app', image: `${mirror}:1` }] },
     status: { containerStatuses: [{ name: 'app', image: `${original}:1` }] },
   });
-  const { stdout, stderr } = await cluster.run('explain vault /usr/bin/dash');
+  const { stdout, stderr } = await cluster.run('explain vault /usr/bin/dash -o wide');
   expect(stdout).toMatch(/^Denied: /);
   expect(stdout).toContain(`the name in its status, ${original}:1, differs`);
   expect(commandsIn(stderr)).toEqual([
@@ -227,4 +227,21 @@ it("judges an image by its name in the pod's spec, and names that image in the r
   expect((await cluster.run(allowing)).code).toBe(0);
   expect(cluster.get(POLICIES, 'web')?.['spec']).toMatchObject({ exceptions: [{}, { image: mirror }] });
   expect((await cluster.run(question)).stdout).toMatch(/^Runs: /);
+});
+
+it("names the pods that still exist, and answers the alert's command after the workload was deleted", async () => {
+  const violations = ['web-0', 'web-1', 'web-2'].map((podName, id) => record(id, '/tmp/miner', { ...DROPPED, podName }));
+  const cluster = createShop({ violations }, IMAGE_ONLY);
+  cluster.put(PODS, { ...cluster.get(PODS, 'web-0'), metadata: { name: 'web-2', labels: LABELS } });
+  const alert = 'explain statefulset/web /tmp/miner -n shop -c app --changed';
+  for (const line of [alert, 'violations']) {
+    const [, pods = ''] = /kubectl delete pod (.*) -n shop/.exec((await cluster.run(line)).stderr) ?? [];
+    expect(pods.split(' ').toSorted()).toEqual(['web-0', 'web-2']);
+  }
+  for (const name of ['web-0', 'web-2']) cluster.remove(PODS, name);
+  cluster.remove(parseWorkload('sts/web').resource, 'web');
+  const { code, stdout, stderr } = await cluster.run(alert);
+  expect([code, stdout]).toEqual([3, expect.stringContaining('denied 3 times')]);
+  expect(stderr).toMatch(/Its pods have ended.*\n.* > violations\.json/);
+  expect((await cluster.run('explain statefulset/other /tmp/miner')).code).toBe(1);
 });

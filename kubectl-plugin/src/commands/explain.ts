@@ -37,11 +37,11 @@ import {
   policyOf,
   UNREADABLE_REMEDY,
 } from '../cluster/objects.ts';
-import { containerNames, splitTypeAndName } from '../cluster/workloads.ts';
+import { containerNames, findBuiltInWorkload, splitTypeAndName } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
 import { mountOf } from '../views/pod-volumes.ts';
-import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
+import { findAgents, findContainerEvents, listPodNames, parsePolicies } from '../views/protection-facts.ts';
 import { formatAdvice, formatBranches } from '../output/advice.ts';
 import { formatEvidence } from '../views/violation-evidence.ts';
 import { adviseOnNeed, listAllowCommands, toBranches } from '../views/next-steps.ts';
@@ -56,11 +56,9 @@ import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 
 /** Memory files and deleted files. A violation can name them, but an allow-list cannot. */
 const UNLISTABLE = /^\/memfd:|^\/.* \(deleted\)$/;
-/** Of a longer explanation, only the steps that decide are printed. */
-const FEW_STEPS = 5;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
-const NOTHING_TO_DO = { evidence: undefined, nextSteps: [], allowCommands: [] };
+const NOTHING_TO_DO = { evidence: undefined, pods: undefined, nextSteps: [], allowCommands: [] };
 
 /** What the user asks about. */
 interface Question extends ExplainedPod {
@@ -75,6 +73,8 @@ interface Explanation {
   readonly verdict: ExecVerdict;
   /** Undefined unless the exec is a violation, and one is stored. */
   readonly evidence: ViolationEvidence | undefined;
+  /** The names of the namespace's pods, if there is evidence and the user may list them. */
+  readonly pods: ReadonlySet<string> | undefined;
   /** One for each policy that objects. */
   readonly nextSteps: readonly Guidance[];
   readonly allowCommands: readonly string[];
@@ -104,13 +104,12 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   if (isDataFormat(format)) {
     printData(terminal, format, toData(explanation));
   } else {
-    const showsAll = verdict.steps.length <= FEW_STEPS || (format.kind === 'table' && format.wide);
-    const steps = showsAll ? verdict.steps : verdict.steps.filter(({ isRoutine }) => isRoutine !== true);
-    printLine(terminal, `${paintVerdict(verdict, terminal.colors)}\n`);
-    if (response.evidence !== undefined)
-      for (const line of [...formatEvidence(response.evidence), '']) printLine(terminal, escapeLine(line));
-    for (const { question, answer } of steps) printLine(terminal, escapeUnprintable(`${question} ${answer}`));
-    if (steps.length < verdict.steps.length) note(`To see all ${verdict.steps.length} steps, add -o wide.`);
+    const isWide = format.kind === 'table' && format.wide;
+    printLine(terminal, paintVerdict(verdict, terminal.colors));
+    const evidence = response.evidence === undefined ? [] : ['', ...formatEvidence(response.evidence)];
+    const steps = isWide ? ['', ...verdict.steps.map(({ question, answer }) => `${question} ${answer}`)] : [];
+    for (const line of [...evidence, ...steps]) printLine(terminal, escapeLine(line));
+    if (!isWide) note('To see each step of the decision, add -o wide.');
     for (const line of adviceOn(explanation, found.pod, connection.namespace)) note(line);
     for (const line of adviceOnProblem(verdict, nodeOf(found.pod))) note(line);
   }
@@ -198,8 +197,10 @@ async function findNextSteps(
   const targets = resolvedPath === path ? basis.link.possible : [];
   const twin = targets.find((each) => each === `/usr${path}`);
   const isTargetUnknown = targets.length > 0 && twin === undefined;
+  const evidence = new NamespaceEvidence(neighbours).find(basis.records);
   return {
-    evidence: new NamespaceEvidence(neighbours).find(basis.records),
+    evidence,
+    pods: evidence && (await listPodNames(client, namespace)),
     nextSteps,
     allowCommands: isTargetUnknown ? [] : listAllowCommands(nextSteps, 'explain', twin),
   };
@@ -219,7 +220,6 @@ function toData({ exec, verdict, allowCommands }: Explanation): Record<string, u
     container: exec.container,
     path: exec.path,
     ...fields,
-    steps: verdict.steps.map(({ question, answer }) => ({ question, answer })),
     violates: basis.objecting.map(({ metadata }) => metadata.name),
     remedies: allowCommands,
   };
@@ -255,7 +255,7 @@ function* adviceOn(explanation: Explanation, pod: Pod, namespace: string): Gener
   const need = adviseOnNeed(nextSteps, 'explain', allowCommands);
   if (evidence !== undefined) {
     const steps = nextSteps.flatMap(({ policy }) => guide(policy, policies, evidence.records));
-    yield* formatBranches(toBranches(evidence, steps, need));
+    yield* formatBranches(toBranches(evidence, steps, need, explanation.pods));
     return;
   }
   const suspicion = nextSteps.find((step) => step.suspicion !== undefined)?.suspicion;
@@ -297,31 +297,40 @@ function parseSubject(operand: string) {
     throw new UsageError(`invalid pod name ${quote(podName)}`);
   return async (connection: Connection, note: (line: string) => void): Promise<ExplainedPod> => {
     if (isWorkload) {
-      const { pod, podWorkload } = await findWorkloadPod(connection, operand);
-      return { pod, podWorkload, workload: podWorkload };
+      try {
+        const { pod, podWorkload } = await findWorkloadPod(connection, operand);
+        return { pod, podWorkload, workload: podWorkload };
+      } catch (error) {
+        if (!(error instanceof PluginError)) throw error;
+        const { type, name } = splitTypeAndName(operand);
+        const workload = { kind: findBuiltInWorkload(type)?.kind ?? type, name };
+        const isOwn = (each: ViolationRecord) => each.workloadKind === workload.kind && each.workloadName === name;
+        const pod = await recallPod(connection, operand, isOwn, note);
+        if (pod === undefined) throw error;
+        return { pod, workload };
+      }
     }
     const { find, get } = objectAt(connection, { ...PODS, kind: 'Pod' }, podName);
     const pod = await find();
-    if (pod === undefined) return { pod: (await recallPod(connection, podName, note)) ?? (await get()) };
+    const isOwn = (each: ViolationRecord) => each.podName === podName;
+    if (pod === undefined) return { pod: (await recallPod(connection, `pod ${podName}`, isOwn, note)) ?? (await get()) };
     return { pod, podWorkload: findWorkloadOf(pod, await readPodOwners(connection.client, [pod])) };
   };
 }
 
-/** A pod that no longer exists, as far as its violations describe it. */
+/** The pod of something that no longer exists, as far as its violations describe it. */
 async function recallPod(
   connection: Connection,
-  name: string,
+  title: string,
+  isOwn: (record: ViolationRecord) => boolean,
   note: (line: string) => void,
 ): Promise<Pod | undefined> {
   const found = (await readPolicies(connection, undefined, () => undefined)).flatMap((policy) =>
-    recordsOf(policy).flatMap(({ podName, containerName }) =>
-      podName === name ? [{ policy, containerName }] : [],
-    ),
+    recordsOf(policy).filter(isOwn).map((record) => ({ ...record, policy })),
   );
-  if (found.length === 0) return undefined;
-  note(
-    `warning: pod ${name} no longer exists; a policy of its own counts only if it has a violation of the pod`,
-  );
+  const name = found[0]?.podName;
+  if (name === undefined) return undefined;
+  note(`warning: ${title} no longer exists; a policy of its own counts only if it has a violation of the pod`);
   const own = found.find(({ policy }) => !isImplicit(policy))?.policy.metadata.name;
   const names = new Set(found.map(({ containerName }) => containerName));
   const labels = own === undefined ? {} : { [POLICY_LABEL]: own };

@@ -337,7 +337,7 @@ describe('explain', () => {
     expect((await cluster.run('explain web-0 /bin/sh')).stderr).not.toContain('policy allow');
   });
 
-  it('prints only the steps that decide, unless there are few or all are asked for', async () => {
+  it('keeps its questions for -o wide', async () => {
     const executables = { ...IMAGE_ONLY, shells: 'Deny', denied: ['/usr/bin/apt'] };
     const { cluster } = clusterWith([], {
       defaultRules: { executables: { imageFiles: 'All', allowed: ['/x'] } },
@@ -345,11 +345,7 @@ describe('explain', () => {
     put(cluster, 'managed', [], { defaultRules: { executables } }, { [CLUSTER_POLICY_LABEL]: 'only-images' });
     const questions = async (flags: string) =>
       (await cluster.run(`explain web-0 /x --changed${flags}`)).stdout.match(/^.*\? .*$/gm);
-    expect(await questions('')).toEqual([
-      'Does a cluster policy select the namespace? yes: only-images, through its copy managed, in mode protect',
-      'Is it an unchanged file of the image? no: its state is Modified',
-      'Are files that were changed or created in the container forbidden? yes',
-    ]);
+    expect(await questions('')).toBeNull();
     const { steps } = JSON.parse((await cluster.run('explain web-0 /x --changed -o json')).stdout) as {
       steps: object[];
     };
@@ -389,7 +385,7 @@ describe('an exec that violates two policies', () => {
     const own = await cluster.run('violations images --no-headers');
     expect(own.stdout).toMatch(/^images +0 .* protect .*\/x\n$/);
     expect(own.stderr).toContain('policy managed denied them');
-    expect((await cluster.run('explain web-0 /x')).stdout).toContain(
+    expect((await cluster.run('explain web-0 /x -o wide')).stdout).toContain(
       'yes: only-images, through its copy managed',
     );
     const { stdout } = await cluster.run('explain web-0 /x -o json');

@@ -37,14 +37,13 @@ export type StoredGuidance = Guidance<ViolationRecord>;
 export function toBranches(
   { records }: ViolationEvidence,
   steps: readonly StoredGuidance[],
-  need: readonly Advice[],
-): Branch[] {
+  need: readonly Advice[], pods: ReadonlySet<string> | undefined): Branch[] {
   // An honest text after an injected one must not hide the injection.
   const gravest = findGravest(steps);
   const namespace = steps[0]?.policy.metadata.namespace ?? '';
   const attack = {
     title: ATTACK_TITLE,
-    advice: adviseOnAttack(namespace, gravest?.exec ?? records[0], gravest?.suspicion),
+    advice: adviseOnAttack(namespace, records, gravest?.suspicion, pods),
   };
   const needed = { title: NEED_TITLE, advice: need.length > 0 ? need : [{ text: NO_COMMAND }] };
   return gravest === undefined ? [needed, attack] : [attack, needed];
@@ -55,26 +54,38 @@ export function findGravest(steps: readonly StoredGuidance[]): StoredGuidance | 
   return GRAVEST_FIRST.flatMap((kind) => steps.filter(({ suspicion }) => suspicion?.kind === kind))[0];
 }
 
-/** The response to an attack. None of its commands changes a policy or a violation. */
+/**
+ * The response to an attack. None of its commands changes a policy or a violation, or starts a program in a pod.
+ * @param records of one program
+ * @param pods the names of the namespace's pods; undefined if the user may not list them
+ */
 export function adviseOnAttack(
   namespace: string,
-  { podName, containerName, executablePath }: ViolationRecord,
+  records: readonly ViolationRecord[],
   suspicion: Guidance['suspicion'],
+  pods: ReadonlySet<string> | undefined,
 ): Advice[] {
   const kubectl = (...words: string[]) => `kubectl ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
-  const sign = suspicion === undefined ? [] : [{ text: `${executablePath}: ${suspicion.why}.` }];
+  const sign = suspicion === undefined ? [] : [{ text: `${records[0]?.executablePath ?? ''}: ${suspicion.why}.` }];
+  const save = `${kubectl('runtime-enforcer', 'violations')} -o json > violations.json`;
+  const existing = records.filter(({ podName }) => pods?.has(podName) ?? true);
+  if (existing.length === 0) {
+    const text = 'Allow nothing. Its pods have ended. Rotate the secrets that they could read, and save the evidence:';
+    return [...sign, { text, commands: [save] }];
+  }
+  const logs = existing.map(
+    ({ podName, containerName }) =>
+      `${kubectl('logs', podName, '-c', containerName, '--timestamps')} > ${shellWord(`${podName}.${containerName}.log`)}`,
+  );
   return [
     ...sign,
     {
-      text: 'Allow nothing. The caller may still be running. Save the evidence while the pod exists:',
-      commands: [
-        `${kubectl('runtime-enforcer', 'violations', '--pod', podName)} -o json`,
-        kubectl('logs', podName, '-c', containerName, '--timestamps'),
-      ],
+      text: 'Allow nothing. The caller may still be running. Save the evidence while the pods exist:',
+      commands: [save, ...new Set(logs)],
     },
     {
-      text: 'Then delete the pod, with its files and logs, and rotate the secrets that it could read:',
-      commands: [kubectl('delete', 'pod', podName)],
+      text: 'Then delete the pods, with their files and logs, and rotate the secrets that they could read:',
+      commands: [kubectl('delete', 'pod', ...new Set(existing.map(({ podName }) => podName)))],
     },
   ];
 }

@@ -189,3 +189,9 @@ export async function listNeighbours(
   const listed = await listObjects(client, POLICIES, policy.metadata.namespace).catch(ignoreForbidden);
   return listed === undefined ? [policy] : [...parsePolicies(listed).policies.values()];
 }
+
+/** Undefined if the user may not list pods. */
+export async function listPodNames(client: ApiClient, namespace: string): Promise<ReadonlySet<string> | undefined> {
+  const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
+  return pods && new Set(pods.map(({ metadata }) => metadata.name));
+}

@@ -16,6 +16,8 @@ import {
 } from '../output/advice.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { withImageReasons } from './lasting-scope.ts';
+import { listPodNames } from './protection-facts.ts';
+import { workloadOfViolation } from './workload-rows.ts';
 import type { ViolationRow } from './violation-table.ts';
 import {
   adviseOnAttack,
@@ -93,7 +95,11 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
   const lines = formatAdvice(remarksOn(rows).map((text) => ({ text })));
   if (gravest === undefined) return [...lines, ...needs, ...formatAdvice(closing)];
 
-  const attack = adviseOnAttack(gravest.policy.metadata.namespace, gravest.exec, gravest.suspicion);
+  const { namespace } = gravest.policy.metadata;
+  const keyOf = ({ policy, exec }: StoredGuidance) =>
+    JSON.stringify([policy.metadata.namespace, workloadOfViolation(exec), exec.containerName, exec.executablePath]);
+  const alike = steps.filter((step) => keyOf(step) === keyOf(gravest)).map(({ exec }) => exec);
+  const attack = adviseOnAttack(namespace, alike, gravest.suspicion, await listPodNames(client, namespace));
   if (needs.length === 0) needs.push('"explain" shows what would allow it, and at what cost.');
   return [
     ...lines,

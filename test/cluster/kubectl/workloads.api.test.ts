@@ -118,7 +118,7 @@ describe('explain', () => {
   });
 
   it('prints the decision steps, similar paths and the command to allow the exec', async () => {
-    const linked = await shell.plugin('explain web-0 /bin/ls -c app');
+    const linked = await shell.plugin('explain web-0 /bin/ls -c app -o wide');
     expect(linked.stdout).toBe(
       'Runs: /usr/bin/ls is allowed, if /bin/ls is a link to it.\n\n' +
         'Does pod web-0 name a policy in its label? yes: web, in mode protect\n' +

@@ -147,7 +147,7 @@ describe('a cluster policy', () => {
 
     const { page, see, dialog, inspect } = await visit(browser, ui.url);
     await see(/of 120 workloads/);
-    const close = page.getByRole('button', { name: 'Close the opening of Deployment orders/web' });
+    const close = page.getByRole('button', { name: 'End the opening of Deployment orders/web' });
     const opened = page.getByRole('row').filter({ hasText: 'Opening ends' });
     await see('Monitored', opened);
     await opened.scrollIntoViewIfNeeded();
@@ -156,7 +156,7 @@ describe('a cluster policy', () => {
     await opened.locator(close).click();
     await see('2 changes in full', dialog);
     await inspect('close');
-    await dialog.getByRole('button', { name: 'Close' }).click();
+    await dialog.getByRole('button', { name: 'End', exact: true }).click();
     await dialog.waitFor({ state: 'detached' });
     expect(await isOpen()).toEqual([false, false]);
   });

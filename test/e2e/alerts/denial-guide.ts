@@ -73,7 +73,6 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
       await play('If this is an attack');
       expect(await readSaved('violations.json')).toContain('"/tmp/xmrig"');
       expect(await readSaved('web.log')).toContain('x;id');
-      expect((await readSaved('xmrig.sample')).slice(1, 4)).toBe('ELF');
       expect(await followMessage('/tmp/xmrig')).toContain('(Created)');
     });
 

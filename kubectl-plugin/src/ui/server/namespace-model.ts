@@ -89,7 +89,7 @@ export function toNamespaceModel(contents: NamespaceContents) {
       checked ??= listCheckedContainers({ ...contents, pods, owners: ownersIn(contents) });
       return checked;
     },
-    violations: groupViolations(policies.filter(isReadable)),
+    violations: groupViolations(policies.filter(isReadable), contents.pods && new Set(contents.pods.map(({ metadata }) => metadata.name))),
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
   };
 }

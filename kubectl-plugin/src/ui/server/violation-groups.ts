@@ -29,7 +29,7 @@ export type ViolationGroup = ReturnType<typeof toGroup>;
 type Row = ReturnType<typeof distinctViolations>[number];
 
 /** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. Ranks them. */
-export function groupViolations(policies: readonly WorkloadPolicy[]): readonly ViolationGroup[] {
+export function groupViolations(policies: readonly WorkloadPolicy[], pods?: ReadonlySet<string>): readonly ViolationGroup[] {
   const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) => {
     const { containerName, executablePath, action, reason, origin, caller } = record;
     const exec = [containerName, executablePath, action, reason, nameFileFacts(record), origin, caller];
@@ -45,7 +45,7 @@ export function groupViolations(policies: readonly WorkloadPolicy[]): readonly V
   const guided = new Map(
     policies.map((each) => [each, guide(each, policies, each.status?.violations ?? [])]),
   );
-  return Array.from(groups, ([key, rows]) => toGroup(key, rows, guided, stored)).sort(compareGroups);
+  return Array.from(groups, ([key, rows]) => toGroup(key, rows, guided, stored, pods)).sort(compareGroups);
 }
 
 function sumOf(rows: readonly Pick<Row, 'record'>[]): ViolationRecord {
@@ -57,6 +57,7 @@ function toGroup(
   rows: readonly Row[],
   guided: ReadonlyMap<WorkloadPolicy, readonly StoredGuidance[]>,
   stored: NamespaceEvidence,
+  pods: ReadonlySet<string> | undefined,
 ) {
   const merged = sumOf(rows);
   const { containerName: container, executablePath: executable } = merged;
@@ -111,7 +112,7 @@ function toGroup(
     /** What else its containers tried at that time. */
     nearby: describeNearby(evidence?.nearby ?? []),
     /** What to do if it is an attack, and if the workload needs it. Empty if the policies allow it now. */
-    branches: evidence === undefined || open.length === 0 ? [] : toBranches(evidence, steps.flat(), need),
+    branches: evidence === undefined || open.length === 0 ? [] : toBranches(evidence, steps.flat(), need, pods),
     danger: dangerOf(executable)?.why,
     /** The Kubernetes users whose sessions match. */
     users: distinct('matchedUsers'),

@@ -9,7 +9,7 @@ import {
   SETTINGS,
   SWITCH_NAMES,
 } from '../resources/rule-settings.ts';
-import { type ViolationRecord, isConditionReason } from '../resources/violation.ts';
+import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { managerOf, type AppliedPolicy, type PolicySelection } from '../policy/applied-policies.ts';
 import { isCanary, monitorWindowOf, readPolicyBinding } from '../policy/binding.ts';
@@ -25,8 +25,6 @@ import type { PolicyException } from '../resources/policy-exception.ts';
 export interface ExplainedStep {
   readonly question: string;
   readonly answer: string;
-  /** The verdict can be understood without this step, so a long explanation omits it. */
-  readonly isRoutine?: true;
 }
 
 /** The steps of the policies' decision, in order. Where some policies object, the others get one step each. */
@@ -42,27 +40,21 @@ export function* explainSteps(
   });
   const objecting = decided.filter(({ reason }) => reason !== undefined);
   const deciding = objecting.length > 0 ? objecting : decided;
-  const isLabelDeciding =
-    decided.length === 0 ||
-    selection.unresolved !== undefined ||
-    deciding.some(({ applied }) => applied.role === 'named');
-  yield* routineUnless(isLabelDeciding, bindingSteps(exec, selection));
+  yield* bindingSteps(exec, selection);
   yield* imageSteps(exec, selection);
   for (const each of decided) {
-    const { applied, taken, reason } = each;
+    const { applied, taken } = each;
     const { policy, rules } = applied;
-    const isDeciding = deciding.includes(each);
-    yield* routineUnless(isDeciding, [...policySteps(applied), ...rules.exceptions.map(toExceptionStep)]);
-    if (!isDeciding) {
-      yield { question: `Does policy ${policy.metadata.name} allow it?`, answer: 'yes', isRoutine: true };
+    yield* policySteps(applied);
+    yield* rules.exceptions.map(toExceptionStep);
+    if (!deciding.includes(each)) {
+      yield { question: `Does policy ${policy.metadata.name} allow it?`, answer: 'yes' };
       continue;
     }
     const { executables } = rules;
-    const readsList = taken.some(({ setting }) => setting === 'allowed');
-    yield* routineUnless(executables === undefined || readsList, ruleSteps(policy, rules));
+    yield* ruleSteps(policy, rules);
     if (executables !== undefined) {
-      const isCallDeciding = isConditionReason(reason) || toCallFacts(known.file).caller !== undefined;
-      yield* routineUnless(isCallDeciding, callerSteps(executables, known));
+      yield* callerSteps(executables, known);
       yield* fileSteps(executables, known);
       yield* settingSteps(executables, taken, known.file);
     }
@@ -81,10 +73,6 @@ function* imageSteps(
     question: 'Which name of the image counts for exceptions?',
     answer: `${image}, as in the pod's spec; the name in its status, ${otherImage}, differs`,
   };
-}
-
-function* routineUnless(isDeciding: boolean, steps: Iterable<ExplainedStep>): Generator<ExplainedStep> {
-  for (const step of steps) yield isDeciding ? step : { ...step, isRoutine: true };
 }
 
 function toExceptionStep(exception: PolicyException): ExplainedStep {
@@ -206,16 +194,10 @@ function* settingSteps(
   const caller = file.callerChanged === true ? 'the caller unchanged and' : 'the caller';
   const steps = taken.filter((step) => isWorthAStep(step, rules));
   for (const step of steps) {
-    const { setting, holds, isOfCaller } = step;
+    const { setting, isOfCaller } = step;
     const subject = isOfCaller ? caller : file.executablePath;
     const question = SETTINGS[setting].question.replace('PATH', () => subject);
-    // The matcher stops at the setting that decides. An earlier list or switch that holds is a reason too.
-    const isDeciding =
-      step === steps.at(-1) ||
-      setting === 'allowed' ||
-      isOfCaller === true ||
-      (holds && setting !== 'imageFiles');
-    yield* routineUnless(isDeciding, [{ question, answer: answerOf(step, rules, file) }]);
+    yield { question, answer: answerOf(step, rules, file) };
   }
 }
 

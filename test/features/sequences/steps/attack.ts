@@ -166,7 +166,7 @@ class Response {
       this.#followed.add(line);
       const [verb = '', ...operands] = splitWords(line);
       if (verb === 'runtime-enforcer') await this.follow(operands.slice(0, line.includes(' > ') ? -2 : undefined));
-      else if (verb === 'delete') await this.#deletePod(operands[1] ?? '');
+      else if (verb === 'delete') for (const name of operands.slice(1, -2)) await this.#deletePod(name);
     }
     if (words[0] === 'violations' && world.findings.length === 0) await this.#acknowledge(words);
   }
@@ -198,7 +198,7 @@ class Response {
   async #deletePod(name: string): Promise<void> {
     const { cluster } = this.#world;
     const pod = cluster.pods(this.#application.namespace).find((each) => each.name === name);
-    // The gravest violation of a workload can be that of an earlier pod.
+    // An earlier command may have deleted it.
     if (pod === undefined) return;
     this.#world.note(`kubectl delete pod ${name}`);
     const isAttacked = pod.name === this.#instance().pod.name;

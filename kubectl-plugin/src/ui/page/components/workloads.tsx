@@ -142,7 +142,7 @@ export function CloseButton({ namespace, workload, isManaged }: ShownOpening) {
   return (
     <ActionButton
       look="quiet"
-      label="Close"
+      label="End"
       subject={`the opening of ${scope}`}
       action={workload ? { ...action, workload } : action}
       explanation={`Every policy that was opened for ${scope} denies again. Programs that already run are not stopped.`}
