@@ -153,3 +153,14 @@ it.each([
   const printed = await cluster.run(`policy set ${place} memoryFiles=Allow`.split(' '));
   expect(printed.match(/^warning: .*\(memoryFiles\)/gm), printed).toHaveLength(1);
 });
+
+it('removes a debugging session before the promotion, which otherwise names all of it', async () => {
+  const { cluster, web } = await learnWeb();
+  web.exec('/usr/bin/bash', { caller: 'Runtime' });
+  web.exec('/usr/bin/ps', { caller: '/usr/bin/bash', descendsFromRuntime: true });
+  await cluster.untilQuiet();
+  const { stderr } = await cluster.tryRun('proposal review deploy-web');
+  const [, removal = ''] = /only kubectl exec ran: kubectl runtime-enforcer (.*)/.exec(stderr) ?? expect.fail(stderr);
+  expect(removal).toBe('proposal deny deploy-web app /usr/bin/bash /usr/bin/ps -n shop');
+  expect(await cluster.run(PROMOTE)).toMatch(/may start \/usr\/bin\/bash \(only from kubectl exec\), \/usr\/bin\/ps /);
+});

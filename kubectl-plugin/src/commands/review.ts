@@ -3,6 +3,7 @@ import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
 import {
   type Concern,
   type ReviewedPath,
+  findSessionPaths,
   reviewProposal,
   WARNINGS,
   type ProposalReview,
@@ -33,6 +34,8 @@ import { compareWithDraft } from '../plans/proposal-draft.ts';
 import { treeNotes, restrictionNotes } from '../views/proposal-conditions.ts';
 import { coverageNotes, dangerNotes, hasVaried, planAmendments } from '../views/proposal-findings.ts';
 import type { PodSpec } from '../base/kube-types.ts';
+import { escapeLine } from '../base/line.ts';
+import { shellWord } from '../output/shell-word.ts';
 import type { Terminal } from '../base/terminal.ts';
 import { PLUGIN } from '../plans/plan.ts';
 
@@ -96,6 +99,10 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
     terminal.note(
       'For the reasons, the callers, and what --restrict and --patterns would change, add -o wide.',
     );
+  for (const [container, personal] of findSessionPaths(proposal, podSpec)) {
+    const command = `${PLUGIN} proposal deny ${[name, container, ...personal].map(shellWord).join(' ')} -n ${namespace}`;
+    terminal.note(escapeLine({ text: 'First remove what only kubectl exec ran:', command }));
+  }
   terminal.note(`To make it a policy: ${PLUGIN} promote ${name} --deny-drift -n ${namespace}`);
   return exitCode;
 };

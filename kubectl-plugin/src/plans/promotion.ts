@@ -47,7 +47,7 @@ import {
   withSpec,
 } from '../cluster/objects.ts';
 import { readProposalWorkload } from '../cluster/proposal-workload.ts';
-import { counted, named, shortList } from '../output/named.ts';
+import { counted, named } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { findBindingStep } from '../views/binding-step.ts';
 import { type Amendments, coverageNotes, hasVaried } from '../views/proposal-findings.ts';
@@ -204,6 +204,7 @@ function describeUnusualPaths(
 ): readonly Line[] {
   const reasonOf = ({ concerns, danger }: ReviewedPath): string | undefined => {
     if (concerns.includes('writable')) return CONCERN_TEXTS.writable;
+    if (concerns.includes('interactive')) return CONCERN_TEXTS.interactive;
     return danger !== undefined && UNUSUAL_DANGERS.has(danger.class) ? CONCERN_TEXTS.dangerous : undefined;
   };
   const lines: Line[] = [];
@@ -218,7 +219,7 @@ function describeUnusualPaths(
     if (unusual.length === 0) continue;
     const command = `${PLUGIN} policy set ${metadata.name} ${shellWord(container)} allowed-=PATH -n ${metadata.namespace}`;
     lines.push({
-      text: `Container ${container} may start ${shortList(unusual)}. To remove a path that it does not need:`,
+      text: `Container ${container} may start ${unusual.join(', ')}. To remove a path that it does not need:`,
       command,
     });
   }

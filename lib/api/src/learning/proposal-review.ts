@@ -3,6 +3,7 @@ import type { ExecutablePath } from '../paths/executable-path.ts';
 import { FULL_CONDITION, listedPaths, observationsOfRules, type LearnedPath } from './learned-paths.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { isWorldWritable } from '../paths/world-writable.ts';
+import { handlersOf, observationsOf, withoutPersonalCalls } from './call-graph.ts';
 import type { Writable } from '../base/writable.ts';
 
 /**
@@ -68,6 +69,27 @@ export function reviewProposal(
     full:
       status?.conditions.some(({ type, status: is }) => type === FULL_CONDITION && is === 'True') ?? false,
   };
+}
+
+/** By container, the allowed paths that only `kubectl exec` ran, and that no probe or hook may have started. */
+export function findSessionPaths(proposal: WorkloadPolicyProposal, podSpec: unknown): Map<string, ExecutablePath[]> {
+  const found = new Map<string, ExecutablePath[]>();
+  // Only the spec shows that a container has no probe.
+  const paths = podSpec === undefined ? [] : reviewProposal(proposal).paths;
+  for (const [container, own] of Map.groupBy(paths, ({ containerName }) => containerName)) {
+    const handlers = handlersOf(proposal, container, podSpec);
+    const calls = observationsOf(proposal, container).flatMap(({ executablePath: path, callers = [] }) =>
+      callers.map((each) => ({ ...each, path })),
+    );
+    const needed = new Set(withoutPersonalCalls(calls, handlers).map(({ path }) => path));
+    const isPersonal = ({ executablePath, observation, concerns }: ReviewedPath) =>
+      concerns.includes('interactive') &&
+      proposal.spec.rulesByContainer.get(container)?.executables.allowed.includes(executablePath) === true &&
+      (handlers.commands.length === 0 || (observation?.callers !== undefined && !needed.has(executablePath)));
+    const personal = own.filter(isPersonal).map(({ executablePath }) => executablePath);
+    if (personal.length > 0) found.set(container, personal);
+  }
+  return found;
 }
 
 /** @param mostNodes the largest number of nodes on which a path of the container ran */
