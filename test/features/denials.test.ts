@@ -102,6 +102,16 @@ describe('a dropped program', () => {
     expect(groupsOnPage(cluster)).toMatchObject([{ record: { action: 'protect', occurrences: 3 } }]);
   });
 
+  it('is counted without an incident that was acknowledged', async () => {
+    const { cluster, web } = await startRestricted();
+    web.exec('/tmp/miner', CREATED);
+    await cluster.untilQuiet();
+    await cluster.run('policy ack cluster-policy 0 --reason test --yes --wait');
+    await cluster.advance('20m');
+    web.exec('/tmp/miner', CREATED);
+    expect(await print(cluster, OF_MINER)).toMatch(/Count: +denied 1 time\nFirst seen: +(.*)\nLast seen: +\1\n/);
+  });
+
   it('can be allowed by its ID after an acknowledgement', async () => {
     const { cluster, web } = await startRestricted();
     web.exec('/data/tool', { fileState: 'Volume' });

@@ -84,5 +84,20 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
       const titles = surroundings().messages.map(({ title }) => title);
       expect(titles.filter((title) => title.includes('/usr/bin/dash')).at(-1)).toMatch(/^\[critical\]/);
     });
+
+    it('alerts again when the acknowledged miner returns to a new pod', async () => {
+      const mine = `kubectl -n shop exec deploy/web -- sh -c 'cp /usr/bin/id /tmp/xmrig; /tmp/xmrig; /tmp/xmrig; /tmp/xmrig'`;
+      const lastTitle = () =>
+        surroundings().messages.findLast(({ title }) => title.includes('/tmp/xmrig'))?.title ?? '';
+      const isFiring = () => lastTitle().startsWith('[critical]');
+      await type(mine, ['…Operation not permitted…']);
+      await type('kubectl runtime-enforcer explain deploy/web /tmp/xmrig -n shop', ['Count: denied 4 times']);
+      await type('kubectl -n shop delete pods -l app=web');
+      await type('kubectl -n shop rollout status deploy/web');
+      await type('kubectl runtime-enforcer policy ack --workload deploy/web --reason incident -n shop --yes --wait');
+      await eventually('the alert is resolved', () => !isFiring() || undefined, NOTIFIED_MS);
+      await type(mine, ['…Operation not permitted…']);
+      await eventually('the return raises an alert', () => isFiring() || undefined, NOTIFIED_MS);
+    });
   });
 }

@@ -21,8 +21,10 @@ export class NamespaceEvidence {
     readonly record: ViolationRecord;
     readonly stored: readonly ViolationRecord[];
   }[];
+  readonly #active: ReadonlySet<ViolationRecord>;
 
   constructor(policies: readonly WorkloadPolicy[]) {
+    this.#active = new Set(policies.flatMap(({ status }) => status?.violations ?? []));
     const rows = policies.flatMap((policy) =>
       recordsOf(policy).map((record) => ({ namespace: '', policy: policy.metadata.name, record })),
     );
@@ -34,7 +36,9 @@ export class NamespaceEvidence {
 
   /** @param stored records of the policies' statuses. Without any, there is no evidence. */
   find(stored: readonly ViolationRecord[]): ViolationEvidence | undefined {
-    const wanted = new Set(stored);
+    // An acknowledged incident is over, and must not make a new one look old.
+    const active = stored.filter((each) => this.#active.has(each));
+    const wanted = new Set(active.length > 0 ? active : stored);
     const { own = [], other = [] } = Object.groupBy(this.#rows, (row) =>
       row.stored.some((each) => wanted.has(each)) ? 'own' : 'other',
     );
