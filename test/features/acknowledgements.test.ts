@@ -80,18 +80,23 @@ it.each([
   ['/tmp/miner', { fileState: 'Created' }, 1],
   ['/bin/sh', { command: ['sh', '-c', 'id'] }, 1],
   ['/usr/bin/apt', {}, 0],
-] as const)('after an acknowledgement, %s with %j raises %i alerts in a new pod', async (path, facts, count) => {
-  const { cluster, web } = await startRestricted();
-  await cluster.run('policy set only-images app violationArguments=Record denied+=/usr/bin/apt --workload deploy/web --wait');
-  for (let repeat = 0; repeat < 3; repeat++) web.exec(path, facts);
-  await cluster.untilQuiet();
-  expect(await cluster.run(ACK)).toContain('raise no alert');
-  web.pod.delete();
-  await cluster.untilQuiet();
-  web.exec(path, facts);
-  await cluster.untilQuiet();
-  expect(await cluster.alerts()).toHaveLength(count);
-});
+] as const)(
+  'after an acknowledgement, %s with %j raises %i alerts in a new pod',
+  async (path, facts, count) => {
+    const { cluster, web } = await startRestricted();
+    await cluster.run(
+      'policy set only-images app violationArguments=Record denied+=/usr/bin/apt --workload deploy/web --wait',
+    );
+    for (let repeat = 0; repeat < 3; repeat++) web.exec(path, facts);
+    await cluster.untilQuiet();
+    expect(await cluster.run(ACK)).toContain('raise no alert');
+    web.pod.delete();
+    await cluster.untilQuiet();
+    web.exec(path, facts);
+    await cluster.untilQuiet();
+    expect(await cluster.alerts()).toHaveLength(count);
+  },
+);
 
 it('silences no interpreter whose arguments are unknown', async () => {
   const { cluster, web } = await startRestricted();

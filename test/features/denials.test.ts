@@ -65,7 +65,7 @@ describe('a dropped program', () => {
     for (const pod of [one, one, other]) pod?.exec('/tmp/miner', CREATED);
     const output = await print(cluster, OF_MINER);
     expect(output).toMatch(
-      /^Denied: .*\n\nPods: +web-\S+, web-\S+\nCaller: +\/app\/server\nFile: +created in the container \(Created\)\nCount: +denied 3 times\nFirst seen: .*\nLast seen: .*\nAlso tried: .* \/usr\/bin\/dash by \/app\/server: denied 1 time\n\n/,
+      /^Denied: .*\n\nPods: +web-\S+, web-\S+\nCaller: +\/app\/server\nFile: +created in the container \(Created\)\nCount: +denied 3 times\nFirst seen: .*\nLast seen: .*\nAlso tried: .* \/usr\/bin\/dash by \/app\/server: denied 1 time\n/,
     );
     expect(output).not.toMatch(/Modified|chmod/);
     expect(output).toMatch(/\nIf this is an attack:\n[^]*\nIf the workload needs it:\n[^]*--allow-drift/);
@@ -109,7 +109,9 @@ describe('a dropped program', () => {
     await cluster.run('policy ack cluster-policy 0 --reason test --yes --wait');
     await cluster.advance('20m');
     web.exec('/tmp/miner', CREATED);
-    expect(await print(cluster, OF_MINER)).toMatch(/Count: +denied 1 time\nFirst seen: +(.*)\nLast seen: +\1\n/);
+    expect(await print(cluster, OF_MINER)).toMatch(
+      /Count: +denied 1 time\nFirst seen: +(.*)\nLast seen: +\1\n/,
+    );
   });
 
   it('can be allowed by its ID after an acknowledgement', async () => {
@@ -208,7 +210,10 @@ describe('a program that an injection has started', () => {
 });
 
 describe('allowing all violations of a shell that the allow-list lacks', () => {
-  it.each([['', 'denied'], ['--id 0', 'allowed']])('applies only a named text beside an injection: --from-violations %s', async (option, honest) => {
+  it.each([
+    ['', 'denied'],
+    ['--id 0', 'allowed'],
+  ])('applies only a named text beside an injection: --from-violations %s', async (option, honest) => {
     const { cluster, web } = await startWithAllowList('protect');
     await cluster.run('policy set web app violationArguments=Record --wait');
     const texts = ['ping -c1 a', 'ping -c1 x;id'];

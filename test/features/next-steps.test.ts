@@ -160,7 +160,10 @@ it('removes a debugging session before the promotion, which otherwise names all 
   web.exec('/usr/bin/ps', { caller: '/usr/bin/bash', descendsFromRuntime: true });
   await cluster.untilQuiet();
   const { stderr } = await cluster.tryRun('proposal review deploy-web');
-  const [, removal = ''] = /only kubectl exec ran: kubectl runtime-enforcer (.*)/.exec(stderr) ?? expect.fail(stderr);
+  const [, removal = ''] =
+    /only kubectl exec ran: kubectl runtime-enforcer (.*)/.exec(stderr) ?? expect.fail(stderr);
   expect(removal).toBe('proposal deny deploy-web app /usr/bin/bash /usr/bin/ps -n shop');
-  expect(await cluster.run(PROMOTE)).toMatch(/may start \/usr\/bin\/bash \(only from kubectl exec\), \/usr\/bin\/ps /);
+  expect(await cluster.run(PROMOTE)).toMatch(
+    /may start \/usr\/bin\/bash \(only from kubectl exec\), \/usr\/bin\/ps /,
+  );
 });

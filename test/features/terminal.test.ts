@@ -173,7 +173,7 @@ it("does not print a tenant's shell text as it prints a command", async () => {
 
 it('wraps only the stream that is a terminal, and no data', async () => {
   const cluster = await startIncident();
-  const line = `explain deploy/web ${SHELL} --caller /app/server`;
+  const line = `explain deploy/web ${SHELL} --caller /app/server -o wide`;
   const piped = await cluster.tryRun(line);
   for (const [stream, other] of [
     ['stdout', 'stderr'],
@@ -183,6 +183,6 @@ it('wraps only the stream that is a terminal, and no data', async () => {
     expect(shown[stream]).not.toBe(piped[stream]);
     expect(shown[other]).toBe(piped[other]);
   }
-  for (const data of [`${line} -o yaml`, 'workloads -o csv', 'violations -o json'])
+  for (const data of [line.replace('wide', 'yaml'), 'workloads -o csv', 'violations -o json'])
     expect(await print(cluster, data, 40)).toBe(await print(cluster, data));
 });

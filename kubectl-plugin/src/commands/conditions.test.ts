@@ -208,7 +208,7 @@ describe('allowedShellCommands', () => {
   it('has a step in explain that shows where the text of a violation leaves its entry', async () => {
     const cluster = clusterWith([DENIED]);
     await set(cluster, `allowedShellCommands+=${PING}`);
-    expect((await cluster.run(`explain db-0 ${SHELL}`)).stdout).toContain(
+    expect((await cluster.run(`explain db-0 ${SHELL} -o wide`)).stdout).toContain(
       `allowedShellCommands? no: the text leaves the entry "${PING}" at "; id", after "ping -c1 a"\n`,
     );
     const fitting = await cluster.run([
@@ -217,6 +217,8 @@ describe('allowedShellCommands', () => {
       SHELL,
       '--caller',
       SERVER,
+      '-o',
+      'wide',
       '--',
       'sh',
       '-c',

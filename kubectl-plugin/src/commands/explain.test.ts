@@ -230,7 +230,9 @@ it("judges an image by its name in the pod's spec, and names that image in the r
 });
 
 it("names the pods that still exist, and answers the alert's command after the workload was deleted", async () => {
-  const violations = ['web-0', 'web-1', 'web-2'].map((podName, id) => record(id, '/tmp/miner', { ...DROPPED, podName }));
+  const violations = ['web-0', 'web-1', 'web-2'].map((podName, id) =>
+    record(id, '/tmp/miner', { ...DROPPED, podName }),
+  );
   const cluster = createShop({ violations }, IMAGE_ONLY);
   cluster.put(PODS, { ...cluster.get(PODS, 'web-0'), metadata: { name: 'web-2', labels: LABELS } });
   const alert = 'explain statefulset/web /tmp/miner -n shop -c app --changed';

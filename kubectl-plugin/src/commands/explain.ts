@@ -304,7 +304,8 @@ function parseSubject(operand: string) {
         if (!(error instanceof PluginError)) throw error;
         const { type, name } = splitTypeAndName(operand);
         const workload = { kind: findBuiltInWorkload(type)?.kind ?? type, name };
-        const isOwn = (each: ViolationRecord) => each.workloadKind === workload.kind && each.workloadName === name;
+        const isOwn = (each: ViolationRecord) =>
+          each.workloadKind === workload.kind && each.workloadName === name;
         const pod = await recallPod(connection, operand, isOwn, note);
         if (pod === undefined) throw error;
         return { pod, workload };
@@ -313,7 +314,8 @@ function parseSubject(operand: string) {
     const { find, get } = objectAt(connection, { ...PODS, kind: 'Pod' }, podName);
     const pod = await find();
     const isOwn = (each: ViolationRecord) => each.podName === podName;
-    if (pod === undefined) return { pod: (await recallPod(connection, `pod ${podName}`, isOwn, note)) ?? (await get()) };
+    if (pod === undefined)
+      return { pod: (await recallPod(connection, `pod ${podName}`, isOwn, note)) ?? (await get()) };
     return { pod, podWorkload: findWorkloadOf(pod, await readPodOwners(connection.client, [pod])) };
   };
 }
@@ -326,11 +328,15 @@ async function recallPod(
   note: (line: string) => void,
 ): Promise<Pod | undefined> {
   const found = (await readPolicies(connection, undefined, () => undefined)).flatMap((policy) =>
-    recordsOf(policy).filter(isOwn).map((record) => ({ ...record, policy })),
+    recordsOf(policy)
+      .filter(isOwn)
+      .map((record) => ({ ...record, policy })),
   );
   const name = found[0]?.podName;
   if (name === undefined) return undefined;
-  note(`warning: ${title} no longer exists; a policy of its own counts only if it has a violation of the pod`);
+  note(
+    `warning: ${title} no longer exists; a policy of its own counts only if it has a violation of the pod`,
+  );
   const own = found.find(({ policy }) => !isImplicit(policy))?.policy.metadata.name;
   const names = new Set(found.map(({ containerName }) => containerName));
   const labels = own === undefined ? {} : { [POLICY_LABEL]: own };

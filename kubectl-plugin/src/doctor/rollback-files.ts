@@ -5,6 +5,7 @@ import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
+import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import {
@@ -23,7 +24,7 @@ import { labelsOf, recordOf } from '../base/kube-types.ts';
 import { PROPOSALS } from '../cluster/objects.ts';
 import { shortList } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
-import { narrowestScope, workloadOperand } from '../rules/policy-exceptions.ts';
+import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { type CheckedContainer, fetchCheckedContainers } from '../views/exception-coverage.ts';
 import type { Finding } from './facts.ts';
 import { valuesAt } from './field-paths.ts';

@@ -37,7 +37,9 @@ export type StoredGuidance = Guidance<ViolationRecord>;
 export function toBranches(
   { records }: ViolationEvidence,
   steps: readonly StoredGuidance[],
-  need: readonly Advice[], pods: ReadonlySet<string> | undefined): Branch[] {
+  need: readonly Advice[],
+  pods: ReadonlySet<string> | undefined,
+): Branch[] {
   // An honest text after an injected one must not hide the injection.
   const gravest = findGravest(steps);
   const namespace = steps[0]?.policy.metadata.namespace ?? '';
@@ -66,11 +68,13 @@ export function adviseOnAttack(
   pods: ReadonlySet<string> | undefined,
 ): Advice[] {
   const kubectl = (...words: string[]) => `kubectl ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
-  const sign = suspicion === undefined ? [] : [{ text: `${records[0]?.executablePath ?? ''}: ${suspicion.why}.` }];
+  const sign =
+    suspicion === undefined ? [] : [{ text: `${records[0]?.executablePath ?? ''}: ${suspicion.why}.` }];
   const save = `${kubectl('runtime-enforcer', 'violations')} -o json > violations.json`;
   const existing = records.filter(({ podName }) => pods?.has(podName) ?? true);
   if (existing.length === 0) {
-    const text = 'Allow nothing. Its pods have ended. Rotate the secrets that they could read, and save the evidence:';
+    const text =
+      'Allow nothing. Its pods have ended. Rotate the secrets that they could read, and save the evidence:';
     return [...sign, { text, commands: [save] }];
   }
   const logs = existing.map(

@@ -191,7 +191,10 @@ export async function listNeighbours(
 }
 
 /** Undefined if the user may not list pods. */
-export async function listPodNames(client: ApiClient, namespace: string): Promise<ReadonlySet<string> | undefined> {
+export async function listPodNames(
+  client: ApiClient,
+  namespace: string,
+): Promise<ReadonlySet<string> | undefined> {
   const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
   return pods && new Set(pods.map(({ metadata }) => metadata.name));
 }

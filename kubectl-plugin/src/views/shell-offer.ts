@@ -48,15 +48,13 @@ export function findShellOffers(steps: readonly Guidance[]): ShellOffer[] {
     const entries = [...new Set(own.flatMap(({ entry }) => entry ?? []))].sort(
       (one, other) => rankOf(one) - rankOf(other),
     );
-    return own
-      .slice(0, 1)
-      .map(({ policy, exec, scope }) => ({
-        policy,
-        container: exec.containerName,
-        scope,
-        steps: own,
-        entries,
-      }));
+    return own.slice(0, 1).map(({ policy, exec, scope }) => ({
+      policy,
+      container: exec.containerName,
+      scope,
+      steps: own,
+      entries,
+    }));
   });
 }
 

@@ -97,7 +97,12 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
 
   const { namespace } = gravest.policy.metadata;
   const keyOf = ({ policy, exec }: StoredGuidance) =>
-    JSON.stringify([policy.metadata.namespace, workloadOfViolation(exec), exec.containerName, exec.executablePath]);
+    JSON.stringify([
+      policy.metadata.namespace,
+      workloadOfViolation(exec),
+      exec.containerName,
+      exec.executablePath,
+    ]);
   const alike = steps.filter((step) => keyOf(step) === keyOf(gravest)).map(({ exec }) => exec);
   const attack = adviseOnAttack(namespace, alike, gravest.suspicion, await listPodNames(client, namespace));
   if (needs.length === 0) needs.push('"explain" shows what would allow it, and at what cost.');

@@ -167,7 +167,7 @@ it('takes the image of an exception from the spec, although the status shows ano
   };
   const patch = JSON.stringify({ status: { containerStatuses: [shown] } });
   await node.shell.kubectl(['patch', 'pod', 'vault', '--subresource=status', '--type=merge', '-p', patch]);
-  const { stdout } = await node.shell.plugin('explain vault /usr/bin/dash --caller /app');
+  const { stdout } = await node.shell.plugin('explain vault /usr/bin/dash --caller /app -o wide');
   expect(stdout).toMatch(/^Denied: /);
   expect(stdout).toContain(
     `${MIRROR}:1, as in the pod's spec; the name in its status, ${ORIGINAL}:1, differs`,

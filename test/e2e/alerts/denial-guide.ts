@@ -94,7 +94,9 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
       await type('kubectl runtime-enforcer explain deploy/web /tmp/xmrig -n shop', ['Count: denied 4 times']);
       await type('kubectl -n shop delete pods -l app=web');
       await type('kubectl -n shop rollout status deploy/web');
-      await type('kubectl runtime-enforcer policy ack --workload deploy/web --reason incident -n shop --yes --wait');
+      await type(
+        'kubectl runtime-enforcer policy ack --workload deploy/web --reason incident -n shop --yes --wait',
+      );
       await eventually('the alert is resolved', () => !isFiring() || undefined, NOTIFIED_MS);
       await type(mine, ['…Operation not permitted…']);
       await eventually('the return raises an alert', () => isFiring() || undefined, NOTIFIED_MS);

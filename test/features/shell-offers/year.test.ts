@@ -110,7 +110,7 @@ function record(starts: readonly Start[]): readonly ViolationRecord[] {
   return boundedRecords(records, Date.now()).kept;
 }
 
-/** Tries `protect cluster --restrict`, runs the command that `violations` prints, and adopts the trial. */
+/** Tries `protect cluster --restrict`, runs the commands that `violations` prints, and adopts the trial. */
 async function adoptTrial(starts: readonly Start[]): Promise<Adoption> {
   const cluster = createFakeCluster();
   cluster.put(NAMESPACES, { metadata: { name: 'shop' } });
@@ -137,8 +137,7 @@ async function adoptTrial(starts: readonly Start[]): Promise<Adoption> {
   await run('protect cluster --restrict --no-wait');
   await run('policy set cluster-policy-trial app violationArguments=Record --workload sts/web');
   const offer = await run('violations');
-  const [, line] = /To allow .*texts.*?, if intended:\s+(.*)/.exec(offer) ?? [];
-  if (line !== undefined) {
+  for (const [, line = ''] of offer.matchAll(/To allow .*text.*?, if intended:\s+(.*)/g)) {
     const words = execFileSync('sh', ['-c', String.raw`printf '%s\0' ${line}`], { encoding: 'utf8' });
     await run(words.split('\0').slice(2, -1));
   }

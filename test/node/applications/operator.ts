@@ -84,7 +84,10 @@ export function createOperator(
    * and the programs of a shell text that an operator recognises, the guide has one command.
    */
   async function findCommand(policy: WorkloadPolicy): Promise<string> {
-    const { metadata: { name, namespace }, status } = policy;
+    const {
+      metadata: { name, namespace },
+      status,
+    } = policy;
     const isRecognised = (each: ViolationRecord) =>
       (mayBeDropped(each) && (each.loadedAs === 'Library' || each.fileState === 'Volume')) ||
       isStartedByApplicationShell(each, status?.violations ?? []);
@@ -198,10 +201,12 @@ function findPrinted(printed: string, label: string): string {
 }
 
 /** The command of the manual for the last resort, which the advice on a violation only links. */
-function toLastResort({ metadata }: WorkloadPolicy, { containerName, caller = '', workloadKind = '', workloadName = '' }: ViolationRecord): string {
+function toLastResort(
+  { metadata }: WorkloadPolicy,
+  { containerName, caller = '', workloadKind = '', workloadName = '' }: ViolationRecord,
+): string {
   const words = [metadata.name, containerName, `shellCallers+=${caller}`, '-n', metadata.namespace];
-  words.push('--workload', `${workloadKind.toLowerCase()}/${workloadName}`);
-  return `kubectl runtime-enforcer policy set ${words.map(shellWord).join(' ')}`;
+  return `kubectl runtime-enforcer policy set ${words.map(shellWord).join(' ')} --workload ${workloadKind.toLowerCase()}/${workloadName}`;
 }
 
 function withIds(lines: readonly ViolationLine[]): NumberedLine[] {

@@ -89,7 +89,10 @@ export function toNamespaceModel(contents: NamespaceContents) {
       checked ??= listCheckedContainers({ ...contents, pods, owners: ownersIn(contents) });
       return checked;
     },
-    violations: groupViolations(policies.filter(isReadable), contents.pods && new Set(contents.pods.map(({ metadata }) => metadata.name))),
+    violations: groupViolations(
+      policies.filter(isReadable),
+      contents.pods && new Set(contents.pods.map(({ metadata }) => metadata.name)),
+    ),
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
   };
 }

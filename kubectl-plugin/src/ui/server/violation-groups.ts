@@ -29,7 +29,10 @@ export type ViolationGroup = ReturnType<typeof toGroup>;
 type Row = ReturnType<typeof distinctViolations>[number];
 
 /** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. Ranks them. */
-export function groupViolations(policies: readonly WorkloadPolicy[], pods?: ReadonlySet<string>): readonly ViolationGroup[] {
+export function groupViolations(
+  policies: readonly WorkloadPolicy[],
+  pods?: ReadonlySet<string>,
+): readonly ViolationGroup[] {
   const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) => {
     const { containerName, executablePath, action, reason, origin, caller } = record;
     const exec = [containerName, executablePath, action, reason, nameFileFacts(record), origin, caller];
@@ -112,7 +115,8 @@ function toGroup(
     /** What else its containers tried at that time. */
     nearby: describeNearby(evidence?.nearby ?? []),
     /** What to do if it is an attack, and if the workload needs it. Empty if the policies allow it now. */
-    branches: evidence === undefined || open.length === 0 ? [] : toBranches(evidence, steps.flat(), need, pods),
+    branches:
+      evidence === undefined || open.length === 0 ? [] : toBranches(evidence, steps.flat(), need, pods),
     danger: dangerOf(executable)?.why,
     /** The Kubernetes users whose sessions match. */
     users: distinct('matchedUsers'),

@@ -72,7 +72,10 @@ export function reviewProposal(
 }
 
 /** By container, the allowed paths that only `kubectl exec` ran, and that no probe or hook may have started. */
-export function findSessionPaths(proposal: WorkloadPolicyProposal, podSpec: unknown): Map<string, ExecutablePath[]> {
+export function findSessionPaths(
+  proposal: WorkloadPolicyProposal,
+  podSpec: unknown,
+): Map<string, ExecutablePath[]> {
   const found = new Map<string, ExecutablePath[]>();
   // Only the spec shows that a container has no probe.
   const paths = podSpec === undefined ? [] : reviewProposal(proposal).paths;

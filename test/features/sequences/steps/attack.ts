@@ -165,7 +165,8 @@ class Response {
       if (this.#followed.has(line) || line.includes(' policy ack ') || world.findings.length > 0) continue;
       this.#followed.add(line);
       const [verb = '', ...operands] = splitWords(line);
-      if (verb === 'runtime-enforcer') await this.follow(operands.slice(0, line.includes(' > ') ? -2 : undefined));
+      if (verb === 'runtime-enforcer')
+        await this.follow(operands.slice(0, line.includes(' > ') ? -2 : undefined));
       else if (verb === 'delete') for (const name of operands.slice(1, -2)) await this.#deletePod(name);
     }
     if (words[0] === 'violations' && world.findings.length === 0) await this.#acknowledge(words);
