@@ -139,6 +139,16 @@ it('goes by the name while the API server is unavailable, withholds confirmation
   expect(identities.identify(container('c1')).workload).toEqual(CRON_JOB);
 });
 
+it('withholds the confirmation of a policy with initFiles while a pod cannot be read', async () => {
+  isUnavailable = true;
+  const identities = await start();
+  identities.onPolicy(policyWith({ executables: { initFiles: 'Allow' } }));
+  await identify(identities, container('c1'));
+  await expect.poll(() => withheld.get('shop/web'), POLL).toBe(true);
+  isUnavailable = false;
+  await expect.poll(() => withheld.get('shop/web'), POLL).toBe(false);
+});
+
 it('stops waiting for a request that hangs', async () => {
   const request = ({ signal }: { signal?: AbortSignal | undefined }) =>
     new Promise((_resolve, reject) => signal?.addEventListener('abort', () => reject(new Error('aborted'))));

@@ -3,7 +3,7 @@
 //
 // Each pod is read once, in the background, when the runtime first mentions it. Until then its containers have the
 // workload that the pod's name shows, and the runtime's name of the image. A failed request is retried, and `onChange`
-// then has the containers bound again; meanwhile the node does not confirm the policies whose exceptions may depend on
+// then has the containers bound again; meanwhile the node does not confirm the policies that may depend on
 // the answer. The results are stored, so that the next agent starts with them.
 import { provisionalWorkload } from '@runtime-enforcer/api/resources/pod-workload';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -13,7 +13,7 @@ import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-que
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { ContainerIdentity, IdentifiedContainer } from '../base/bound-container.ts';
 import { endsWithin } from '../base/event-loop.ts';
-import { needsIdentities, type IdentitySource } from '../node/identity-source.ts';
+import { needsIdentities, needsInitRuns, type IdentitySource } from '../node/identity-source.ts';
 import type { KnownPod } from '../pods/known-pod.ts';
 import type { PodCache } from '../pods/pod-cache.ts';
 import type { PodNames } from '../pods/pod-reader.ts';
@@ -23,7 +23,7 @@ const STORE_DELAY_MS = 500;
 /** A pod without a bound container is kept for this long: its image may still be pulled, or its container restart. */
 const UNUSED_MS = 600_000;
 
-/** A policy with exceptions for workloads or images. */
+/** A policy whose decisions depend on what is read from a pod: it has exceptions for workloads or images, or `initFiles`. */
 interface ScopedPolicy {
   readonly namespace: string;
   /** The workloads that its exceptions name, as JSON. */
@@ -115,7 +115,7 @@ export class ContainerIdentities implements IdentitySource {
   onPolicy(policy: WorkloadPolicy): void {
     const { namespace } = policy.metadata;
     const key = toPolicyKey(policy.metadata);
-    if (!needsIdentities(policy)) {
+    if (!needsIdentities(policy) && !needsInitRuns(policy)) {
       this.onPolicyRemoved(key);
       return;
     }

@@ -32,12 +32,12 @@ interface FollowedPod {
   /** The latest read has failed, and is retried. No container waits for an API server that does not answer. */
   isFailing?: boolean;
   /** Resolves when no read is needed any more, or one has failed. */
-  settled?: PromiseWithResolvers<void> | undefined;
+  answered?: PromiseWithResolvers<void> | undefined;
   unusedSinceMs?: number | undefined;
 }
 
 interface InitRunsParts {
-  readonly pods: Pick<PodCache, 'get'>;
+  readonly pods: Pick<PodCache, 'get' | 'on'>;
   readonly directory: string;
   readonly containers: () => Iterable<Pick<IdentifiedContainer, 'podUid' | 'containerId'>>;
   /** The times of these containers may have changed. Must not reject. */
@@ -62,6 +62,10 @@ export class InitRuns implements InitRunSource {
       process: (podUid, signal) => this.#read(podUid, signal),
       onFailure: (podUid, err) => this.#onReadFailure(podUid, err),
     });
+    // Once the cache has read a pod, the node confirms its policies. So a read that has failed here must not wait longer.
+    parts.pods.on('read', ({ names }) => {
+      if (this.#pods.get(names.podUid)?.isFailing === true) this.#reads.add(names.podUid);
+    });
     this.#stores = createWorkQueue({
       process: () => this.#store(),
       backOff: READS.backOff,
@@ -83,7 +87,7 @@ export class InitRuns implements InitRunSource {
 
   async stop(): Promise<void> {
     await Promise.all([this.#reads.stop(), this.#stores.stop()]);
-    for (const pod of this.#pods.values()) settle(pod);
+    for (const pod of this.#pods.values()) endWait(pod);
     if (this.#isStoreDue)
       await this.#store().catch((err: unknown) =>
         this.#fail(err, 'failed to store the runs of init containers'),
@@ -132,9 +136,9 @@ export class InitRuns implements InitRunSource {
     const waits = pods.flatMap(({ podUid }) => {
       const pod = this.#pods.get(podUid);
       if (pod !== undefined) this.#readIfNeeded(podUid, pod);
-      if (pod?.settled === undefined) return [];
+      if (pod?.answered === undefined) return [];
       void this.#reads.flush(podUid);
-      return pod.settled.promise;
+      return pod.answered.promise;
     });
     if (waits.length > 0) await endsWithin(limitMs, Promise.all(waits));
   }
@@ -149,7 +153,7 @@ export class InitRuns implements InitRunSource {
 
   #readIfNeeded(podUid: string, pod: FollowedPod): void {
     if (pod.reads > 0 || !pod.history.needsRead || pod.isFailing === true) return;
-    pod.settled ??= Promise.withResolvers();
+    pod.answered ??= Promise.withResolvers();
     if (!this.#reads.has(podUid)) this.#reads.add(podUid);
   }
 
@@ -168,7 +172,7 @@ export class InitRuns implements InitRunSource {
       await this.#publish(podUid, pod);
     }
     if (found !== undefined && history.needsRead && pauseMs !== undefined) return pauseMs;
-    settle(pod);
+    endWait(pod);
     return undefined;
   }
 
@@ -178,7 +182,7 @@ export class InitRuns implements InitRunSource {
     if (pod.isFailing !== true)
       this.#fail(err, "failed to read when a pod's init containers ran; will retry", pod.names);
     pod.isFailing = true;
-    settle(pod);
+    endWait(pod);
   }
 
   /** Passes a change to the kernel and to the disk. A pod without such volumes waits for another write. */
@@ -222,7 +226,7 @@ export class InitRuns implements InitRunSource {
   }
 }
 
-function settle(pod: FollowedPod): void {
-  pod.settled?.resolve();
-  pod.settled = undefined;
+function endWait(pod: FollowedPod): void {
+  pod.answered?.resolve();
+  pod.answered = undefined;
 }
