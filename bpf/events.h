@@ -5,7 +5,7 @@
 
 #include "caller.h"
 
-/* Kind, mode, reason and flags in one argument: a global function takes at most five. */
+/* Mode, reason and flags in one argument, as in a seen_key: a global function takes at most five. */
 #define REPORT(MODE, REASON, FLAGS) ((MODE) | (REASON) << 8 | (FLAGS) << 16)
 #define REPORT_MODE(REPORT) ((REPORT)&255)
 #define REPORT_REASON(REPORT) ((REPORT) >> 8 & 255)

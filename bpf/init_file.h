@@ -2,7 +2,7 @@
 /*
  * Did an init container leave a file? It did if the file is on an emptyDir that the agent has listed, and was
  * last changed at a time when only init containers could write there. A process cannot choose the change time
- * of a file: a write, a rename, a link and a change of attributes all set it to the current time.
+ * of a file: a write, a link and a change of attributes all set it to the current time.
  */
 #ifndef RUNTIME_ENFORCER_INIT_FILE_H
 #define RUNTIME_ENFORCER_INIT_FILE_H

@@ -118,6 +118,12 @@ static int change(const char *way, const struct files *files)
 	cannot_attempt(way);
 }
 
+/* Writes the file to its blocks and drops its pages, so that the next reader gets the blocks. */
+static int evict(int fd)
+{
+	return fd < 0 || fsync(fd) || posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+}
+
 int main(int count, char **arguments)
 {
 	if (count != 4)
@@ -130,14 +136,11 @@ int main(int count, char **arguments)
 	    .source = open(arguments[3], O_RDWR),
 	};
 
-	if (files.target < 0 || files.source < 0 || fsync(files.target) || fsync(files.source) ||
-	    fstat(files.target, &files.before))
+	if (evict(files.target) || evict(files.source) || fstat(files.target, &files.before))
 		cannot_attempt(files.target_path);
 	if (change(arguments[1], &files)) {
 		puts(errno_name(errno));
 		return REPORT_FAILED;
 	}
-	/* The next reader gets the blocks, and not the pages of the previous content. */
-	return fsync(files.target) || posix_fadvise(files.target, 0, 0, POSIX_FADV_DONTNEED) ? REPORT_FAILED
-											     : REPORT_RAN;
+	return evict(files.target) ? REPORT_FAILED : REPORT_RAN;
 }

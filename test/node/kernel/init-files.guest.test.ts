@@ -163,6 +163,8 @@ for (const attachment of inScope(attachments())) {
           for (const path of paths) write(`${path}.other`, OTHER_PROGRAM);
         });
         setRuns([span]);
+        // XFS does not date the files of an exchange. That gap has a test of its own.
+        if (fileSystem === 'xfs') write('/xfs/exchange.other', OTHER_PROGRAM);
         deepStrictEqual([...new Set(await place.askAll(paths.map((path) => [path])))], ['ran']);
         for (const way of ways) {
           const path = `/${fileSystem}/${way}`;
@@ -268,6 +270,13 @@ for (const attachment of inScope(attachments())) {
       strictEqual(await place.exec('/ext4/tools/curl'), 'EPERM');
       fs.renameSync(inside('/ext4/tools'), inside('/ext4/moved'));
       strictEqual(await place.exec('/ext4/moved/curl'), 'ran');
+    });
+
+    it('known gap: a denied file of an init container runs after an exchange on XFS', async () => {
+      setRuns([await leave('/xfs/curl', '/xfs/harmless')]);
+      await apply({ ...RULES, denied: ['/xfs/curl'] });
+      strictEqual(await place.exec(FILE_CHANGE, 'exchange', '/xfs/curl', '/xfs/harmless'), 'ran');
+      deepStrictEqual(await place.askAll([['/xfs/curl'], ['/xfs/harmless']]), ['EPERM', 'ran']);
     });
 
     it('known gap: a kept file is denied after its attributes were set outside a run', async () => {
