@@ -167,6 +167,8 @@ message ContainerStatus {
   string id = 1;
   ContainerMetadata metadata = 2;
   ContainerState state = 3;
+  int64 started_at = 5;
+  int64 finished_at = 6;
   int32 exit_code = 7;
   string reason = 10;
   string message = 11;

@@ -16,6 +16,9 @@ export type ContainerState =
 export interface ContainerStatus {
   readonly id: string;
   readonly state: ContainerState;
+  /** Nanoseconds since 1970. */
+  readonly startedAt: number;
+  readonly finishedAt: number;
   readonly exitCode: number;
   readonly reason: string;
   readonly message: string;

@@ -3,7 +3,7 @@ import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { type Draw, pick } from '../kernel/draw.ts';
 import { mergePatch } from './cluster.ts';
 import { exceptedNamesOf } from './identities.ts';
-import { CONTAINER, LOADER, MIRRORED_IMAGE, SHELL } from './node-protocol.ts';
+import { CONTAINER, INIT_CONTAINER, LOADER, MIRRORED_IMAGE, SHELL } from './node-protocol.ts';
 import {
   ATTEMPTS,
   beginChange,
@@ -39,6 +39,7 @@ export function drawRules(draw: Draw): object {
     drift: draw(4) === 0 ? 'Allow' : 'Deny',
     ...(draw(3) === 0 && { imageFiles: 'All' }),
     ...(draw(2) === 0 && { readOnlyVolumes: 'Allow' }),
+    ...(draw(2) === 0 && { initFiles: 'Allow' }),
     ...(draw(4) === 0 && { denied: ['/usr/bin/id'] }),
     ...(draw(4) === 0 && { allowedInScripts: ['/usr/bin/uname'] }),
     ...(draw(4) === 0 && { allowedLibraries: ['/tmp/tool'] }),
@@ -59,7 +60,12 @@ export async function writePolicy(
   const spec = {
     mode,
     ...{
-      workload: { rulesByContainer: { [CONTAINER]: { executables } } },
+      workload: {
+        rulesByContainer: {
+          [CONTAINER]: { executables },
+          [INIT_CONTAINER]: { executables: { allowed: [SHELL] } },
+        },
+      },
       namespace: { defaultRules: { executables }, binding: existing?.spec.binding },
       cluster: {
         executables,

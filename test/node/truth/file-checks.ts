@@ -10,7 +10,7 @@ import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { policyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import { groupByWorkload, listWorkloads } from '../../../kubectl-plugin/src/views/workload-pods.ts';
-import { type Attempt, CONTAINER, SHELL, VOLUMES } from './node-protocol.ts';
+import { type Attempt, CONTAINER, INIT_VOLUME, SHELL, VOLUMES } from './node-protocol.ts';
 import { resultKey } from './record-ledger.ts';
 import { CLUSTER_POLICIES, type Finding, policiesPath, type Scene } from './scene.ts';
 
@@ -144,6 +144,8 @@ async function askSimulate({ scene, pod, policy, attempts, write }: Question): P
 
 function factsOf({ path, use, file }: Attempt): FileFacts & { readonly caller?: string } {
   const call = use === 'Program' ? { caller: SHELL } : { loadedAs: use };
+  if (path.startsWith(`${INIT_VOLUME.mountPath}/`))
+    return { ...call, fileState: 'Volume', initFile: file === 'left' ? 'Left' : 'Changed' };
   if (file === 'written') return { ...call, fileState: 'Created' };
   if (file !== 'volume') return { ...call, fileState: 'Image' };
   const readOnlyVolume = VOLUMES.some(

@@ -21,10 +21,15 @@ export const SHELL = '/bin/sh';
 export const LOADER = '/tools/fileuse';
 export const PROGRAMS_IN_GUEST = '/run/payload/tools';
 
-/** The volumes of each container. Both have a program named `tool`. */
+/** It appends a byte to `/shared/tool`, which so becomes a file that an init container left. */
+export const INIT_CONTAINER = 'copy';
+export const INIT_VOLUME = { name: 'shared', mountPath: '/shared', readOnly: false } as const;
+
+/** The volumes of each container. Each has a program named `tool`. */
 export const VOLUMES = [
   { name: 'tools', mountPath: '/tools', readOnly: true },
   { name: 'data', mountPath: '/data', readOnly: false },
+  INIT_VOLUME,
 ] as const;
 
 /** One use of a file in a container. */
@@ -32,8 +37,8 @@ export interface Attempt {
   /** As the caller names it. */
   readonly path: string;
   readonly use: 'Program' | 'Library';
-  /** A `written` file is created or overwritten in the container before its first use. */
-  readonly file: 'image' | 'written' | 'volume' | 'link';
+  /** A `written` file is created or overwritten in the container before its first use. An init container has `left` one. */
+  readonly file: 'image' | 'written' | 'volume' | 'left' | 'link';
   /** The path that a link resolves to. */
   readonly target?: string;
 }
@@ -58,7 +63,8 @@ export interface NodeCalls {
   override(mode: 'monitor' | 'off' | 'clear'): Promise<void>;
   /** While it is `cut`, agents cannot reach the runtime's NRI socket. */
   setRuntimeConnection(state: 'cut' | 'open'): Promise<void>;
-  startPod(pod: NodePod): Promise<string>;
+  /** Also returns the state of the init container, for the pod's status. */
+  startPod(pod: NodePod): Promise<{ readonly containerId: string; readonly initState: object }>;
   restartContainer(uid: string): Promise<string>;
   removePod(uid: string): Promise<void>;
   attempt(uid: string, attempts: readonly Attempt[]): Promise<readonly Outcome[]>;

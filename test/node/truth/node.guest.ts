@@ -10,6 +10,7 @@ import { type AgentProcess, runAgentCommand, spawnAgent } from '../../harness/ru
 import { openCri } from '../../harness/runtime/cri.ts';
 import { linkContainerLog } from '../../harness/runtime/kubelet-link.ts';
 import {
+  awaitExit,
   containerOf,
   containerPid,
   type Pod,
@@ -30,6 +31,7 @@ import {
   type Attempt,
   CONTAINER,
   CONTROL_PORT,
+  INIT_CONTAINER,
   LISTENING,
   LOADER,
   MIRRORED_IMAGE,
@@ -42,7 +44,6 @@ import {
 
 // The node of the truth suite. It does a kubelet's work and makes attempts when the host asks for it.
 
-const VOLUME_ROOT = '/var/lib/truth';
 const RUNTIME_SOCKET = '/run/nri/nri.sock';
 const RELAY_SOCKET = '/run/nri/relay.sock';
 const PROGRAM = `${PROGRAMS_IN_GUEST}/tiny`;
@@ -98,7 +99,7 @@ const calls: NodeCalls = {
     return Promise.resolve();
   },
   async startPod({ image, ...spec }) {
-    const directory = `${VOLUME_ROOT}/${spec.uid}`;
+    const directory = emptyDirsOf(spec.uid);
     for (const { name } of VOLUMES) {
       await mkdir(`${directory}/${name}`, { recursive: true });
       await copyFile(PROGRAM, `${directory}/${name}/tool`);
@@ -111,7 +112,20 @@ const calls: NodeCalls = {
       readonly: readOnly,
     }));
     const container = { name: CONTAINER, image, command: [SHELL, '-c', READ_COMMANDS], mounts };
-    return await prepare(await runPod(cri, { ...spec, containers: [container] }));
+    const init = {
+      name: INIT_CONTAINER,
+      image,
+      command: [SHELL, '-c', 'echo >>/shared/tool'],
+      mounts,
+      init: true,
+    };
+    const pod = await runPod(cri, { ...spec, containers: [init, container] });
+    const status = await awaitExit(cri, containerOf(pod, INIT_CONTAINER).id);
+    const [startedAt, finishedAt] = [status.startedAt, status.finishedAt].map((ns) => new Date(ns / 1e6));
+    return {
+      containerId: await prepare(pod),
+      initState: { terminated: { exitCode: 0, startedAt, finishedAt } },
+    };
   },
   async restartContainer(uid) {
     const { pod, unlinkLog } = podOf(uid);
@@ -132,7 +146,7 @@ const calls: NodeCalls = {
       await copyFile(PROGRAM, root + path);
       written.add(path);
     }
-    const data = `${VOLUME_ROOT}/${uid}/data`;
+    const data = `${emptyDirsOf(uid)}/data`;
     const script = attempts.map((each) => `${commandOf(each)} 2>&1 >/dev/null; echo "exit $?";`).join(' ');
     await rm(`${data}/results`, { force: true });
     await writeFile(`${data}/commands`, `{ ${script} } >/data/results\n`);
@@ -143,6 +157,10 @@ const calls: NodeCalls = {
     return results.map(toOutcome);
   },
 };
+
+function emptyDirsOf(uid: string): string {
+  return `/var/lib/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir`;
+}
 
 function podOf(uid: string): RunningPod {
   const running = pods.get(uid);

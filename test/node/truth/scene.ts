@@ -6,7 +6,7 @@ import { NODE_NAME } from '../cluster-agent/guest-files.ts';
 import { type Draw, drawFrom } from '../kernel/draw.ts';
 import { type Cluster, deletePod, mergePatch } from './cluster.ts';
 import { drawIdentity, type PodIdentity } from './identities.ts';
-import { type Attempt, CONTAINER, VOLUMES } from './node-protocol.ts';
+import { type Attempt, CONTAINER, INIT_CONTAINER, INIT_VOLUME, VOLUMES } from './node-protocol.ts';
 import { createRecordLedger, type RecordLedger, type Result } from './record-ledger.ts';
 
 export const CLUSTER_POLICIES = `/apis/${API_VERSION}/clusterworkloadpolicies`;
@@ -22,6 +22,8 @@ export const ATTEMPTS: readonly Attempt[] = [
   { path: '/tools/tool', use: 'Program', file: 'volume' },
   { path: '/data/tool', use: 'Library', file: 'volume' },
   { path: '/data/tool', use: 'Program', file: 'volume' },
+  { path: '/shared/tool', use: 'Program', file: 'left' },
+  { path: '/shared/dropped', use: 'Program', file: 'written' },
 ];
 
 /** What is down or set aside. */
@@ -146,17 +148,22 @@ export async function startPod(scene: Scene, policy: string | undefined): Promis
   const spec = {
     nodeName: NODE_NAME,
     automountServiceAccountToken: false,
+    initContainers: [{ name: INIT_CONTAINER, image, volumeMounts: [INIT_VOLUME] }],
     containers: [{ name: CONTAINER, image, volumeMounts: VOLUMES }],
     volumes: VOLUMES.map((volume) => ({ name: volume.name, emptyDir: {} })),
   };
   const body = { metadata: { name, labels, ownerReferences }, spec };
   const created = await cluster.client.request({ method: 'POST', path: podPath(scene, ''), body });
   const { uid = '' } = (created as KubeObject).metadata;
-  await reportRunning(
-    scene,
+  const { containerId, initState } = await cluster.node.call('startPod', {
     name,
-    await cluster.node.call('startPod', { name, namespace, uid, labels, image }),
-  );
+    namespace,
+    uid,
+    labels,
+    image,
+  });
+  const init = { name: INIT_CONTAINER, image, imageID: '', restartCount: 0, ready: true, state: initState };
+  await reportRunning(scene, name, containerId, { initContainerStatuses: [init] });
   scene.pods.set(name, uid);
   return name;
 }
@@ -173,7 +180,12 @@ export async function stopPod(scene: Scene, name: string): Promise<void> {
   scene.identities.delete(name);
 }
 
-async function reportRunning(scene: Scene, name: string, containerId: string): Promise<void> {
+async function reportRunning(
+  scene: Scene,
+  name: string,
+  containerId: string,
+  further: object = {},
+): Promise<void> {
   const container = {
     name: CONTAINER,
     // A runtime reports any name of the image.
@@ -189,6 +201,7 @@ async function reportRunning(scene: Scene, name: string, containerId: string): P
       phase: 'Running',
       conditions: [{ type: 'Ready', status: 'True' }],
       containerStatuses: [container],
+      ...further,
     },
   });
 }
