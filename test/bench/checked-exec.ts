@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { builtFiles } from '@runtime-enforcer/agent/base/built-files';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
@@ -11,7 +11,7 @@ import { DEFAULT_PIN_ROOT, pinDirectory } from '@runtime-enforcer/agent/kernel/l
 import type { OpenKernelHandles } from '@runtime-enforcer/agent/node/kernel-side';
 import { withExecutables, type ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import type { PathPattern } from '@runtime-enforcer/api/paths/path-pattern';
-import { STORM, createPlace, type ContainerPlace } from '../harness/host-agent/container-place.ts';
+import { STORM, createPlace, podOf, type ContainerPlace } from '../harness/host-agent/container-place.ts';
 import { parseStorm, type Storm, costPerExec } from './exec-cost.ts';
 import { PATHS_PER_POLICY, policyOf, workloadPaths } from '../harness/host-agent/workload.ts';
 
@@ -23,6 +23,9 @@ export const PATHS = {
 export const UNLISTED = '/usr/local/unlisted';
 /** The same minimal program under the name of a shell. */
 export const SHELL = '/usr/local/sh';
+
+/** The same program on a volume, where an init container left it. */
+export const INIT_FILE = '/shared/bin/tiny';
 
 /** Patterns for both paths. Wildcards are placed late, where they take longest to find. */
 const ONE_WILDCARD = ['/usr/local/tiny*', '/opt/some/deeper/directory/for/a/pro*/x'];
@@ -105,6 +108,30 @@ export async function boundPlace(
   const place = await createPlace(name, policy, [...Object.values(PATHS), UNLISTED, SHELL]);
   const { state } = await kernel.binder.bind(place.pod, place.container);
   if (state !== expected) throw new Error(`the container of ${name} is ${state} and not ${expected}`);
+  return place;
+}
+
+/** Starts a container with {@link INIT_FILE}, under the rules that `protect cluster` writes. */
+export async function placeWithInitFile(kernel: OpenKernelHandles, image?: string): Promise<ContainerPlace> {
+  const name = 'init-file';
+  const { uid } = podOf(name, name);
+  const emptyDir = `/var/lib/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir/shared`;
+  mkdirSync(`${emptyDir}/bin`, { recursive: true });
+  copyFileSync('/run/payload/tiny', `${emptyDir}/bin/tiny`);
+  const spans = new Map([['shared', [{ fromMs: 1, untilMs: Date.now() + 1 }]]]);
+  kernel.binder.identifyBy(({ podUid, podName, image: reference }) => ({
+    workload: { kind: 'Pod', name: podName },
+    image: reference,
+    initTimes: podUid === uid ? { spans, isCurrent: true } : undefined,
+  }));
+  await applyRules(kernel, name, [], {
+    drift: 'Deny',
+    imageFiles: 'All',
+    readOnlyVolumes: 'Allow',
+    initFiles: 'Allow',
+  });
+  const place = await createPlace(name, name, [PATHS[3]], image, { '/shared': emptyDir });
+  await kernel.binder.bind(place.pod, place.container);
   return place;
 }
 

@@ -10,6 +10,8 @@ import {
   boundPlace,
   countInstructions,
   enforcedPlace,
+  INIT_FILE,
+  placeWithInitFile,
   PATHS,
   probesIn,
   stormIn,
@@ -95,6 +97,10 @@ async function measureOthers(native: Native, kernel: OpenKernelHandles, denied: 
   await measureConditions(kernel, programs, matched);
   await measureShellText(kernel, programs, matched);
   await matched.end();
+  const filled = await placeWithInitFile(kernel);
+  report('exec.init_file.3', await costPerExec(programs, stormIn(filled, INIT_FILE), 'ran'));
+  report('exec.init_file.image.3', await costPerExec(programs, stormIn(filled, PATHS[3]), 'ran'));
+  await filled.end();
   await measureFurtherPolicies(kernel, programs);
 }
 

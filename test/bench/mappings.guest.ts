@@ -6,7 +6,14 @@ import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 import { isFileHook, type FileHook } from '@runtime-enforcer/agent/kernel/file-checks';
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
 import { DEFAULT_PIN_ROOT, listPins, pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
-import { applyRules, costOfEmptyProgram, countInstructions, PATHS } from './checked-exec.ts';
+import {
+  applyRules,
+  costOfEmptyProgram,
+  countInstructions,
+  INIT_FILE,
+  PATHS,
+  placeWithInitFile,
+} from './checked-exec.ts';
 import { createPlace, STORM, type ContainerPlace } from '../harness/host-agent/container-place.ts';
 import { costPerOperation } from './exec-cost.ts';
 import { openKernel } from './guest-kernel.ts';
@@ -20,13 +27,21 @@ const PYTHON_ROUNDS = 5;
 const ALLOWED = [PYTHON, FILE_USE, STORM, SCRIPT, PATHS[3]];
 
 /** The hook, and the command that calls it so many times. */
-const OPERATIONS: Readonly<Record<string, readonly [FileHook, (count: string) => string[]]>> = {
+type Operations = Readonly<Record<string, readonly [FileHook, (count: string) => string[]]>>;
+
+const OPERATIONS: Operations = {
   exec: ['interpreter', (count) => [STORM, '--count', count, PATHS[3]]],
   script: ['interpreter', (count) => [STORM, '--count', count, SCRIPT]],
   executable: ['mmap', (count) => [FILE_USE, 'exec', PYTHON, count]],
   other: ['mmap', (count) => [FILE_USE, 'read', PYTHON, count]],
   mprotect: ['mprotect', (count) => [FILE_USE, 'protect', PYTHON, count]],
   open: ['open', (count) => [FILE_USE, 'open', PYTHON, count]],
+};
+
+/** These need the rules, because their files are not from the image. */
+const EXEMPT_OPERATIONS: Operations = {
+  init_file: ['mmap', (count) => [FILE_USE, 'exec', INIT_FILE, count]],
+  shared: ['mmap', (count) => [FILE_USE, 'jit', 'code', count]],
 };
 
 function report(figure: string, value: number, unit = 'instructions'): void {
@@ -92,8 +107,12 @@ async function main(): Promise<void> {
     native,
     kernel.enforcer.attachment.kind === 'lsm' ? 'lsm' : 'fmod_ret',
   );
-  for (const [name, place] of Object.entries(places)) {
-    for (const [operation, [hook, command]] of Object.entries(OPERATIONS)) {
+  const cases = [
+    ...Object.entries(places).map(([name, place]) => [name, place, OPERATIONS] as const),
+    ['checked', await placeWithInitFile(kernel, IMAGE), EXEMPT_OPERATIONS] as const,
+  ];
+  for (const [name, place, operations] of cases) {
+    for (const [operation, [hook, command]] of Object.entries(operations)) {
       const program = native.pinnedProgram(pins.program(hook));
       const cost = await costPerOperation(async (count) => {
         const start = program.info();

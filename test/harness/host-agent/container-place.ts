@@ -31,18 +31,22 @@ export interface ContainerPlace {
  * @param policy the value of the policy label
  * @param programs the paths at which a minimal executable is installed
  * @param image a directory that becomes one more layer
+ * @param volumes directories to mount, by their mount points
  */
 export async function createPlace(
   name: string,
   policy: string | undefined,
   programs: readonly string[],
   image?: string,
+  volumes: Readonly<Record<string, string>> = {},
 ): Promise<ContainerPlace> {
   // In a slice's name a dash is a level.
   const slice = `kubepods-burstable-pod${name.replaceAll('-', '_')}.slice`;
   const cgroup = `/sys/fs/cgroup/kubepods.slice/kubepods-burstable.slice/${slice}/cri-containerd-${name}.scope`;
   mkdirSync(cgroup, { recursive: true });
   const root = overlayRoot(name, programs, image);
+  for (const [path, source] of Object.entries(volumes))
+    command(['mount', '--mkdir', '--bind', source, root + path]);
   const child = spawn(join(PROGRAMS, 'place'), [root, cgroup], { stdio: ['pipe', 'pipe', 'pipe'] });
   const { pid } = child;
   if (pid === undefined) throw new Error('place cannot be started');
