@@ -31,16 +31,8 @@ export const allow = createRuleCommand('allow', ([container, ...paths], options,
   const workload = named?.workload;
   const scope = options.flag('all-namespaces') ? (named ?? {}) : undefined;
   const place = ids.length > 0 ? '--from-violations --id' : '--from-violations';
-  return requestRemedies({
-    container,
-    paths,
-    ids,
-    place,
-    image: options.text('image'),
-    workload,
-    scope,
-    consents,
-  });
+  const image = options.text('image');
+  return requestRemedies({ container, paths, ids, place, image, workload, scope, consents });
 });
 
 /** `policy deny`: removes entries from the allow-list of a container, and from its exceptions. */

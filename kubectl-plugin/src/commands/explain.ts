@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from 'node:util';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { isImplicit, isProductPod, isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findDebugAccess } from '@runtime-enforcer/api/policy/debug-container';
-import { type InitSpec, readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
 import { describeLink, recordsOf } from '@runtime-enforcer/api/policy/links';
 import { toCallFacts, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -40,7 +39,7 @@ import {
 import { containerNames, findBuiltInWorkload, splitTypeAndName } from '../cluster/workloads.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
-import { mountOf } from '../views/pod-volumes.ts';
+import { findInitFilling, mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, listPodNames, parsePolicies } from '../views/protection-facts.ts';
 import { formatAdvice, formatBranches } from '../output/advice.ts';
 import { formatEvidence } from '../views/violation-evidence.ts';
@@ -165,12 +164,11 @@ async function readExec(
 function volumeOf({ spec }: Pod, container: string, path: string): PodVolume | undefined {
   const mount = mountOf(spec, container, path);
   if (mount === undefined) return undefined;
-  const { initContainers = [], volumes = [] } = spec as InitSpec;
-  const emptyDir = volumes.find(({ name }) => name === mount.volume)?.emptyDir;
-  const onDisk = { initContainers, volumes: emptyDir ? [{ name: mount.volume, emptyDir: {} }] : [] };
-  const medium = emptyDir?.medium ? 'memory' : 'disk';
-  const isFilled = readInitLayout(onDisk).volumes.length > 0;
-  return { isReadOnly: mount.isReadOnly, initMedium: isFilled ? medium : undefined };
+  const filling = findInitFilling(spec, mount)?.kind;
+  return {
+    isReadOnly: mount.isReadOnly,
+    initMedium: filling && (filling === 'inMemory' ? 'memory' : 'disk'),
+  };
 }
 
 async function findNextSteps(

@@ -2,6 +2,7 @@
 // policy. They can be the only evidence of an attack, so a plan lists them before it writes.
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
@@ -24,15 +25,10 @@ export interface LostViolation {
 }
 
 /** @param next the spec after the change; undefined if the policy is deleted */
-export function findLost(
-  { metadata, status }: WorkloadPolicy,
-  next: WorkloadPolicySpec | undefined,
-): LostViolation[] {
-  if (status === undefined) return [];
-  const records =
-    next === undefined
-      ? [...status.violations, ...status.acknowledgedViolations.map(({ violation }) => violation)]
-      : status.violations.filter((record) => isAllowedNow(record, next, clusterNowMs()));
+export function findLost(policy: WorkloadPolicy, next: WorkloadPolicySpec | undefined): LostViolation[] {
+  const { metadata, status } = policy;
+  const isAllowed = (record: ViolationRecord) => next && isAllowedNow(record, next, clusterNowMs());
+  const records = next === undefined ? recordsOf(policy) : (status?.violations.filter(isAllowed) ?? []);
   return records.map((record) => ({ namespace: metadata.namespace, record }));
 }
 

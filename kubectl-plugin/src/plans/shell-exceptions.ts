@@ -95,7 +95,7 @@ export async function offerShellExceptions(
   }
 
   const describe = (some: readonly PlacedOffer[]) =>
-    describeOffers(some, PLACE, { maxCommands: MAX_EQUAL_COMMANDS, adviseOn: adviseOnOffer }).map(indentLine);
+    describeOffers(some, PLACE, adviseOnOffer, MAX_EQUAL_COMMANDS).map(indentLine);
   const notes: Note[] = [];
   if (offers.length > 0) notes.push('These applications were seen to start a shell themselves:');
   notes.push(...describe(offers));

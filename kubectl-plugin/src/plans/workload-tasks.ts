@@ -170,7 +170,7 @@ function adviseOnRecorded(finding: Finding, step: Guidance): Advice[] {
       'Monitor mode reports its next start, and the preview then shows more. To see what was learned:';
     return [...signs, { text, commands: [`${PLUGIN} proposal review ${finding.proposal} -n ${namespace}`] }];
   }
-  const commands = [explainCommand({ namespace, record: finding.exec })];
+  const commands = [explainCommand(namespace, finding.exec)];
   return [...signs, { text: 'To see why it is a violation, and what would allow it:', commands }];
 }
 

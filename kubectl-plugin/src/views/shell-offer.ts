@@ -11,6 +11,7 @@ import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { isFull } from '@runtime-enforcer/api/status/violation-status';
+import { groupsOf } from '../base/groups.ts';
 import { indentLine, type Line } from '../base/line.ts';
 import { type Advice, formatAdvice, joinEqualAdvice } from '../output/advice.ts';
 import { counted, shortList } from '../output/named.ts';
@@ -19,6 +20,8 @@ import { guide, remedyCommand } from './violation-remedies.ts';
 
 type OfferedEntry = NonNullable<Guidance['entry']>;
 
+const STATUS_IS_FULL =
+  'The status of the policy is full, so texts may be missing. Accept these, and let each task run again.';
 /** The options that get a command of their own, below their entry. `COST` stands for their costs. */
 const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['textBesideInjection', 'To allow this text, if intended:'],
@@ -42,19 +45,12 @@ export interface ShellOffer {
 /** The offers for those of the execs that are shells of an application. @param steps of one policy */
 export function findShellOffers(steps: readonly Guidance[]): ShellOffer[] {
   const shells = steps.filter(({ entry }) => entry !== undefined);
-  const groups = Map.groupBy(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope]));
   const rankOf = ({ kind, text }: OfferedEntry) => (text === undefined ? 2 : Number(kind === 'leftOut'));
-  return [...groups.values()].flatMap((own) => {
-    const entries = [...new Set(own.flatMap(({ entry }) => entry ?? []))].sort(
-      (one, other) => rankOf(one) - rankOf(other),
-    );
-    return own.slice(0, 1).map(({ policy, exec, scope }) => ({
-      policy,
-      container: exec.containerName,
-      scope,
-      steps: own,
-      entries,
-    }));
+  return groupsOf(shells, ({ exec, scope }) => JSON.stringify([exec.containerName, scope])).map((own) => {
+    const [{ policy, exec, scope }] = own;
+    const entries = [...new Set(own.flatMap(({ entry }) => entry ?? []))];
+    entries.sort((one, other) => rankOf(one) - rankOf(other));
+    return { policy, container: exec.containerName, scope, steps: own, entries };
   });
 }
 
@@ -62,11 +58,8 @@ export function findShellOffers(steps: readonly Guidance[]): ShellOffer[] {
  * Why no entry can list some of the texts among these violations, as a clause. An acknowledgement changes nothing: the
  * next text is denied all the same.
  */
-export function findUnlistable(
-  policy: WorkloadPolicy,
-  records: readonly ViolationRecord[],
-): string | undefined {
-  const recorded = records.filter((record) => record.reason === 'Caller' && record.arguments !== undefined);
+export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRecord[]): string | undefined {
+  const recorded = all.filter((record) => record.reason === 'Caller' && record.arguments !== undefined);
   return guide(policy, [], recorded).flatMap(({ entry }) =>
     entry?.kind === 'unlistable' && entry.cause === 'varies' ? entry.why : [],
   )[0];
@@ -80,10 +73,8 @@ export function findUnlistable(
 export function describeOffers<Offer extends ShellOffer>(
   offers: readonly Offer[],
   place: Place,
-  {
-    maxCommands = Infinity,
-    adviseOn = () => [],
-  }: { maxCommands?: number; adviseOn?: (offer: Offer) => Advice[] } = {},
+  adviseOn: (offer: Offer) => Advice[] = () => [],
+  maxCommands = Infinity,
 ): Line[] {
   const keyOfEntry = (offer: Offer, entry: OfferedEntry) => [
     entry.kind,
@@ -99,29 +90,21 @@ export function describeOffers<Offer extends ShellOffer>(
       offer.entries.map((entry) => keyOfEntry(offer, entry)),
     ]);
   const lines: Line[] = [];
-  for (const [first, ...others] of Map.groupBy(offers, keyOf).values()) {
-    if (first === undefined) continue;
+  for (const [first, ...others] of groupsOf(offers, keyOf)) {
+    const shown = [first, ...others].slice(0, maxCommands);
     const adviseOnAll = (adviceOf: (offer: Offer) => Advice[]) =>
-      formatAdvice(joinEqualAdvice([first, ...others].slice(0, maxCommands).flatMap(adviceOf))).map(
-        indentLine,
-      );
-    for (const [caller, own] of Map.groupBy(
-      first.entries,
-      ({ starts }) => starts[0]?.caller ?? 'an unknown program',
-    )) {
+      formatAdvice(joinEqualAdvice(shown.flatMap(adviceOf))).map(indentLine);
+    const byCaller = Map.groupBy(first.entries, ({ starts }) => starts[0]?.caller ?? 'an unknown program');
+    for (const [caller, own] of byCaller) {
       const paths = new Set(own.flatMap(({ starts }) => starts.map(({ executablePath }) => executablePath)));
       lines.push(`${describeCovered(first)}: ${caller} starts ${shortList([...paths])}`);
       for (const entry of own) {
-        const advice = adviseOnAll((offer) =>
-          adviseOnEntry(offer, offer.entries[first.entries.indexOf(entry)], place),
-        );
+        const index = first.entries.indexOf(entry);
+        const advice = adviseOnAll((offer) => adviseOnEntry(offer, offer.entries[index], place));
         lines.push(...describeEntry(entry), ...advice.map(indentLine));
       }
     }
-    if (first.policy.status !== undefined && isFull(first.policy.status))
-      lines.push(
-        '  The status of the policy is full, so texts may be missing. Accept these, and let each task run again.',
-      );
+    if (first.policy.status !== undefined && isFull(first.policy.status)) lines.push(`  ${STATUS_IS_FULL}`);
     if (others.length > 0)
       lines.push(`  The same holds for ${others.length} more: ${others.map(describeCovered).join('; ')}`);
     lines.push(...adviseOnAll((offer) => [...adviseOnTexts(offer, place), ...adviseOn(offer)]));
@@ -208,10 +191,11 @@ function adviseOnKind(
   return [{ text: text.replace('COST', () => cost), commands: [command + suffix] }];
 }
 
-/** The command that ends the recording of arguments for the container of a violation, unless it ends by itself. */
-export function adviseOnRecordingEnd({ policy, exec, scope }: Guidance): Advice[] {
-  const lasting = rulesForRecord(policy.spec, exec, Number.MAX_SAFE_INTEGER);
-  if (!isEnabled(lasting.executables, 'violationArguments')) return [];
-  const command = remedyCommand(policy, exec.containerName, { violationArguments: 'Omit' }, scope);
+/** After a denial, how to end a recording that has no end. A trial records until its adoption, which prints this. */
+export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellOffer): Advice[] {
+  const denied = steps.find(({ entry }) => entry?.starts.some(({ action }) => action === 'protect'));
+  const lasting = denied && rulesForRecord(policy.spec, denied.exec, Number.MAX_SAFE_INTEGER);
+  if (!isEnabled(lasting?.executables, 'violationArguments')) return [];
+  const command = remedyCommand(policy, container, { violationArguments: 'Omit' }, scope);
   return [{ text: 'To end the recording of arguments, once every task has run:', commands: [command] }];
 }

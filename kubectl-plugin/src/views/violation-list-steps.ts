@@ -1,4 +1,5 @@
 // What `violations` prints below its table.
+import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
@@ -47,8 +48,6 @@ export interface Listing {
 interface Needs {
   readonly advice: readonly Advice[];
   readonly offers: readonly ShellOffer[];
-  /** How to end the recording of arguments. */
-  readonly endings: readonly Advice[];
 }
 
 /** If a listed violation has a suspicion, the response to the gravest one comes first. The lines are not escaped. */
@@ -73,7 +72,7 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
     if (!isAdvised) continue;
     if (!isReadable(policy)) {
       const advice = [{ text: `No remedy is known: ${policy.unreadable?.cause ?? ''}` }];
-      ofPolicies.push({ advice, offers: [], endings: [] });
+      ofPolicies.push({ advice, offers: [] });
       continue;
     }
     ofPolicies.push(findNeeds(policy, own, listing));
@@ -90,20 +89,19 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
   const explained = [suspect ?? [], rows].flat().find(({ record }) => record.executablePath.startsWith('/'));
   const closing = [
     { text: 'To acknowledge them without allowing them:', commands: acknowledging },
-    { text: 'To see why:', commands: explained === undefined ? [] : [explainCommand(explained)] },
+    {
+      text: 'To see why:',
+      commands: explained === undefined ? [] : [explainCommand(explained.namespace, explained.record)],
+    },
   ].filter(({ commands }) => commands.length > 0);
   const lines = formatAdvice(remarksOn(rows).map((text) => ({ text })));
   if (gravest === undefined) return [...lines, ...needs, ...formatAdvice(closing)];
 
   const { namespace } = gravest.policy.metadata;
-  const keyOf = ({ policy, exec }: StoredGuidance) =>
-    JSON.stringify([
-      policy.metadata.namespace,
-      workloadOfViolation(exec),
-      exec.containerName,
-      exec.executablePath,
-    ]);
-  const alike = steps.filter((step) => keyOf(step) === keyOf(gravest)).map(({ exec }) => exec);
+  const keyOf = (exec: ViolationRecord) =>
+    [workloadOfViolation(exec), exec.containerName, exec.executablePath].join('\0');
+  const inNamespace = steps.filter(({ policy }) => policy.metadata.namespace === namespace);
+  const alike = inNamespace.map(({ exec }) => exec).filter((exec) => keyOf(exec) === keyOf(gravest.exec));
   const attack = adviseOnAttack(namespace, alike, gravest.suspicion, await listPodNames(client, namespace));
   if (needs.length === 0) needs.push('"explain" shows what would allow it, and at what cost.');
   return [
@@ -132,58 +130,35 @@ function remarksOn(rows: readonly ViolationRow[]): string[] {
 
 /** What several policies or workloads need is printed once, with a command for each. */
 function describeNeeds(needs: readonly Needs[]): Line[] {
-  return [
-    ...formatAdvice(joinEqualAdvice(needs.flatMap(({ advice }) => advice))),
-    ...describeOffers(
-      needs.flatMap(({ offers }) => offers),
-      'violations',
-    ),
-    ...formatAdvice(joinEqualAdvice(needs.flatMap(({ endings }) => endings))),
-  ];
+  const advice = joinEqualAdvice(needs.flatMap((each) => each.advice));
+  const offers = needs.flatMap((each) => each.offers);
+  return [...formatAdvice(advice), ...describeOffers(offers, 'violations', adviseOnRecordingEnd)];
 }
 
 /** A denied shell gets an offer too, if its text is known. */
-function findNeeds(
-  policy: WorkloadPolicy,
-  steps: readonly StoredGuidance[],
-  { rows, others }: Listing,
-): Needs {
+function findNeeds(policy: WorkloadPolicy, steps: readonly StoredGuidance[], listing: Listing): Needs {
   const recordsIn = (some: readonly ViolationRow[]): ViolationRecord[] =>
     some.filter(({ namespace }) => namespace === policy.metadata.namespace).map(({ record }) => record);
   // A command for the listed policy would not help against another one.
-  const deniedByOthers = recordsIn(others).filter(({ action }) => action === 'protect');
-  const records = withoutBlocked(
-    steps.map(({ exec }) => exec),
-    deniedByOthers,
-  );
-  const reported = withoutBlocked(records, recordsIn(rows).filter(isIntendedDenial));
-  const advice = adviseOnViolations(
-    steps,
-    steps.filter(({ exec }) => reported.includes(exec)),
-    'violations',
-  );
+  const deniedByOthers = recordsIn(listing.others).filter(({ action }) => action === 'protect');
+  const listed = steps.map(({ exec }) => exec);
+  const records = withoutBlocked(listed, deniedByOthers);
+  const reported = withoutBlocked(records, recordsIn(listing.rows).filter(isIntendedDenial));
+  const unblocked = steps.filter(({ exec }) => reported.includes(exec));
 
   const hasText = (exec: ViolationRecord) => exec.arguments !== undefined || exec.argumentsTruncated === true;
   const offered = steps.filter(
     ({ exec }) =>
       reported.includes(exec) || (records.includes(exec) && exec.action === 'protect' && hasText(exec)),
   );
-  // A trial records until its adoption, which prints this advice.
-  const denied = offered.filter(({ exec, entry }) => exec.action === 'protect' && entry !== undefined);
-  return { advice, offers: findShellOffers(offered), endings: denied.flatMap(adviseOnRecordingEnd) };
+  return { advice: adviseOnViolations(steps, unblocked, 'violations'), offers: findShellOffers(offered) };
 }
 
 /** Names a lasting workload, because its pod may have been deleted. */
-export function explainCommand({
-  namespace,
-  record,
-}: {
-  readonly namespace: string;
-  readonly record: Pick<
-    ViolationRecord,
-    'workloadKind' | 'workloadName' | 'podName' | 'containerName' | 'executablePath' | 'loadedAs'
-  >;
-}): string {
+export function explainCommand(
+  namespace: string,
+  record: AdvisedExec & { readonly podName: string },
+): string {
   const { workloadKind = '', workloadName, podName, containerName, executablePath, loadedAs } = record;
   const type = findBuiltInWorkload(workloadKind)?.short;
   const isLasting =

@@ -21,6 +21,7 @@ import {
   type WorkloadKey,
   type WorkloadPods,
 } from './workload-pods.ts';
+import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 
 export const UNLISTABLE_NOTE =
@@ -207,9 +208,7 @@ class NamespaceIndex {
 }
 
 function findUnlistableWorkloads(policy: WorkloadPolicy): WorkloadKey[] {
-  const { violations = [], acknowledgedViolations = [] } = policy.status ?? {};
-  const records = [...violations, ...acknowledgedViolations.map(({ violation }) => violation)];
-  const byWorkload = Map.groupBy(records, workloadOfViolation);
+  const byWorkload = Map.groupBy(recordsOf(policy), workloadOfViolation);
   return [...byWorkload].flatMap(([key, own]) => (findUnlistable(policy, own) === undefined ? [] : key));
 }
 

@@ -15,12 +15,19 @@ import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
 import { causeOf } from '../status/violation-alerts.ts';
 import { describeCondition } from './condition-remedy.ts';
 import type { Option, OptionKind } from './places.ts';
-import { describeRemedy, describeWritable, findAdvice, findDirectoryRemedy, findRemedy } from './remedy.ts';
+import {
+  describeRemedy,
+  describeWritable,
+  findAdvice,
+  findDirectoryRemedy,
+  findRemedy,
+  isOfSameContainer,
+} from './remedy.ts';
 import { findShellOffer, type OfferedEntry, passes } from './start-offer.ts';
 import {
+  findInjectedTexts,
   findInjection,
   findSuspicion,
-  hasInjectedText,
   isStartedByApplicationShell,
   type SuspectedExec,
   type Suspicion,
@@ -63,6 +70,8 @@ export const LAST_RESORT_PAGE =
   'for the other ways out, see the manual: docs/reference/remedies.md#texts-that-no-entry-can-list';
 /** What the user consents to by recording arguments, as a clause. */
 export const RECORDING_COST = 'they can hold secrets, and everybody who can read violations sees them';
+const ANY_CODE = 'a process that can write there can run any native code';
+const LISTS_ANY_TEXT = 'it is on no list, and listing a shell would allow every text';
 const RECORD: Option = {
   kind: 'record',
   settings: { violationArguments: 'Record' },
@@ -113,12 +122,8 @@ function toCase<Exec extends AdvisedExec>(question: Question, exec: Exec, all: C
   const own = policy.status?.violations ?? [];
   const plain = { ...question, exec, scope: scopeFor(policy, exec), rules, restricted: rules, own, all };
   const unrestricted = { ...plain, restriction: undefined, listing: undefined };
-  if (
-    !isShell(exec.executablePath) ||
-    exec.loadedAs === 'Library' ||
-    isEnabled(rules.executables, 'imageFiles')
-  )
-    return unrestricted;
+  const isShellStart = isShell(exec.executablePath) && exec.loadedAs !== 'Library';
+  if (!isShellStart || isEnabled(rules.executables, 'imageFiles')) return unrestricted;
 
   const remedy = findRemedy(rules, exec, own);
   const settings = remedy.kind === 'change' ? remedy.settings : {};
@@ -144,12 +149,9 @@ function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, OfferedEn
     const { scope, restricted, own, all } = first;
     const asked = [first, ...others].map(({ exec }) => exec);
     const ids = new Set(asked.map(({ id }) => id));
-    const peers = own.filter(
-      (each) =>
-        !ids.has(each.id) &&
-        isShellLike(each) &&
-        each.containerName === first.exec.containerName &&
-        isInScope(each, scope),
+    const inContainer = own.filter(({ containerName }) => containerName === first.exec.containerName);
+    const peers = inContainer.filter(
+      (each) => !ids.has(each.id) && isShellLike(each) && isInScope(each, scope),
     );
     const execs = new Map([...asked, ...peers].map((exec) => [toStart(exec, own), exec]));
     const findAddition = (start: ShellStart) => findInjection(start, all, restricted.executables);
@@ -163,7 +165,8 @@ function findEntries(cases: readonly Case[]): ReadonlyMap<AdvisedExec, OfferedEn
 
 /** If an exec that a user asks about has happened, one of the violations counts it. */
 function toStart(exec: AdvisedExec, own: readonly ViolationRecord[]): ShellStart {
-  const record = own.find(({ id }) => id === exec.id);
+  // A preview asks about the violations of other policies too, whose IDs can be equal.
+  const record = own.find((each) => each.id === exec.id && isSameExec(each, exec));
   if (record !== undefined) return toReportedStart(record, own);
   return { count: exec.occurrences ?? 0, firstSeen: '', lastSeen: '', children: [], ...exec };
 }
@@ -182,12 +185,7 @@ function findAnswer(each: Case, entry: OfferedEntry | undefined, suspicion: Susp
   }
   const options = [...answer.options];
   const directory = findDirectoryRemedy(rules, exec);
-  if (directory !== undefined)
-    options.push({
-      kind: 'directory',
-      settings: directory,
-      costs: ['a process that can write there can run any native code'],
-    });
+  if (directory !== undefined) options.push({ kind: 'directory', settings: directory, costs: [ANY_CODE] });
   const isAttacked = (other: ViolationRecord) =>
     other.containerName === exec.containerName &&
     other.executablePath === exec.executablePath &&
@@ -198,23 +196,16 @@ function findAnswer(each: Case, entry: OfferedEntry | undefined, suspicion: Susp
 
 function answerForText(each: Case, entry: OfferedEntry): Answer {
   const { exec, rules, restriction = {}, restricted, all } = each;
-  const condition =
-    each.restriction === undefined
-      ? describeCondition(exec, 'Caller', rules.executables)
-      : 'it is on no list, and listing a shell would allow every text';
-  const isBesideInjection = entry.isBesideInjection || hasInjectedText(exec, all, rules.executables);
+  const condition = each.restriction ? LISTS_ANY_TEXT : describeCondition(exec, 'Caller', rules.executables);
+  const isBesideInjection =
+    entry.isBesideInjection || findInjectedTexts(exec, all, rules.executables).size > 0;
   const toAnswer = (kind: OptionKind, added: Settings, costs: readonly string[], why: string): Answer => {
     const settings = joinSettings(restriction, added);
     const cause = [`${condition}; ${why}${describeChange(settings, [])}`, ...costs].join('; ');
     return { cause, options: [{ kind, settings, costs }] };
   };
-  if (entry.kind === 'listed')
-    return toAnswer(
-      isBesideInjection ? 'textBesideInjection' : 'text',
-      entry.settings,
-      entry.caveats,
-      'if that is intended, ',
-    );
+  const ofText = isBesideInjection ? 'textBesideInjection' : 'text';
+  if (entry.kind === 'listed') return toAnswer(ofText, entry.settings, entry.caveats, 'if intended, ');
   if (entry.kind === 'unlistable' && entry.wider !== undefined) {
     const { entry: text, costs } = entry.wider;
     const wider = { allowedShellCommands: [text] };
@@ -239,16 +230,19 @@ function answerForText(each: Case, entry: OfferedEntry): Answer {
 
 /** The workload has lived without such a text, so a preview has no reason to open a shell for it. */
 function isDeniedToday({ exec, policies, all, nowMs }: Case): boolean {
-  const keyOf = (each: AdvisedExec) =>
-    JSON.stringify([each.workloadName, each.containerName, each.caller, each.arguments]);
   const denies = ({ spec }: WorkloadPolicy) => {
     const decision = decideRecorded(rulesForRecord(spec, exec, nowMs), asViolation(exec));
     return decision.outcome === 'violation' && decision.action === 'protect';
   };
   return (
-    all.some((each) => each.action === 'protect' && keyOf(each) === keyOf(exec)) ||
+    all.some((each) => each.action === 'protect' && isSameExec(each, exec)) ||
     policies.some((policy) => isImplicit(policy) && !isTrial(policy) && denies(policy))
   );
+}
+
+function isSameExec(one: AdvisedExec, other: AdvisedExec): boolean {
+  const callOf = (each: AdvisedExec) => JSON.stringify([each.executablePath, each.caller, each.arguments]);
+  return isOfSameContainer(one, other) && callOf(one) === callOf(other);
 }
 
 function answerForRecording({ exec, rules }: Case): Answer | undefined {
@@ -270,24 +264,19 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): Answer {
   const { arguments: _text, ...withoutText } = exec;
   const { caller = '' } = toCallFacts(exec);
   // A program of `allowedInScripts` may start a shell of that list with any text.
-  if (
-    remedy.kind === 'allowed' &&
-    caller.startsWith('/') &&
-    !isLauncher(caller) &&
-    passes(restricted, {}, withoutText)
-  )
-    return {
-      cause: `no entry can list the texts of ${caller}, because it is in allowedInScripts; ${LAST_RESORT_PAGE}`,
-      options: [],
-    };
+  const isProgram = caller.startsWith('/') && !isLauncher(caller);
+  if (remedy.kind === 'allowed' && isProgram && passes(restricted, {}, withoutText)) {
+    const why = `no entry can list the texts of ${caller}, because it is in allowedInScripts`;
+    return { cause: `${why}; ${LAST_RESORT_PAGE}`, options: [] };
+  }
 
   let kind: OptionKind = suspicion === undefined ? 'program' : 'suspectProgram';
-  if (isShell(exec.executablePath) && hasInjectedText(exec, all, rules.executables))
+  if (isShell(exec.executablePath) && findInjectedTexts(exec, all, rules.executables).size > 0)
     kind = 'textBesideInjection';
   if (mayBeDropped(exec)) kind = 'writtenFile';
   if (flagFor(settings) !== undefined) kind = 'flagged';
   if (settings.otherMountNamespaces !== undefined || settings.libraries === 'Allow') kind = 'unchecked';
-  const ofRestriction = `it is on no list, and listing a shell would allow every text; ${describeChange(settings, [])}`;
+  const ofRestriction = `${LISTS_ANY_TEXT}; ${describeChange(settings, [])}`;
   return { cause: restriction === undefined ? cause : ofRestriction, options: [toOption(kind, settings)] };
 }
 

@@ -14,12 +14,8 @@ import type { Settings } from '../resources/rule-settings.ts';
  * - `shellPath`, `lastResort` and `learnedShell` let a program give a shell any text.
  */
 export type OptionKind =
-  | (typeof OF_FILES)[number]
-  | (typeof OF_TEXTS)[number]
-  | 'record'
+  | (typeof EXPLAINED)[number]
   | 'injection'
-  | 'unchecked'
-  | 'directory'
   | 'shellPath'
   | 'lastResort'
   | 'learnedShell';

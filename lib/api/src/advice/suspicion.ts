@@ -72,22 +72,13 @@ export function findInjection(
   return findInjectedTexts(exec, all, rules).get(textOf(exec) ?? '');
 }
 
-/** Whether any text of the exec's caller looks like an injection. */
-export function hasInjectedText(
-  exec: WorkloadExec,
-  all: readonly ViolationRecord[],
-  rules: Settings | undefined,
-): boolean {
-  return findInjectedTexts(exec, all, rules).size > 0;
-}
-
 /** Whether the exec descends from a shell of the application that is a violation itself. */
 export function isStartedByApplicationShell(exec: SuspectedExec, all: readonly ViolationRecord[]): boolean {
   return findAncestors(exec, all).some((each) => causeOf(each) === 'applicationShell');
 }
 
 /** The texts of the exec's caller that add to another text, each with a clause that says what it adds. */
-function findInjectedTexts(
+export function findInjectedTexts(
   exec: WorkloadExec,
   all: readonly ViolationRecord[],
   rules: Settings | undefined,
