@@ -9,6 +9,7 @@ import { DEPLOYMENTS } from '../harness/memory-cluster/workload-objects.ts';
 const PROMOTE = 'promote deploy-web --deny-drift -n shop';
 const BIND = 'bind deployment/web deploy-web -n shop';
 const EXPORT = 'export deploy-web -n shop';
+const EXPORT_PROPOSAL = 'export deploy-web --proposals --deny-drift -n shop';
 const DENY = 'protect deploy/web --mode protect';
 const RESTRICT = 'protect cluster --restrict --mode protect';
 
@@ -56,10 +57,15 @@ it.each([
 ])('leads a workload of %s to a commit, and never to bind', async (tool, mark) => {
   const { cluster } = await learnWeb({ [mark]: 'shop' });
   const commit = new RegExp(`${tool} manages .* commit .*${POLICY_LABEL}=deploy-web .*autoBind`);
-  expect(await readRow(cluster)).toMatchObject({ nextStep: PROMOTE });
-  expect(lastCommand(await cluster.run('proposal review deploy-web'))).toBe(PROMOTE);
-  expect((await cluster.tryRun(DENY)).stdout).toContain(PROMOTE);
+  expect(await readRow(cluster)).toMatchObject({
+    nextStep: EXPORT_PROPOSAL,
+    note: expect.stringMatching(commit) as string,
+  });
+  expect(lastCommand(await cluster.run('proposal review deploy-web'))).toBe(EXPORT_PROPOSAL);
+  expect((await cluster.tryRun(DENY)).stdout).toContain(EXPORT_PROPOSAL);
+  expect(await cluster.run(EXPORT_PROPOSAL)).toMatch(commit);
   const promoted = await cluster.run(PROMOTE);
+  expect(promoted).toContain('policy handover deploy-web -n shop');
   expect(promoted).toMatch(commit);
   expect(lastCommand(promoted)).toBe(EXPORT);
   await cluster.untilQuiet();
@@ -73,6 +79,28 @@ it.each([
   expect(finding).toContain(EXPORT);
   expect(await cluster.run(EXPORT)).toContain('kind: WorkloadPolicy\n');
   expect(await cluster.run(`${BIND} --yes`)).toMatch(commit);
+});
+
+it.each([
+  '--deny-drift',
+  '--deny-drift --restrict --mode protect',
+  '--patterns --hook-commands --name other',
+])('exports a proposal as the policy that promote creates: %s', async (choices) => {
+  const { cluster, web } = await learnWeb();
+  for (const version of ['1.4', '1.5']) web.exec(`/opt/engine-${version}/run`);
+  web.exec('/usr/bin/dash', { command: ['sh', '-c', 'date'] });
+  await cluster.untilQuiet();
+  const exported = await cluster.tryRun(`export deploy-web --proposals ${choices} --yes`);
+  expect(exported.code, exported.stderr).toBe(0);
+  expect(exported.stdout).not.toBe((await cluster.tryRun('export deploy-web --proposals')).stdout);
+  await cluster.run(`promote deploy-web ${choices} --yes`);
+  expect((await cluster.tryRun('export')).stdout).toBe(exported.stdout);
+  // The options would not apply to the policy.
+  expect(await cluster.tryRun(`export deploy-web --proposals ${choices}`)).toMatchObject({
+    code: 1,
+    stdout: '',
+  });
+  expect((await cluster.tryRun(`export ${choices}`)).stderr).toContain('need --proposals');
 });
 
 it('does not advise bind for a policy in protect mode whose workload is in git', async () => {

@@ -266,6 +266,16 @@ export const POLICY_COMMANDS: CommandSpec = {
       load: async () => (await import('../commands/compare.ts')).diffPolicy,
     },
     {
+      name: 'handover',
+      summary: 'Let git remove any field of a policy that git did not create',
+      details:
+        'Makes the tool that applies the policy the only owner of its spec. The next sync then removes what the file lacks. Lists those fields first, and asks on a terminal.',
+      operands: [POLICY],
+      options: [YES, DRY_RUN],
+      examples: [['policy handover deploy-web', 'After the first sync of a promoted policy']],
+      load: async () => (await import('../commands/handover.ts')).handOver,
+    },
+    {
       name: 'prune',
       summary: 'Remove the paths that no image of the rollout history contains',
       details:

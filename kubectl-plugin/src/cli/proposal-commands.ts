@@ -35,27 +35,32 @@ const ENTRIES = {
   options: [{ flags: '--pattern', help: 'treat the executables as patterns with * or a final /**' }, DRY_RUN],
 } as const;
 
+/** The options that decide which policy a proposal becomes. */
+export const PROMOTION_CHOICES: readonly OptionSpec[] = [
+  MODE,
+  { flags: '--deny-drift', help: 'deny allowed programs after they were overwritten, as protect does' },
+  {
+    flags: '--restrict',
+    help: 'reserve the programs of start-up, probes and hooks, such as the shell, for those callers; the application and kubectl exec lose them',
+  },
+  ...AMENDMENTS,
+  {
+    flags: '--name <name>',
+    help: 'name of the policy (default: that of the proposal, shortened if needed)',
+  },
+  {
+    flags: '-y, --yes',
+    help: 'with --mode protect: promote although the policy would deny what was learned, and do not ask about gaps in learning',
+  },
+];
+
 export const PROMOTE_COMMAND: CommandSpec = {
   name: 'promote',
   summary: 'Promote proposals to policies',
   details: 'Labels each proposal and waits for its policy. The controller then deletes the proposal.',
   operands: [{ name: 'PROPOSAL', optional: true, repeated: true, completes: 'proposals' }],
   options: [
-    MODE,
-    { flags: '--deny-drift', help: 'deny allowed programs after they were overwritten, as protect does' },
-    {
-      flags: '--restrict',
-      help: 'reserve the programs of start-up, probes and hooks, such as the shell, for those callers; the application and kubectl exec lose them',
-    },
-    ...AMENDMENTS,
-    {
-      flags: '--name <name>',
-      help: 'name of the policy (default: that of the proposal, shortened if needed)',
-    },
-    {
-      flags: '-y, --yes',
-      help: 'with --mode protect: promote although the policy would deny what was learned, and do not ask about gaps in learning',
-    },
+    ...PROMOTION_CHOICES,
     { flags: '--all', help: 'promote all proposals in the namespace' },
     SELECTOR,
     DRY_RUN,

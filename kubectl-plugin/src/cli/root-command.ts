@@ -15,7 +15,7 @@ import { STATES } from '../output/workload-row.ts';
 import type { CommandSpec } from './command-spec.ts';
 import { IMAGE_COMMANDS } from './image-commands.ts';
 import { POLICY_COMMANDS } from './policy-commands.ts';
-import { PROPOSAL_COMMANDS, PROMOTE_COMMAND } from './proposal-commands.ts';
+import { PROPOSAL_COMMANDS, PROMOTE_COMMAND, PROMOTION_CHOICES } from './proposal-commands.ts';
 import { DEFAULT_POLICY_COMMANDS, PROTECT_COMMANDS } from './protect-commands.ts';
 
 const WAIT: readonly OptionSpec[] = [
@@ -174,11 +174,16 @@ export const ROOT: CommandSpec = {
         },
         {
           flags: '--proposals',
-          help: 'include proposals, as the policies that they would become in monitor mode',
+          help: 'include proposals, as the policies that promote would create with the same options',
         },
         ALL_NAMESPACES,
+        ...PROMOTION_CHOICES,
       ],
-      examples: [['export -A -d policies/', 'Write all policies of the cluster']],
+      mainOptions: ['--directory', '--proposals', '--all-namespaces', '--deny-drift', '--restrict'],
+      examples: [
+        ['export -A -d policies/', 'Write all policies of the cluster'],
+        ['export deploy-web --proposals --deny-drift', 'Print a learned policy, for git to create'],
+      ],
       load: async () => (await import('../commands/export.ts')).exportPolicies,
     },
     {

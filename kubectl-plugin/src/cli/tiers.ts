@@ -17,7 +17,7 @@ export const EVERYDAY: readonly string[] = [
 /** For git and for experts, by purpose. */
 export const EXPERT: Readonly<Record<string, readonly string[]>> = {
   'Single steps of protect': ['promote', 'bind', 'unbind'],
-  'Policies in git': ['generate', 'check', 'test', 'export', 'policy diff'],
+  'Policies in git': ['generate', 'check', 'test', 'export', 'policy diff', 'policy handover'],
   'Show objects': ['status', 'policy list', 'policy show', 'policy exceptions', 'proposal list'],
   'Edit a policy': ['policy set', 'policy create', 'policy prune'],
   'Set its mode': ['policy protect', 'policy monitor', 'policy canary'],

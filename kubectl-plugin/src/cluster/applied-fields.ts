@@ -1,6 +1,6 @@
 // Records what a command writes as applied by the tool that applies the policy, so that the next version of the file decides.
 //
-// A server-side apply neither changes nor removes a field that has another owner in `managedFields`. So every change of a
+// A server-side apply neither changes nor removes a field that has another owner in `managedFields`. So a change of a
 // spec passes to the tool. A client-side apply restores the fields of the file, such as the list of exceptions, and leaves
 // all others alone. Added rules would then stay without their exceptions, so they are recorded in its annotation.
 import { isDeepStrictEqual } from 'node:util';
@@ -10,20 +10,16 @@ import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-objec
 import { recordOf, type Stored } from '../base/kube-types.ts';
 
 const OWN_MANAGERS: readonly unknown[] = [PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER];
-/** They apply whole files. */
-const GIT_MANAGERS: readonly unknown[] = [
-  'helm',
-  'helm-controller',
-  'argocd-controller',
-  'kustomize-controller',
-];
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 const RULE_FIELDS = ['executables', 'defaultRules', 'rulesByContainer'];
+const CONTAINERS = 'f:rulesByContainer';
 
 /** The names that lead from an object to one of its fields. */
-type FieldPath = readonly string[];
+export type FieldPath = readonly string[];
 
 type Json = Readonly<Record<string, unknown>>;
+
+export type FieldsEntry = NonNullable<Stored['metadata']['managedFields']>[number];
 
 /** The settings that a change of a policy adds or replaces. */
 export function findChangedRules(before: KubeObject, after: KubeObject): readonly FieldPath[] {
@@ -37,9 +33,19 @@ function findChanged(before: Json, after: Json, path: FieldPath): FieldPath[] {
   return next === undefined || isDeepStrictEqual(previous, next) ? [] : [path];
 }
 
-/** Whether it was applied in one of the two ways. Helm 3 uses neither, and compares only its own revisions. */
+/** Whether its rules were applied in one of the two ways. Helm 3 uses neither, and compares only its own revisions. */
 export function hasApplyRecord(object: Stored): boolean {
-  return readLastApplied(object)?.['kind'] !== undefined || findApplier(object) !== undefined;
+  return readAppliedFile(object) !== undefined || findApplier(object) !== undefined;
+}
+
+/** The file of the last client-side apply, unless that has only single fields, such as the mode. */
+export function readAppliedFile(object: Stored): Json | undefined {
+  const applied = readLastApplied(object);
+  if (applied?.['kind'] === undefined) return undefined;
+  const hasRules = [...RULE_FIELDS, 'exceptions'].some(
+    (field) => valueAt(applied, ['spec', field]) !== undefined,
+  );
+  return hasRules ? applied : undefined;
 }
 
 /**
@@ -49,6 +55,7 @@ export function hasApplyRecord(object: Stored): boolean {
 export function withLastApplied(object: Stored, paths: readonly FieldPath[]): KubeObject {
   let applied = readLastApplied(object);
   if (paths.length === 0 || (applied === undefined && findApplier(object) !== undefined)) return object;
+  if (applied?.['kind'] !== undefined && readAppliedFile(object) === undefined) return object;
   applied ??= {};
   for (const path of paths) applied = withValue(applied, path, valueAt(object, path));
   const annotations = { ...object.metadata.annotations, [LAST_APPLIED]: `${JSON.stringify(applied)}\n` };
@@ -56,42 +63,82 @@ export function withLastApplied(object: Stored, paths: readonly FieldPath[]): Ku
 }
 
 /**
- * For a server-side apply: passes all fields of the spec that the plugin owns to the applier, also those of earlier
+ * For a server-side apply: passes the fields of the spec that the plugin owns to the applier, also those of earlier
  * commands. Undefined if there are none. The API server gives each changed field to the writer, so this takes a write of
  * its own.
+ *
+ * @param before the policy before the command changed it
  */
-export function withFieldsOfApplier(object: Stored): KubeObject | undefined {
-  const applier = findApplier(object);
-  const entries = object.metadata.managedFields ?? [];
-  const own = entries.filter(
-    (entry) => OWN_MANAGERS.includes(entry.manager) && specFieldsOf(entry) !== undefined,
+export function withFieldsOfApplier(object: Stored, before: Stored): KubeObject | undefined {
+  const own = listWriters(object).filter(({ manager }) => OWN_MANAGERS.includes(manager));
+  return withPassedFields(object, own, findUnappliedParts(before));
+}
+
+/**
+ * A tool that did not create a policy may apply only a part of it. Returns the fields of the spec, and the containers,
+ * that others have written and of which the tool applies nothing. Its next apply would remove them if it owned them.
+ */
+function findUnappliedParts(object: Stored): FieldPath[] {
+  const written = recordOf(listWriters(object).map(specFieldsOf).reduce(joinFields, undefined));
+  // The key `.` marks the writer that has created the spec.
+  if (written['.'] === undefined) return [];
+  const applied = recordOf(specFieldsOf(findApplier(object) ?? {}));
+  const containers = Object.keys(recordOf(written[CONTAINERS])).map((key) => [CONTAINERS, key]);
+  const parts = [...Object.keys(written).map((key) => [key]), ...containers];
+  return parts.filter((path) => valueAt(applied, path) === undefined);
+}
+
+/** The entries of those that have written fields of the spec without applying them. */
+export function listWriters({ metadata }: Stored): FieldsEntry[] {
+  return (metadata.managedFields ?? []).filter(
+    (entry) => entry.operation !== 'Apply' && !entry.subresource && specFieldsOf(entry) !== undefined,
   );
-  if (applier === undefined || own.length === 0) return undefined;
-  let specFields = specFieldsOf(applier);
-  for (const entry of own) specFields = joinFields(specFields, specFieldsOf(entry));
-  const managedFields = entries.map((entry) => {
-    const { 'f:spec': _spec, ...others } = recordOf(entry.fieldsV1);
-    if (entry === applier) return { ...entry, fieldsV1: { ...others, 'f:spec': specFields } };
-    return own.includes(entry) ? { ...entry, fieldsV1: others } : entry;
-  });
+}
+
+/** Passes the writers' fields of the spec to the applier, except the `kept` keys. Undefined without applier or writer. */
+export function withPassedFields(
+  object: Stored,
+  writers: readonly FieldsEntry[],
+  kept: readonly FieldPath[] = [],
+): KubeObject | undefined {
+  const applier = findApplier(object);
+  if (applier === undefined || writers.length === 0) return undefined;
+  let applied = specFieldsOf(applier);
+  const remaining = new Map<FieldsEntry, unknown>();
+  for (const writer of writers) {
+    let passed = recordOf(specFieldsOf(writer));
+    let rest: Json | undefined;
+    for (const path of kept) {
+      const fields = valueAt(passed, path);
+      if (fields === undefined) continue;
+      rest = withValue(rest ?? {}, path, fields);
+      passed = withValue(passed, path, undefined);
+    }
+    applied = joinFields(applied, passed);
+    remaining.set(writer, rest);
+  }
+  remaining.set(applier, applied);
+  const managedFields = (object.metadata.managedFields ?? []).map((entry) =>
+    remaining.has(entry)
+      ? { ...entry, fieldsV1: { ...recordOf(entry.fieldsV1), 'f:spec': remaining.get(entry) } }
+      : entry,
+  );
   return { ...object, metadata: { ...object.metadata, managedFields } };
 }
 
 /**
- * The entry of the latest server-side apply of the whole policy. A manager that applies only single fields, such as the
+ * The entry of the latest server-side apply of the policy's rules. A manager that applies only single fields, such as the
  * mode, does not count: its next apply would remove all rules that it was given.
  */
-export function findApplier({ metadata }: Stored) {
+export function findApplier({ metadata }: Stored): FieldsEntry | undefined {
   const appliers = (metadata.managedFields ?? []).filter((entry) => {
     const hasRules = RULE_FIELDS.some((field) => recordOf(specFieldsOf(entry))[`f:${field}`] !== undefined);
-    return (
-      entry.operation === 'Apply' && !entry.subresource && (hasRules || GIT_MANAGERS.includes(entry.manager))
-    );
+    return entry.operation === 'Apply' && !entry.subresource && hasRules;
   });
   return appliers.sort((one, other) => compareText(one.time ?? '', other.time ?? '')).at(-1);
 }
 
-function specFieldsOf({ fieldsV1 }: { readonly fieldsV1?: unknown }): unknown {
+export function specFieldsOf({ fieldsV1 }: { readonly fieldsV1?: unknown }): unknown {
   return recordOf(fieldsV1)['f:spec'];
 }
 
@@ -113,7 +160,7 @@ function readLastApplied({ metadata }: KubeObject): Json | undefined {
   }
 }
 
-function valueAt(object: Json, path: FieldPath): unknown {
+export function valueAt(object: Json, path: FieldPath): unknown {
   let value: unknown = object;
   for (const field of path)
     value = Object.hasOwn(recordOf(value), field) ? recordOf(value)[field] : undefined;
@@ -131,4 +178,10 @@ export function isAppliedField(object: Stored, path: FieldPath): boolean {
   return (object.metadata.managedFields ?? []).some(
     ({ operation, fieldsV1 }) => operation === 'Apply' && valueAt(recordOf(fieldsV1), keys) !== undefined,
   );
+}
+
+/** The command that passes all fields of a policy to the tool that applies it. */
+export function toHandoverCommand({ metadata: { name, namespace } }: KubeObject): string {
+  const operands = namespace === undefined ? `clusterworkloadpolicy/${name}` : `${name} -n ${namespace}`;
+  return `kubectl runtime-enforcer policy handover ${operands}`;
 }

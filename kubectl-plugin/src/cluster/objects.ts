@@ -51,7 +51,7 @@ import {
 import { labelsOf, type Node, type Pod, recordOf, type Stored } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import { inNamespace, named } from '../output/named.ts';
-import { withFieldsOfApplier } from './applied-fields.ts';
+import { toHandoverCommand, withFieldsOfApplier } from './applied-fields.ts';
 import type { Connection } from './connection.ts';
 import { toClusterPolicyOutline, toPolicyOutline } from '@runtime-enforcer/api/resources/policy-outline';
 
@@ -174,12 +174,13 @@ export function objectAt<T extends KubeObject = Stored>(
 ): ObjectHandle<T> {
   const isClusterWide = resource === CLUSTER_POLICIES;
   const reference = { resource, namespace: isClusterWide ? undefined : namespace, name };
-  async function write(edit: Change): Promise<{ readonly object: KubeObject; readonly result: boolean }> {
+  /** `result` is the previous object, if the write has changed the spec. */
+  async function write(edit: Change) {
     let fieldManager = PLUGIN_MANAGER;
     const decide = (current: KubeObject) => {
       const wanted = edit(current);
       if (wanted !== undefined) fieldManager = fieldManagerFor(current, wanted);
-      return { wanted, result: wanted !== undefined && !hasSameSpec(current, wanted) };
+      return { wanted, result: wanted === undefined || hasSameSpec(current, wanted) ? undefined : current };
     };
     const request: ApiClient['request'] = async (given) =>
       await client.request(given.method === 'PUT' ? { ...given, query: { ...STRICT, fieldManager } } : given);
@@ -193,13 +194,13 @@ export function objectAt<T extends KubeObject = Stored>(
     }
   }
   async function update(edit: Change): Promise<KubeObject> {
-    const { object, result: isSpecChanged } = await write(edit);
+    const { object, result: before } = await write(edit);
     const isPolicy = resource === POLICIES || isClusterWide;
-    if (!isPolicy || !isSpecChanged || withFieldsOfApplier(object) === undefined) return object;
-    await write(withFieldsOfApplier).catch((cause: unknown) => {
+    if (!isPolicy || before === undefined || withFieldsOfApplier(object, before) === undefined) return object;
+    await write((current) => withFieldsOfApplier(current, before)).catch((cause: unknown) => {
       throw new PluginError(
         `${resource.singular} ${quote(name)} was changed, but the tool that applies it does not own the change yet`,
-        'its next apply may conflict with the change, or keep it; any further change by a command repairs that',
+        `its next apply may conflict with the change, or keep it; to repair that: ${toHandoverCommand(object)}`,
         { cause },
       );
     });

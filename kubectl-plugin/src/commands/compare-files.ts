@@ -15,11 +15,13 @@ import { quoteFile } from '../base/input-file.ts';
 import { EXIT_FINDING, EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { readManifests, type Manifest } from '../base/manifest-files.ts';
 import { PluginError } from '../base/plugin-error.ts';
-import type { Terminal } from '../base/terminal.ts';
+import { type Terminal, writeNote } from '../base/terminal.ts';
+import { toHandoverCommand } from '../cluster/applied-fields.ts';
 import type { CommandContext } from '../cluster/command-context.ts';
 import { listAllPolicies, listClusterPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
 import { clusterPolicyOf, policyOf } from '../cluster/objects.ts';
 import { isClusterPolicy, isMeantAsPolicy, namespaceOf } from '../cluster/policy-file.ts';
+import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
 import { diffLines } from '../output/line-diff.ts';
 import { isDataFormat, type OutputFormat, printData } from '../output/print.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/temporary-changes';
@@ -69,6 +71,10 @@ export async function diffFiles(
 
   for (const object of given.filter(({ metadata }) => storedExceptionsOf(metadata) !== undefined))
     terminal.note(escapeUnprintable(`warning: ${titleOfPolicy(object)}: ${DOES_NOT_BELONG_IN_FILES}`));
+  const titles = new Set(given.map(titleOfPolicy));
+  for (const object of new Map(stored.map((each) => [titleOfPolicy(each), each])).values()) {
+    if (titles.has(titleOfPolicy(object))) warnOfSecondOwner(terminal, object);
+  }
   const differences = findFileDifferences(stored, given);
   if (isDataFormat(format)) {
     printData(terminal, format, differences);
@@ -80,6 +86,14 @@ export async function diffFiles(
       );
   }
   return differences.length === 0 ? EXIT_OK : EXIT_FINDING;
+}
+
+/** Applying the file would not end all differences. */
+export function warnOfSecondOwner(terminal: Terminal, policy: KubeObject): void {
+  const held = findHeldFields(policy);
+  if (held === undefined) return;
+  const warning = escapeUnprintable(`${titleOfPolicy(policy)}: ${describeHeldFields(held)}. To repair that:`);
+  writeNote(terminal, { warning, command: toHandoverCommand(policy) });
 }
 
 /** Throws a PluginError with the errors of all policies. */

@@ -25,7 +25,7 @@ import { isClusterPolicyOperand, policyName, proposalName } from '../cluster/res
 import { counted } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
-import { diffFiles } from './compare-files.ts';
+import { diffFiles, warnOfSecondOwner } from './compare-files.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/temporary-changes';
 import { diffTemporaryExceptions } from '../views/applied-exceptions.ts';
 
@@ -55,6 +55,7 @@ export const diffPolicy: RunCommand = async (context, [operand = '', other], opt
       differences: findProposedChanges(policy, proposal),
     });
   }
+  warnOfSecondOwner(terminal, stored);
   const differences = comparePolicies(
     lastingRules(policy),
     lastingRules(given.policy),

@@ -2,18 +2,21 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
-import { promote } from '@runtime-enforcer/api/learning/promotion';
+import { promote, shortName } from '@runtime-enforcer/api/learning/promotion';
+import { POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
-import { formatFieldError, quote } from '@runtime-enforcer/api/schema/field-error';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeInQuotes, escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { quoteFile } from '../base/input-file.ts';
-import { PluginError, UsageError } from '../base/plugin-error.ts';
-import type { Terminal } from '../base/terminal.ts';
+import { PluginError, UsageError, validValue } from '../base/plugin-error.ts';
+import { type Terminal, writeNote } from '../base/terminal.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
+import type { Connection } from '../cluster/connection.ts';
 import { listAllPolicies, listOwnPolicies } from '../cluster/exported-policies.ts';
 import { findTool, withoutMarks } from '../cluster/git-managers.ts';
 import {
@@ -26,12 +29,33 @@ import {
 } from '../cluster/objects.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { counted, named } from '../output/named.ts';
+import { preparePromotion, type Promotion } from '../plans/promotion.ts';
+import { describeCommit } from '../views/binding-step.ts';
+import { readPromotion } from './promote.ts';
+
+/** The options of `promote` that change the policy of a proposal, or add to its review. */
+const CHOICES = [
+  'mode',
+  'deny-drift',
+  'restrict',
+  'patterns',
+  'hook-commands',
+  'compare-draft',
+  'add-draft',
+  'name',
+];
 
 /** `export [POLICY...]`: prints policies for a repository, or writes one file for each. */
 export const exportPolicies: RunCommand = async ({ terminal, connect }, operands, options) => {
   const names = operands.map(policyName);
   const directory = options.text('directory');
   if (directory === '') throw new UsageError('--directory: expected a path');
+  const hasChoices = CHOICES.some((name) => options.flag(name) || options.text(name) !== undefined);
+  const promotion = hasChoices ? readPromotion(terminal, options) : undefined;
+  if (hasChoices && !options.flag('proposals'))
+    throw new UsageError('the options of promote need --proposals');
+  if (promotion?.policyName !== undefined && names.length !== 1)
+    throw new UsageError('--name requires exactly one proposal');
   const connection = await connect();
   const { client } = connection;
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
@@ -40,8 +64,29 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
     options.flag('proposals') ? listObjects(client, PROPOSALS, namespace) : [],
   ]);
   const existing = new Set(policies.map(objectKey));
-  const promoted = proposals.flatMap((each) => toPromoted(terminal, each, existing) ?? []);
-  const all = [...policies, ...promoted];
+  const all = [...policies];
+  for (const proposal of proposals) {
+    const index = names.findIndex((name) => isNamed(proposal, name));
+    if (names.length > 0 && index < 0) continue;
+    const policy = await toPolicy(connection, terminal, proposal, promotion, existing).catch(
+      (error: unknown) => {
+        if (!(error instanceof PluginError) || (index >= 0 && hasChoices)) throw error;
+        const title = named('WorkloadPolicyProposal', proposalOf(proposal).metadata);
+        terminal.note(escapeUnprintable(`warning: ${title} is left out: ${error.message}`));
+        return undefined;
+      },
+    );
+    if (policy === undefined) continue;
+    all.push(policy);
+    if (index >= 0) names[index] = policy.metadata.name;
+  }
+  // An existing policy would be printed without the choices.
+  const unproposed = operands.map(policyName).find((name) => !proposals.some((each) => isNamed(each, name)));
+  if (hasChoices && unproposed !== undefined)
+    throw new PluginError(
+      `proposal ${quote(unproposed)} not found`,
+      'export a policy without the options of promote',
+    );
   if (namespace !== undefined) await addClusterPolicies(client, all, operands);
   const missing = names.find((name) => !all.some(({ metadata }) => metadata.name === name));
   if (missing !== undefined) {
@@ -99,21 +144,40 @@ function isUnmanaged({ note }: Terminal, object: KubeObject): boolean {
   return false;
 }
 
-/** The policy that a promotion in monitor mode would create. Warns and returns undefined if it would fail. */
-function toPromoted(
-  { note }: Terminal,
-  object: KubeObject,
-  existing: ReadonlySet<string>,
-): KubeObject | undefined {
-  const proposal = proposalOf(object);
-  const policy = promote(proposal, 'monitor');
-  const promoted = policy.ok ? (workloadPolicyObject(policy.value) as KubeObject) : undefined;
-  if (promoted !== undefined && !existing.has(objectKey(promoted))) return promoted;
-  const why = policy.ok ? 'a policy has its name' : policy.errors.map(formatFieldError).join('; ');
-  note(
-    escapeUnprintable(`warning: ${named('WorkloadPolicyProposal', proposal.metadata)} is left out: ${why}`),
+/** A proposal goes by its own name, and by that of its policy. */
+function isNamed({ metadata }: KubeObject, name: string): boolean {
+  return [metadata.name, shortName(metadata.name), metadata.annotations?.[POLICY_NAME_ANNOTATION]].includes(
+    name,
   );
-  return undefined;
+}
+
+/** The policy that a promotion would create. Throws a PluginError if it would fail. */
+async function toPolicy(
+  connection: Connection,
+  terminal: Terminal,
+  object: KubeObject,
+  promotion: Omit<Promotion, 'name'> | undefined,
+  existing: ReadonlySet<string>,
+): Promise<KubeObject> {
+  const { name, namespace = '' } = object.metadata;
+  let policy: WorkloadPolicy;
+  if (promotion === undefined) {
+    policy = validValue(promote(proposalOf(object), 'monitor'), (problems) => new PluginError(problems));
+  } else {
+    const mode = promotion.mode ?? 'monitor';
+    const prepared = await preparePromotion({ ...connection, namespace }, object, {
+      ...promotion,
+      name,
+      mode,
+    });
+    for (const note of prepared.notes) writeNote(terminal, note);
+    policy = prepared.policy;
+    if (prepared.tool !== undefined) terminal.note(`${describeCommit(prepared.tool, policy.metadata.name)}.`);
+  }
+  const promoted = workloadPolicyObject(policy) as KubeObject;
+  if (existing.has(objectKey(promoted)))
+    throw new PluginError('a policy has its name', 'choose another with --name');
+  return promoted;
 }
 
 /** One directory, so that `kubectl apply -f` needs no recursion. No namespace has a dot or an underscore. */

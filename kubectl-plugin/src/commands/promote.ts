@@ -1,6 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { UsageError } from '../base/plugin-error.ts';
-import { modeOf } from '../cluster/command-context.ts';
+import type { Terminal } from '../base/terminal.ts';
+import { type CommandOptions, modeOf } from '../cluster/command-context.ts';
 import { listObjects, proposalOf, PROPOSALS } from '../cluster/objects.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, PROMOTING, isConfirmed } from '../plans/apply-plan.ts';
@@ -8,9 +9,10 @@ import { planPromotion, type Promotion } from '../plans/promotion.ts';
 import { compareWithDraft } from '../plans/proposal-draft.ts';
 import { planAmendments } from '../views/proposal-findings.ts';
 
-export const promote = createWriteCommand(PROMOTING, async ({ terminal, connect }, operands, options) => {
-  const [selector, newName] = [options.text('selector'), options.text('name')];
-  const promotion: Omit<Promotion, 'name'> = {
+/** The choices that `promote` and `export --proposals` share. */
+export function readPromotion(terminal: Terminal, options: CommandOptions): Omit<Promotion, 'name'> {
+  const newName = options.text('name');
+  return {
     mode: modeOf(options),
     restricts: options.flag('restrict'),
     deniesDrift: options.flag('deny-drift'),
@@ -22,9 +24,14 @@ export const promote = createWriteCommand(PROMOTING, async ({ terminal, connect 
       return planAmendments(object, podSpec, options, drafted);
     },
   };
+}
+
+export const promote = createWriteCommand(PROMOTING, async ({ terminal, connect }, operands, options) => {
+  const selector = options.text('selector');
+  const promotion = readPromotion(terminal, options);
   if ([operands.length > 0, options.flag('all'), selector !== undefined].filter(Boolean).length !== 1)
     throw new UsageError('specify exactly one of: proposal names, --all, -l SELECTOR');
-  if (newName !== undefined && operands.length !== 1)
+  if (promotion.policyName !== undefined && operands.length !== 1)
     throw new UsageError('--name requires exactly one proposal');
   const wanted = operands.map(proposalName);
   const connection = await connect();

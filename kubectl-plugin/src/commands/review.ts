@@ -31,6 +31,7 @@ import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable, type Column } from '../output/table.ts';
 import { compareWithDraft } from '../plans/proposal-draft.ts';
+import { toExportCommand } from '../views/binding-step.ts';
 import { treeNotes, restrictionNotes } from '../views/proposal-conditions.ts';
 import { coverageNotes, dangerNotes, hasVaried, planAmendments } from '../views/proposal-findings.ts';
 import type { PodSpec } from '../base/kube-types.ts';
@@ -56,7 +57,7 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
   const connection = await connect();
   const { namespace, get, update } = objectAt(connection, PROPOSALS, name);
   const current = await get();
-  const { podSpec } = await readProposalWorkload(connection, withReadStatus(proposalOf(current)));
+  const { podSpec, tool } = await readProposalWorkload(connection, withReadStatus(proposalOf(current)));
   const unusedFor = options.text('unused-for');
   const unused =
     unusedFor === undefined ? [] : await findUnused(connection, proposalOf(current), unusedFor, now());
@@ -103,7 +104,9 @@ export const review: RunCommand = async ({ terminal, connect, now }, [operand = 
     const command = `${PLUGIN} proposal deny ${[name, container, ...personal].map(shellWord).join(' ')} -n ${namespace}`;
     terminal.note(escapeLine({ text: 'First remove what only kubectl exec ran:', command }));
   }
-  terminal.note(`To make it a policy: ${PLUGIN} promote ${name} --deny-drift -n ${namespace}`);
+  if (tool === undefined)
+    terminal.note(`To make it a policy: ${PLUGIN} promote ${name} --deny-drift -n ${namespace}`);
+  else terminal.note(`To print its policy for git: ${PLUGIN} ${toExportCommand(name, namespace).join(' ')}`);
   return exitCode;
 };
 

@@ -43,6 +43,8 @@ export interface ClusterFacts {
   readonly monitoring: Known<Monitoring>;
   readonly secrets: Known<readonly Secret[]>;
   readonly policies: Known<readonly WorkloadPolicy[]>;
+  /** The same objects as the API server returns them, with the owners of their fields. */
+  readonly policyObjects: Known<readonly KubeObject[]>;
   /** Parse errors by `namespace/name`. */
   readonly unreadablePolicies: ReadonlyMap<string, string>;
   readonly clusterPolicies: Known<readonly KubeObject[]>;

@@ -137,6 +137,7 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     secrets,
     policies: mapKnown(policyObjects, () => [...policies.values()].filter(isReadable)),
     unreadablePolicies: new Map([...errors].map(([key, { message }]) => [key, message])),
+    policyObjects,
     clusterPolicies,
     proposals,
     pods: judged,

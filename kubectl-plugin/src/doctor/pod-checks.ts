@@ -5,8 +5,10 @@ import {
 } from '@runtime-enforcer/api/platform/required-plugins';
 import { groupsOf } from '../base/groups.ts';
 import { isFinished, type Pod, textsOf } from '../base/kube-types.ts';
+import { findTool } from '../cluster/git-managers.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
+import { toExportCommand } from '../views/binding-step.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
 
@@ -59,13 +61,15 @@ function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFa
   const isProposed = itemsOf(proposals).some(
     ({ metadata }) => metadata.namespace === namespace && metadata.name === policyName,
   );
-  if (isProposed) return `kubectl runtime-enforcer promote ${policyName} -n ${namespace}`;
   const owner = itemsOf(workloads).find(
     ({ resource, object }) =>
       resource.kind === workloadKind &&
       object.metadata.name === workloadName &&
       object.metadata.namespace === namespace,
   );
+  if (isProposed && owner !== undefined && findTool(owner.object) !== undefined)
+    return `kubectl runtime-enforcer ${toExportCommand(policyName, namespace).join(' ')}`;
+  if (isProposed) return `kubectl runtime-enforcer promote ${policyName} -n ${namespace}`;
   if (owner === undefined || templatePolicy(owner.object, owner.resource) === undefined)
     return `kubectl delete pod ${podName} -n ${namespace}`;
   // The template of a Job cannot be changed.

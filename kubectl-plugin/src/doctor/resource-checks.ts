@@ -9,7 +9,9 @@ import { parseWorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { templateOf, templatePolicy } from '../cluster/workloads.ts';
 import { activeCondition, labelsOf } from '../base/kube-types.ts';
+import { toHandoverCommand } from '../cluster/applied-fields.ts';
 import { findTool } from '../cluster/git-managers.ts';
+import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
 import { findBindingStep } from '../views/binding-step.ts';
 import { describeCoverage } from '../views/proposal-findings.ts';
 import {
@@ -39,6 +41,7 @@ export function checkResources(facts: ClusterFacts): readonly Finding[] {
     checkReadable,
     checkClusterPolicies,
     checkPolicies,
+    checkSecondOwners,
     checkExceptions,
     checkProposals,
     checkLearning,
@@ -75,6 +78,19 @@ function checkWorkloadLabels({ workloads }: ClusterFacts): readonly Finding[] {
         }
       : adviseOnBinding(message, { resource, object }, label);
     return [{ check: 'misplaced-labels', severity: 'error', subject, ...cause }];
+  });
+}
+
+/** Finds the policies from which git cannot remove a field. */
+function checkSecondOwners({ policyObjects, clusterPolicies }: ClusterFacts): readonly Finding[] {
+  return [...itemsOf(policyObjects), ...itemsOf(clusterPolicies)].flatMap((policy): readonly Finding[] => {
+    const held = findHeldFields(policy);
+    if (held === undefined) return [];
+    const { name, namespace } = policy.metadata;
+    const subject =
+      namespace === undefined ? `ClusterWorkloadPolicy ${name}` : `WorkloadPolicy ${namespace}/${name}`;
+    const cause = { message: describeHeldFields(held), repair: toHandoverCommand(policy) };
+    return [{ check: 'second-owners', severity: 'warning', subject, ...cause }];
   });
 }
 

@@ -1,11 +1,12 @@
 // The rows of `workloads` and of the browser page, each with the command that brings its workload closer to protection.
+import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { shellWord } from '../output/shell-word.ts';
 import type { ListedWorkload } from '../output/workload-row.ts';
-import { findReplacement } from '../views/binding-step.ts';
+import { describeCommit, findReplacement } from '../views/binding-step.ts';
 import {
   describeWorkloads,
   distinctViolations,
@@ -37,10 +38,15 @@ export function listWorkloadSteps(facts: WorkloadFacts, selector?: LabelSelector
       const isUnreadable = policies.some((each) => statusErrorOf(each) !== undefined);
       const violations = isUnreadable ? null : (violationsOf.get(`${row.kind}/${row.name}`)?.length ?? 0);
       const command = findNextCommand(workload, violations);
-      const inGit = command[0] === 'export' ? findBinding(workload)?.inGit : undefined;
+      const inGit = command[0] === 'export' ? describeNextCommit(workload) : undefined;
       const note = [row.note, inGit ?? ''].filter((each) => each !== '').join('; ');
       return { ...row, note, violations, nextStep: command.map(shellWord).join(' ') };
     });
+}
+
+function describeNextCommit({ row, object, intended }: WorkloadDetails): string | undefined {
+  if (object?.tool === undefined) return undefined;
+  return describeCommit(object.tool, intended?.metadata.name ?? shortName(row.proposal ?? ''));
 }
 
 /** The column NEXT STEP of `workloads`. `violations` is null if they cannot be read. */

@@ -34,6 +34,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Line } from '../base/line.ts';
 import { activeCondition, labelsOf, type PodSpec } from '../base/kube-types.ts';
 import { PluginError, validValue } from '../base/plugin-error.ts';
+import { toHandoverCommand } from '../cluster/applied-fields.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
   ignoreForbidden,
@@ -87,25 +88,17 @@ export async function planPromotion(connection: Connection, promotion: Promotion
 
   const requested = POLICY_MODES.find((each) => each === labelsOf(current).get(PROMOTE_LABEL));
   const mode = promotion.mode ?? requested ?? 'monitor';
-  const { podSpec, tool } = await readProposalWorkload(connection, proposalOf(current));
-  const amendments = await promotion.amend?.(current, podSpec);
-  const prepared: PreparedPromotion = { ...promotion, title, mode, podSpec, amendments };
+  const { prepared, proposal, strengthened, policy, notes, hasGaps, tool } = await preparePromotion(
+    connection,
+    current,
+    { ...promotion, mode },
+  );
   // The rules and the label are one update, so the controller cannot promote the proposal without them.
   const write = async () =>
     await update((object) => {
       const wanted = strengthen(withRequest(object, prepared), prepared).object;
       return isDeepStrictEqual(wanted, object) ? undefined : wanted;
     });
-
-  const labelled = withRequest(current, prepared);
-  const proposal = proposalOf(labelled);
-  const strengthened = strengthen(labelled, prepared);
-  const promoted = promote(strengthened.proposal, mode);
-  const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
-  const { notes, hasGaps } = reviewLearning(proposal, prepared);
-  notes.push(...strengthened.notes, ...strengthened.warnings.map((warning) => ({ warning })));
-  if (!promotion.deniesDrift && findOverwritable(policy) !== undefined)
-    notes.push('Without --deny-drift, an allowed program still runs after it was overwritten.');
 
   const result = `to WorkloadPolicy in "${mode}" mode.`;
   return {
@@ -125,11 +118,30 @@ export async function planPromotion(connection: Connection, promotion: Promotion
       },
       awaitPromotion(connection, promotion, failureOf(current)),
     ],
-    next: [
-      ...describeUnusualPaths(strengthened.proposal, policy),
-      ...describeNextStep(proposal, policy, tool),
-    ],
+    next: [...describeUnusualPaths(strengthened, policy), ...describeNextStep(proposal, policy, tool)],
   };
+}
+
+/** The policy that a promotion would create, with its findings. Writes nothing. Throws a PluginError if there is none. */
+export async function preparePromotion(
+  connection: Connection,
+  current: KubeObject,
+  promotion: Promotion & { readonly mode: PolicyMode },
+) {
+  const { title } = objectAt(connection, PROPOSALS, promotion.name);
+  const { podSpec, tool } = await readProposalWorkload(connection, proposalOf(current));
+  const amendments = await promotion.amend?.(current, podSpec);
+  const prepared: PreparedPromotion = { ...promotion, title, podSpec, amendments };
+  const labelled = withRequest(current, prepared);
+  const proposal = proposalOf(labelled);
+  const strengthened = strengthen(labelled, prepared);
+  const promoted = promote(strengthened.proposal, promotion.mode);
+  const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
+  const { notes, hasGaps } = reviewLearning(proposal, prepared);
+  notes.push(...strengthened.notes, ...strengthened.warnings.map((warning) => ({ warning })));
+  if (!promotion.deniesDrift && findOverwritable(policy) !== undefined)
+    notes.push('Without --deny-drift, an allowed program still runs after it was overwritten.');
+  return { prepared, proposal, strengthened: strengthened.proposal, policy, notes, hasGaps, tool };
 }
 
 /** A promotion, with what was read from the cluster for it. */
@@ -240,9 +252,14 @@ function describeNextStep(
   const operand = `${workload.kind.toLowerCase()}/${workload.name}`;
   const { command, inGit } = findBindingStep({ operand, tool }, metadata);
   const typed = `${PLUGIN} ${command.map(shellWord).join(' ')}`;
-  return inGit === undefined
-    ? [`Next, bind the workload: ${typed}`]
-    : [`${inGit}.`, `Next, print the policy: ${typed}`];
+  if (inGit === undefined) return [`Next, bind the workload: ${typed}`];
+  const { name, namespace } = metadata;
+  const handover = toHandoverCommand({ metadata: { name, namespace } });
+  return [
+    `${inGit}.`,
+    `After the first sync, let git remove its paths: ${handover}`,
+    `Next, print the policy: ${typed}`,
+  ];
 }
 
 /** @param before the failure that was reported before the label was set */

@@ -15,7 +15,7 @@ import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { shortList } from '../output/named.ts';
 import type { WorkloadRow } from '../output/workload-row.ts';
 import { statusErrorOf } from '../cluster/objects.ts';
-import { type BindingStep, findBindingStep } from '../views/binding-step.ts';
+import { type BindingStep, findBindingStep, toExportCommand } from '../views/binding-step.ts';
 import { summarizeProposal } from '../views/proposal-summary.ts';
 import type { WorkloadDetails } from '../views/workload-rows.ts';
 import { containerNames } from '../cluster/workloads.ts';
@@ -101,7 +101,7 @@ export function findGitCommand(
   const { row, object } = workload;
   if (object?.tool === undefined || !actions.includes('bind')) return undefined;
   if (!actions.includes('promote')) return findBinding(workload)?.command;
-  return ['promote', row.proposal ?? '', '--deny-drift', ...promotionFlags, '-n', row.namespace];
+  return toExportCommand(row.proposal ?? '', row.namespace, promotionFlags);
 }
 
 /** Undefined unless a policy was made for the workload. */

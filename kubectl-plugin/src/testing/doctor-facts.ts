@@ -74,6 +74,7 @@ export async function healthy(): Promise<ClusterFacts> {
     monitoring: known({ objects: [], namespaces: [], servers: [] }),
     secrets: known([]),
     policies: known([]),
+    policyObjects: known([]),
     unreadablePolicies: new Map(),
     clusterPolicies: known([]),
     proposals: known([]),

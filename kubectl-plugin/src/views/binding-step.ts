@@ -24,8 +24,22 @@ export function findBindingStep(
   if (tool === undefined) return { command: ['bind', operand, name, '-n', namespace], inGit: undefined };
   return {
     command: ['export', name, '-n', namespace],
-    inGit: `${tool} manages the workload, so commit the policy, and ${describeCommittedLabel(name)}`,
+    inGit: describeCommit(tool, name),
   };
+}
+
+/** What binds a workload that a tool applies from a repository, as a clause. */
+export function describeCommit(tool: string, policy: string): string {
+  return `${tool} manages the workload, so commit the policy, and ${describeCommittedLabel(policy)}`;
+}
+
+/** The arguments that print the policy of a proposal. Git can remove any field only of a policy that git has created. */
+export function toExportCommand(
+  proposal: string,
+  namespace: string,
+  flags: readonly string[] = [],
+): readonly string[] {
+  return ['export', proposal, '--proposals', '--deny-drift', ...flags, '-n', namespace];
 }
 
 /**

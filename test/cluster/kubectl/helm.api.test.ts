@@ -3,11 +3,12 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
+import { createDoctorRunner } from '../../harness/plugin/doctor-findings.ts';
 import { createPluginRunner, type PluginRunner } from '../../harness/plugin/plugin-runner.ts';
 
 const PLUGIN = 'kubectl runtime-enforcer';
@@ -96,13 +97,64 @@ it('says that a change outlasts upgrades by Helm 3, until the chart changes that
   expect(await upgrade(toSpec('monitor', '/next'))).toMatchObject(toSpec('monitor', '/next'));
 });
 
-it('gives no rule to a manager that applies only the mode', async () => {
-  const file = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name: 'shared' } };
-  const send = async (verb: string, spec: object) =>
-    await succeed(`echo '${JSON.stringify({ ...file, spec })}' | kubectl ${verb} -f -`);
-  await send('create --field-manager kubectl-runtime_enforcer', toSpec('protect', '/server'));
-  await send('apply --server-side', { mode: 'protect' });
-  await succeed(`${PLUGIN} policy allow shared app /gzip`);
-  await send('apply --server-side', { mode: 'protect' });
-  expect(await succeed('kubectl get wp shared -o yaml')).toMatch(/- \/server\n +- \/gzip/);
+describe.each([
+  ['kubectl', 'apply --server-side'],
+  ['argocd', 'apply --server-side --field-manager argocd-controller'],
+  ['helm', 'apply --server-side --field-manager helm'],
+  ['client', 'apply'],
+])('a tool that applies only a part of a policy: %s', (tool, apply) => {
+  async function send(verb: string, name: string, spec: object): Promise<void> {
+    const file = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name }, spec };
+    await succeed(`echo '${JSON.stringify(file)}' | kubectl ${verb} -f -`);
+  }
+
+  it.each([
+    ['mode', { mode: 'protect' }],
+    ['sidecar', { rulesByContainer: { sidecar: { executables: { allowed: ['/proxy'] } } }, mode: 'protect' }],
+  ])('gets no other rule than its %s', async (part, spec) => {
+    const name = `${tool}-${part}`;
+    await send('create --field-manager kubectl-runtime_enforcer', name, toSpec('protect', '/server'));
+    await send(apply, name, spec);
+    for (const path of ['/gzip', '/tar']) await succeed(`${PLUGIN} policy allow ${name} app ${path}`);
+    await send(apply, name, spec);
+    expect(await succeed(`kubectl get wp ${name} -o yaml`)).toMatch(/- \/server\n +- \/gzip\n +- \/tar/);
+  });
+});
+
+describe.each([
+  ['server', 'apply --server-side --field-manager argocd-controller'],
+  ['client', 'apply'],
+])('a promoted policy that is applied on the %s', (name, apply) => {
+  it('names what git cannot remove, and the printed command repairs it', async () => {
+    const file = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name } };
+    const send = async (verb: string, spec: object): Promise<unknown> => {
+      await writeFile(join(shell.directory, 'git.json'), JSON.stringify({ ...file, spec }));
+      await succeed(`kubectl ${verb} -f git.json`);
+      return JSON.parse(await succeed(`kubectl get wp ${name} -o 'jsonpath={.spec.rulesByContainer}'`));
+    };
+    const findHeld = async () =>
+      (await createDoctorRunner(shell).diagnose()).filter(
+        ({ subject, check }) => check === 'second-owners' && subject.endsWith(`/${name}`),
+      );
+    const { rulesByContainer } = toSpec('monitor', '/server', '/curl');
+    const learned = { ...rulesByContainer, debug: { executables: { allowed: ['/sh'] } } };
+    await send('create --field-manager runtime-enforcer', { mode: 'monitor', rulesByContainer: learned });
+    expect(await findHeld()).toEqual([]);
+    expect((await shell.plugin(`policy handover ${name}`)).stderr).toContain('no tool has applied');
+
+    expect(await send(apply, toSpec('monitor', '/server'))).toHaveProperty('debug');
+    const { message, repair = 'false' } = (await findHeld())[0] ?? expect.fail('doctor finds nothing');
+    expect(message).toContain('"/sh" in rulesByContainer.debug.executables.allowed');
+    for (const operand of ['', name]) {
+      const { stderr } = await shell.command(`${PLUGIN} policy diff ${operand} -f git.json`, {
+        cwd: shell.directory,
+      });
+      expect(stderr).toContain(`${message}. To repair that: ${repair}`);
+    }
+    expect(await succeed(repair)).toMatch(/the next sync removes.*"\/sh"/s);
+    expect(await send(apply, toSpec('protect', '/server'))).toEqual({
+      app: { executables: expect.objectContaining({ allowed: ['/server'] }) as unknown },
+    });
+    expect(await findHeld()).toEqual([]);
+  });
 });

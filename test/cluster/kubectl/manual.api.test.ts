@@ -92,13 +92,13 @@ it('breaks glass at all three scopes', async () => {
 
 describe('the guide to learning', async () => {
   const byProtect = await blocksOf('learn-a-policy.md', 'Review, monitor, protect');
-  const byPromote = await blocksOf('learn-a-policy.md', 'The same, with manifests in git');
+  const byGit = await blocksOf('learn-a-policy.md', 'The same, with manifests in git');
 
-  it('gives the same rules with protect as with promote and the label', async () => {
+  it('gives the same rules with protect as with the exported file and the label', async () => {
     for (const name of ['first', 'second']) await node.learned(name, LEARNED);
     await type(byProtect, 'first');
-    await type(byPromote, 'second');
-    const patch = JSON.stringify(parse(yamlOf(byPromote).replace('web', 'second')));
+    await type(byGit, 'second');
+    const patch = JSON.stringify(parse(yamlOf(byGit).replace('web', 'second')));
     await run(`kubectl patch deployment second -p '${patch}'`);
     await run('kubectl rollout status deployment/second --timeout=2m');
     await run('kubectl apply -f policy.yaml');

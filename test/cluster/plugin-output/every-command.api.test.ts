@@ -101,6 +101,7 @@ describe('the documented sessions', () => {
     await enforcer('policy set web app drift=Deny denied+=/usr/bin/dpkg --dry-run');
     await enforcer('policy diff web -f web.yaml', 3);
     await enforcer('export web');
+    await enforcer('policy handover web', 1);
     await enforcer('migrate --dry-run');
     await enforcer('policy protect nothing', 1);
     await enforcer('protect-namespace shop --no-wait');

@@ -1,0 +1,29 @@
+import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
+import { PluginError } from '../base/plugin-error.ts';
+import { hasApplyRecord } from '../cluster/applied-fields.ts';
+import { CLUSTER_POLICIES, objectAt, POLICIES } from '../cluster/objects.ts';
+import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
+import { findHeldFields, withHandedOverFields } from '../cluster/second-owners.ts';
+import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
+import { CONTINUE, reporting, saying } from '../plans/plan.ts';
+
+/** `policy handover POLICY`: makes the tool that applies a policy the only owner of its spec. It changes no rule. */
+export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand = '']) => {
+  const name = policyName(operand);
+  const resource = isClusterPolicyOperand(operand) ? CLUSTER_POLICIES : POLICIES;
+  const { title, get, update } = objectAt(await connect(), resource, name);
+  const policy = await get();
+  if (!hasApplyRecord(policy))
+    throw new PluginError(
+      `no tool has applied the rules of ${title}`,
+      'commit the policy, and sync it first',
+    );
+  const held = findHeldFields(policy);
+  if (held === undefined) return { steps: [saying(`${title} has no second owner.`)] };
+  const write = async () => await update(withHandedOverFields);
+  const steps = [{ write, ...reporting('Handed', 'hand', `${title} over to the tool that applies it`) }];
+  if (held.removed.length === 0) return { steps };
+  const details = held.removed.map((field) => `  ${escapeUnprintable(field)}`);
+  const warning = 'the next sync removes these fields, unless you commit them first:';
+  return { notes: [{ warning, details }], question: CONTINUE, steps };
+});
