@@ -18,7 +18,7 @@ jobs:
         # By name, a suite includes its slow tests.
         suites:
           - api kubectl plugin-output controller chart telemetry
-          - compat archives
+          - compat archives git
           - kernel
           - runtime cluster-agent host-package
           - truth

@@ -1,5 +1,6 @@
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
-import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
+import { readObject } from '@runtime-enforcer/kube/read-object';
 
 const FIELD_MANAGER = 'kustomize-controller';
 
@@ -15,8 +16,8 @@ interface ManagedFields {
  * that the apply removes those which the object lacks.
  */
 export async function syncLikeFlux(client: ApiClient, path: string, wanted: object): Promise<void> {
-  const stored = (await client.request({ path })) as KubeObject;
-  const entries = stored.metadata['managedFields'] as readonly ManagedFields[];
+  const stored = await readObject(client, { path });
+  const entries = (stored?.metadata['managedFields'] ?? []) as readonly ManagedFields[];
   const isTakenOver = ({ manager, subresource }: ManagedFields) =>
     subresource === undefined &&
     (manager.startsWith('kubectl') || [FIELD_MANAGER, 'before-first-apply'].includes(manager));

@@ -31,17 +31,22 @@ interface ComponentPod {
   readonly status: { readonly podIP: string };
 }
 
-export interface ReleaseComponents {
+export interface ReleaseProcesses {
   readonly controller: ControllerProcess;
   /** Reports each version of each policy as loaded. */
   readonly agent: SimulatedAgent;
-  /** Runs an upgrade of the release, for which Helm must not find the webhooks that point to this controller. */
-  withoutWebhooks<T>(upgrade: () => Promise<T>): Promise<T>;
+  /** The agent reports the next versions of these policies as failed, by `namespace/name`. */
+  readonly failing: Set<string>;
   stop(): Promise<void>;
 }
 
+export interface ReleaseComponents extends ReleaseProcesses {
+  /** Runs an upgrade of the release, for which Helm must not find the webhooks that point to this controller. */
+  withoutWebhooks<T>(upgrade: () => Promise<T>): Promise<T>;
+}
+
 /** Starts the processes that the pods of an installed release stand for: the controller, and the agent of one node. */
-export async function startComponents(plane: ControlPlane, nodeName: string): Promise<ReleaseComponents> {
+export async function startProcesses(plane: ControlPlane, nodeName: string): Promise<ReleaseProcesses> {
   const { client } = plane.admin;
   const podOf = async (component: string, fieldSelector?: string): Promise<ComponentPod> => {
     const query = { labelSelector: `app.kubernetes.io/component=${component}`, fieldSelector };
@@ -57,6 +62,7 @@ export async function startComponents(plane: ControlPlane, nodeName: string): Pr
   const agent = await createSimulatedAgent({ authority, index: 0, port, nodeName, pod });
   await agent.start();
   cleanUp.defer(() => agent.stop());
+  const failing = new Set<string>();
   const policies = createReflector({
     client,
     resource: WORKLOAD_POLICIES,
@@ -64,7 +70,8 @@ export async function startComponents(plane: ControlPlane, nodeName: string): Pr
     onChange({ value }) {
       const { policy, digest } = toKnownPolicy(value);
       if (policy === undefined) return;
-      agent.policies.set(objectKey(value), { state: 'ready', mode: policy.spec.mode, paths: 0, digest });
+      const state = failing.has(objectKey(value)) ? 'failed' : 'ready';
+      agent.policies.set(objectKey(value), { state, mode: policy.spec.mode, paths: 0, digest });
       agent.changed();
     },
   });
@@ -79,6 +86,18 @@ export async function startComponents(plane: ControlPlane, nodeName: string): Pr
     args: [...args, `--wp-status-reconciler-agent-grpc-port=${port}`, '--metrics-secure=false'],
   });
   await controller.ready();
+  const started = cleanUp.move();
+  return { controller, agent, failing, stop: () => started.disposeAsync() };
+}
+
+/** Like {@link startProcesses}, and replaces the release's webhooks by some that call the controller's port. */
+export async function startComponents(plane: ControlPlane, nodeName: string): Promise<ReleaseComponents> {
+  const { client } = plane.admin;
+  const { authority } = plane.credentials;
+  await using cleanUp = new AsyncDisposableStack();
+  const processes = await startProcesses(plane, nodeName);
+  cleanUp.defer(() => processes.stop());
+  const { controller } = processes;
 
   // doctor checks the expiry of the first authority, and that of the control plane is short-lived.
   const lasting = await createAuthority({ commonName: 'lasting', now: new Date(), validForMs: YEAR_MS });
@@ -100,8 +119,7 @@ export async function startComponents(plane: ControlPlane, nodeName: string): Pr
   await replaceWebhooks();
   const started = cleanUp.move();
   return {
-    controller,
-    agent,
+    ...processes,
     async withoutWebhooks(upgrade) {
       await removeWebhooks();
       try {

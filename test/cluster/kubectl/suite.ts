@@ -29,6 +29,7 @@ export async function runPluginTests(
   report: SuiteReport,
   directory: string,
   scope: SuiteScope = 'whole',
+  within: readonly string[] = [],
 ): Promise<SuiteResult> {
   // A build can take minutes, which must not count towards a test's timeout.
   await etcdBinaries(printProgress);
@@ -37,7 +38,6 @@ export async function runPluginTests(
   await helmBinary(printProgress);
   await helmBinary(printProgress, 3);
   await packagePlugin();
-  return await runVitestSuite(report, ['--config', join(directory, 'vitest.config.ts')], {
-    [SCOPE_VARIABLE]: scope,
-  });
+  const args = ['--config', join(directory, 'vitest.config.ts')];
+  return await runVitestSuite(report, args, { [SCOPE_VARIABLE]: scope }, within);
 }

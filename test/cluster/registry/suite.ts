@@ -3,12 +3,9 @@ import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { kubectlDirectory } from '../../harness/plugin/kubectl-binary.ts';
 import { setup as packagePlugin } from '../../harness/plugin/package-plugin.ts';
 import type { RunSuite } from '../../harness/runner/report.ts';
-import { runVitestSuite } from '../../harness/runner/vitest-suite.ts';
+import { LOOPBACK_ONLY, runVitestSuite } from '../../harness/runner/vitest-suite.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { registryTool } from './registry-server.ts';
-
-/** No test can reach a public registry. */
-const LOOPBACK_ONLY = ['unshare', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
 
 /** The registry suite: the packaged plugin with real registries, and with archives and logins that skopeo writes. */
 export const run: RunSuite = async (report) => {

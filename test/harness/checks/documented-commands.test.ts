@@ -30,6 +30,7 @@ const SOURCES = globSync('{test,agent,lib,tools}/**/*.{ts,sh}', {
 /** Tests that run the commands of the pages that they name. */
 const DOCUMENT_TESTS = [
   'test/cluster/chart/documents.chart.test.ts',
+  'test/cluster/git/argo-cd.api.test.ts',
   'test/cluster/kubectl/manual.api.test.ts',
   'test/e2e/alerts/denial-guide.ts',
   'test/e2e/faults/pipeline.e2e.test.ts',

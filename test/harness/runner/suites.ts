@@ -36,6 +36,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'chart', level: 'cluster', tier: 'first' },
   { name: 'registry', level: 'cluster', tier: 'rest' },
   { name: 'archives', level: 'cluster', tier: 'by-name' },
+  { name: 'git', level: 'cluster', tier: 'by-name' },
   { name: 'compat', level: 'cluster', tier: 'by-name' },
 
   { name: 'native', level: 'node', tier: 'first' },

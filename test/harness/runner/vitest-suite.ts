@@ -7,6 +7,9 @@ import { REPOSITORY } from '../../../tools/host/repository.ts';
 import type { SuiteReport, SuiteResult } from './report.ts';
 import { type UnitFile, parseVitestReport } from './vitest-results.ts';
 
+/** Runs a command in a network namespace that has only loopback. */
+export const LOOPBACK_ONLY = ['unshare', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
+
 export async function runUnitSuite(report: SuiteReport): Promise<SuiteResult> {
   return await runVitestSuite(report, []);
 }
