@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { toFileFacts } from './file-state.ts';
 import { mergeViolation, violationKey, type Violation } from './violation.ts';
 
 const violation: Violation = {
@@ -70,6 +71,13 @@ describe('mergeViolation', () => {
     };
     expect(mergeViolation(known, latest)).toEqual(merged);
     expect(mergeViolation(latest, known)).toEqual(merged);
+  });
+
+  it('keeps no fact that would allow the file, if the latest occurrence lacks it', () => {
+    const known = at(5, { fileState: 'Volume', readOnlyVolume: true, initFile: 'Left', sharedMapping: true });
+    const latest = at(9, { fileState: 'Volume' });
+    for (const merged of [mergeViolation(known, latest), mergeViolation(latest, known)])
+      expect(toFileFacts(merged)).toEqual({ fileState: 'Volume' });
   });
 
   it('keeps the id of the known record', () => {

@@ -125,8 +125,11 @@ export function isHostFile({
 /** Adds the occurrences and users, and spans the times. Other fields come from the later record, the id from `known`. */
 export function mergeViolation<T extends Omit<ViolationRecord, 'id'>>(known: T, repeat: Omit<T, 'id'>): T {
   const latest = later(known.lastObservedTimestamp, repeat.lastObservedTimestamp);
-  const details: Writable<T> =
-    latest === known.lastObservedTimestamp ? { ...repeat, ...known } : { ...known, ...repeat };
+  const [older, newer] = latest === known.lastObservedTimestamp ? [repeat, known] : [known, repeat];
+  const details = { ...older, ...newer } as Writable<T>;
+  // These would allow the file, so they must not outlast an occurrence without them.
+  for (const fact of ['readOnlyVolume', 'initFile', 'sharedMapping'] as const)
+    if (newer[fact] === undefined) Reflect.deleteProperty(details, fact);
   const users = new Set([...(repeat.matchedUsers ?? []), ...(known.matchedUsers ?? [])]);
   if (users.size > 0) details.matchedUsers = [...users].slice(0, MAX_MATCHED_USERS);
   return {
