@@ -140,6 +140,16 @@ describe('with several policies', () => {
         volumeMounts: readOnly.map((each, n) => ({ name: 'v', mountPath: `/v${n}`, readOnly: each })),
       },
     ]);
+  const filled = (emptyDir: object) => {
+    const volumeMounts = [{ name: 'v', mountPath: '/v0' }];
+    const { metadata, spec } = exampleTemplate([{ command: ['/v0/x'], volumeMounts }]);
+    const initContainers = [{ ...exampleTemplate().spec.containers[0], name: 'copy', volumeMounts }];
+    return exampleDeployment({
+      metadata,
+      spec: { ...spec, initContainers, volumes: [{ name: 'v', emptyDir }] },
+    });
+  };
+  const initFiles = examplePolicy({}, only({ initFiles: 'Allow', ...ALL }));
   const readOnly = examplePolicy({ readOnlyVolumes: 'Allow', ...ALL });
   const extending = examplePolicy(
     {},
@@ -153,6 +163,8 @@ describe('with several policies', () => {
     [0, '0 warnings', [deploy([probe('b')]), extending]],
     [0, '/v0/x is allowed', [mounted(true), readOnly]],
     [1, '/v0/x is started and not allowed', [mounted(true, false), readOnly]],
+    [0, '/v0/x is allowed', [filled({}), initFiles]],
+    [1, '/v0/x is started and not allowed', [filled({ medium: 'Memory' }), initFiles]],
     [1, '/usr/bin/a is started and denied', [deploy(), examplePolicy(noA.executables)]],
     [0, '/bin/sh denies nothing', [deploy(), examplePolicy({ ...ALL, denied: ['/bin/sh', '/absent'] })]],
     [1, 'not allowed by policy wide', [deploy(), allow(), forAll({ allowed: ['/usr/bin/b'] })]],

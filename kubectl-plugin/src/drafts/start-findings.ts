@@ -90,6 +90,7 @@ function judgeStart(subject: Subject, start: Start): Verdict {
     fileState,
     loadedAs: isInterpreter ? 'Interpreter' : 'Program',
     readOnlyVolume: mount?.isReadOnly === true,
+    ...(mount?.hasInitFiles === true && { initFile: 'Left' }),
   });
   const objections = (fileState: FileState) =>
     policies.flatMap(({ policy, rules }) => {

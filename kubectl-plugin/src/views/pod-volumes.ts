@@ -7,8 +7,8 @@ import type {
 } from '@kubernetes/client-node';
 import { posix } from 'node:path';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
-import { readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
-import { listOf, numberOf, type Pod, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
+import { type InitSpec, readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
+import { listOf, numberOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 
 const EXECUTE_BITS = 0o111;
 
@@ -110,8 +110,8 @@ export type InitFilling =
 
 /** Undefined unless the volume is an `emptyDir` that an init container can write before the mount's container starts. */
 export function findInitFilling(
-  podSpec: Pod['spec'],
-  { container, volume }: VolumeMount,
+  podSpec: InitSpec | undefined,
+  { container, volume }: Pick<VolumeMount, 'container' | 'volume'>,
 ): InitFilling | undefined {
   const { initContainers = [], volumes = [] } = podSpec ?? {};
   const own = initContainers.findIndex(({ name }) => name === container);

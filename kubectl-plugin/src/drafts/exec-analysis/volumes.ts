@@ -1,5 +1,6 @@
 import { basename, dirname, join } from 'node:path/posix';
 import type { V1ConfigMap, V1ConfigMapProjection, V1Volume, V1VolumeMount } from '@kubernetes/client-node';
+import type { InitSpec } from '@runtime-enforcer/api/policy/init-runs';
 import {
   type Container,
   listOf,
@@ -21,7 +22,7 @@ import {
 } from '../../image/file-tree.ts';
 import type { Image, ImageReader } from '../../image/image-reader.ts';
 import { UNKNOWN } from './values.ts';
-import { isAlwaysReadOnly } from '../../views/pod-volumes.ts';
+import { findInitFilling, isAlwaysReadOnly } from '../../views/pod-volumes.ts';
 
 const UNKNOWN_VOLUME: Directory = { kind: 'directory', entries: new Map(), isOpaque: true, isUnknown: true };
 const DEFAULT_MODE = 0o644;
@@ -32,6 +33,8 @@ export interface Mount {
   readonly path: string;
   /** The container cannot write the volume, through this mount or another. */
   readonly isReadOnly: boolean;
+  /** By the pod's spec, its files are those that init containers leave. */
+  readonly hasInitFiles?: boolean;
   /** For an image volume that cannot be read. */
   readonly whyUnknown?: string;
 }
@@ -71,6 +74,8 @@ export function mountVolumes(
   expand: (text: string) => string,
 ): { readonly root: Directory; readonly mounts: readonly Mount[] } {
   const all = listOf(source.container.volumeMounts);
+  const initSpec = toInitSpec(source.podSpec);
+  const container = textOf(source.container.name);
   const ofPod = all.map((mount) => {
     const volume = volumeOf(mount, source);
     const found = images.get(textOf(volume.image?.reference));
@@ -84,6 +89,7 @@ export function mountVolumes(
         : (resolvePath(content, subPath).node ?? UNKNOWN_VOLUME),
       isReadOnly:
         isAlwaysReadOnly(volume) || all.every((each) => each.name !== mount.name || each.readOnly === true),
+      hasInitFiles: findInitFilling(initSpec, { container, volume: textOf(mount.name) })?.kind === 'left',
       ...(found instanceof PluginError && {
         whyUnknown: `it is on a volume that was not read: ${found.message}`,
       }),
@@ -108,6 +114,27 @@ export function mountVolumes(
     mounts.push({ ...mount, path });
   }
   return { root, mounts };
+}
+
+/** A manifest can have any value in any field. */
+function toInitSpec({ initContainers, volumes, shareProcessNamespace, hostPID }: PodSpec): InitSpec {
+  const emptyDirs = listOf(volumes).filter(({ emptyDir }) => emptyDir !== undefined);
+  return {
+    initContainers: listOf(initContainers).map(({ name, restartPolicy, volumeMounts }) => ({
+      name: textOf(name),
+      restartPolicy: textOf(restartPolicy),
+      volumeMounts: listOf(volumeMounts).map((each) => ({
+        name: textOf(each.name),
+        readOnly: each.readOnly === true,
+      })),
+    })),
+    volumes: emptyDirs.map(({ name, emptyDir }) => ({
+      name: textOf(name),
+      emptyDir: { medium: textOf(emptyDir?.medium) },
+    })),
+    shareProcessNamespace: shareProcessNamespace === true,
+    hostPID: hostPID === true,
+  };
 }
 
 function volumeOf({ name }: Unchecked<V1VolumeMount>, { podSpec }: ContainerSource): Unchecked<V1Volume> {
