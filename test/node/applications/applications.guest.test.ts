@@ -1,27 +1,36 @@
 import assert from 'node:assert/strict';
-import { chown, mkdtemp } from 'node:fs/promises';
+import { chown, mkdtemp, readFile } from 'node:fs/promises';
 import { after, before, it } from 'node:test';
 import type { Application } from '../../harness/images/application-clients.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { enforcedSuite } from '../../harness/runtime/enforced-suite.ts';
 import type { ViolationLine } from '../../harness/runtime/enforcer.ts';
 import { mustBeDenied, mustRun } from '../../harness/runtime/expectations.ts';
-import { type ContainerSpec, type Pod, removePod, runPod } from '../../harness/runtime/pod.ts';
+import {
+  containerCgroup,
+  type ContainerSpec,
+  type Pod,
+  removePod,
+  runPod,
+} from '../../harness/runtime/pod.ts';
 import { readProposals, replicaOf, waitForProposal } from '../../harness/runtime/proposals.ts';
 import { forwardHostPorts, type HostPorts } from '../cluster-agent/host-network.ts';
-import { APPLICATIONS, WITH_VOLUMES } from './applications.ts';
-import { load, mustServe, violationsOf } from './observations.ts';
+import { APPLICATIONS, KAFKA, KAFKA_MESSAGE, WITH_VOLUMES } from './applications.ts';
+import { exceptionsOf, load, mustServe, violationsOf } from './observations.ts';
 import { callOperator, OPERATOR_PORT_VARIABLE } from './operator-protocol.ts';
 
 /** No application starts it, so it marks the end of a trace. */
 const COPIER = '/usr/bin/install';
 const COPY = '/tmp/copy';
 const VALKEY_USER = 999;
+const KAFKA_LIBRARIES = '/tmp/*.so';
 
 interface Scenario {
   readonly application: Application;
   /** What the first start violates, without a remedy. */
   readonly violations?: readonly RegExp[];
+  /** The memory file from which its server runs the code that it compiles. */
+  readonly mapsMemoryFile?: string;
   /** Changes to the application that avoid the violations. */
   readonly advice?: Partial<ContainerSpec>;
   /** The place that a warning of the draft names. Without it, the draft is complete and has no warning. */
@@ -58,11 +67,7 @@ const SCENARIOS: readonly Scenario[] = [
     },
     draftEndsAt: /\/app\/jna-[\d.]+\.jar/,
   },
-  {
-    application: dotnet,
-    violations: [/^\/memfd:doublemapper/],
-    advice: { env: { DOTNET_EnableWriteXorExecute: '0' } },
-  },
+  { application: dotnet, mapsMemoryFile: 'doublemapper' },
   {
     application: permissions,
     violations: [/^\/app\/owned\//, /^\/app\/moded\//, /^\/app\/capable\//],
@@ -71,12 +76,7 @@ const SCENARIOS: readonly Scenario[] = [
   { application: npm },
   { application: bundler },
   { application: supervisord, draftEndsAt: /\/usr\/bin\/supervisord/ },
-  {
-    application: rabbitmq,
-    violations: [/^\/memfd:vmem/],
-    advice: { env: { ERL_FLAGS: '+JMsingle true' } },
-    draftEndsAt: /\/erlexec/,
-  },
+  { application: rabbitmq, mapsMemoryFile: 'vmem', draftEndsAt: /\/erlexec/ },
 ];
 
 const workloadIn = (namespace: string): string => `${namespace}-serving`;
@@ -137,9 +137,11 @@ enforcedSuite('under "only the image"', (suite) => {
     application: Application,
     namespace: string,
     change: Partial<ContainerSpec> = {},
+    work?: (pod: Pod) => Promise<void>,
   ): Promise<readonly string[]> {
     return await withPod(namespace, 'c', { image: application.image, ...change }, async (pod) => {
       await mustServe(suite, pod, application);
+      await work?.(pod);
       await mustRun(cri, pod, 'main', [COPIER, '/usr/bin/true', COPY]);
       const file = await waitForProposal(suite.enforcer, workloadIn(namespace), [COPIER]);
       const learned = (await readProposals(suite.enforcer)).get(file)?.spec.rulesByContainer['main'];
@@ -150,6 +152,24 @@ enforcedSuite('under "only the image"', (suite) => {
       assert.deepEqual(violated, [COPY]);
       return learned?.executables.allowed.filter((path) => path !== COPIER) ?? [];
     });
+  }
+
+  /** The executable mappings of the container's processes. */
+  async function readCodeMappings(pod: Pod): Promise<string> {
+    const pids = await readFile(`${containerCgroup(pod, 'main')}/cgroup.procs`, 'utf8');
+    let maps = '';
+    // A child can exit meanwhile.
+    for (const pid of pids.trim().split('\n'))
+      maps += await readFile(`/proc/${pid}/maps`, 'utf8').catch(() => '');
+    return maps.match(/^\S+ ..x.*\/.*/gm)?.join('\n') ?? '';
+  }
+
+  /** The broker decompresses each batch to validate it. */
+  async function mustCarry(pod: Pod, codec: string): Promise<void> {
+    const client = ['kcat', '-b', `127.0.0.1:${KAFKA.port}`, '-m', '120', '-t', codec];
+    await mustRun(cri, pod, 'main', [...client, '-P', '-z', codec, KAFKA_MESSAGE.path]);
+    const received = await mustRun(cri, pod, 'main', [...client, '-C', '-o', 'beginning', '-c', '1']);
+    assert.equal(received, `${KAFKA_MESSAGE.text}\n`);
   }
 
   async function checkDraft({ application, draftEndsAt }: Scenario, trace: readonly string[]): Promise<void> {
@@ -179,8 +199,30 @@ enforcedSuite('under "only the image"', (suite) => {
     await checkDraft({ application: valkey }, [...new Set(traces.flat())]);
   });
 
+  it('kafka serves all codecs after a trial with one, and one printed command', async () => {
+    const { name, image } = KAFKA;
+    await load(suite, await callOperator('protect', name, ''));
+    const lines = await withPod(name, 'b', { image }, async (pod) => {
+      await mustServe(suite, pod, KAFKA);
+      await mustCarry(pod, 'snappy');
+      await suite.enforcer.violation({ podName: pod.spec.name });
+      return await violationsOf(suite, pod);
+    });
+    assert.match(lines.map(({ executablePath }) => executablePath).join('\n'), /^\/tmp\/snappy-.*\.so$/);
+
+    await callOperator('choose', name, lines, KAFKA_LIBRARIES);
+    const adopted = await protect(name);
+    assert.deepEqual(exceptionsOf(adopted), [{ allowedLibraries: [KAFKA_LIBRARIES] }]);
+    await serve(KAFKA, name, {}, async (pod) => {
+      for (const codec of ['gzip', 'snappy', 'lz4', 'zstd']) await mustCarry(pod, codec);
+      const mappings = await readCodeMappings(pod);
+      for (const library of ['snappy-', 'liblz4-java-', 'libzstd-jni-'])
+        assert.ok(mappings.includes(`/tmp/${library}`), mappings);
+    });
+  });
+
   for (const scenario of SCENARIOS) {
-    const { application, violations, advice } = scenario;
+    const { application, violations, mapsMemoryFile, advice } = scenario;
     const { name } = application;
     it(`${name} serves ${violations ? 'after the printed remedy' : 'as it is'}, and its draft is right`, async () => {
       const first = await protect(name);
@@ -193,7 +235,11 @@ enforcedSuite('under "only the image"', (suite) => {
         assert.equal(commands.length, 1, commands.join('\n'));
         await load(suite, policy);
       }
-      await checkDraft(scenario, await serve(application, name));
+      const trace = await serve(application, name, {}, async (pod) => {
+        if (mapsMemoryFile !== undefined)
+          assert.match(await readCodeMappings(pod), new RegExp(`xs .* /memfd:${mapsMemoryFile}`));
+      });
+      await checkDraft(scenario, trace);
     });
     if (advice === undefined) continue;
     it(`${name} needs no remedy with ${JSON.stringify(advice)}`, async () => {

@@ -24,6 +24,15 @@ const MQTT_SESSION = [
 export const TOMCAT = createApplication('tomcat', 8110);
 export const MOSQUITTO = createApplication('mosquitto', 8111, MQTT_SESSION);
 
+/** A request for the brokers: its length, the key and version of `Metadata`, and no ID, client or topic. */
+const KAFKA_METADATA = `\0\0\0\x0f\0\x03\0\x04${'\0'.repeat(11)}`;
+
+/** The image of kafka-recipe.ts. */
+export const KAFKA = createApplication('kafka', 8129, KAFKA_METADATA);
+
+/** A file in Kafka's image. A client compresses a message only if that makes it shorter. */
+export const KAFKA_MESSAGE = { path: '/opt/kafka/message', text: 'an order '.repeat(100) };
+
 /** Those that do something else on a filled volume than on an empty one. */
 export const WITH_VOLUMES = [
   createApplication('s6', 8112),
@@ -38,6 +47,7 @@ export const WITH_OWN_SHELLS = [
   createApplication('pm2', 8117),
   createApplication('celery', 8118),
   createApplication('php', 8119),
+  createApplication('airflow', 8131),
 ] as const;
 
 /** A request for the item `agent.hostname`, after the protocol's header and its length. */

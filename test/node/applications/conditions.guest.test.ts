@@ -100,15 +100,14 @@ const SCENARIOS: readonly Scenario[] = [
   },
   { application: npm, program: '/usr/bin/node', shell: DASH, needs: ['texts'] },
   { application: bundler, program: '/usr/bin/ruby3.3', needs: [] },
-  { application: dotnet, program: '/usr/share/dotnet/dotnet', needs: ['files'] },
+  { application: dotnet, program: '/usr/share/dotnet/dotnet', needs: [] },
   { application: jna, program: JAVA, needs: ['files'] },
   { application: TOMCAT, program: JAVA, shell: DASH, needs: [] },
   {
     application: rabbitmq,
     program: `${ERLANG}/beam.smp`,
     shell: DASH,
-    needs: ['files', 'shellCallers', 'texts'],
-    commands: 2,
+    needs: ['shellCallers', 'texts'],
     // Erlang starts `sh -s` and writes its commands to the shell's input, where no rule can see them.
     shellCallers: [`${ERLANG}/erl_child_setup`],
   },

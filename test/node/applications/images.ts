@@ -9,7 +9,8 @@ import { createOciImage, toLayer } from '../../../tools/release/images/oci-image
 import type { Application } from '../../harness/images/application-clients.ts';
 import { runInRoot, writeFiles } from '../../harness/images/debian-layer.ts';
 import type { ImageTar } from '../../harness/vm/image-import.ts';
-import type { ApplicationName, OwnShellName, ValueName } from './applications.ts';
+import type { ApplicationName, KAFKA, OwnShellName, ValueName } from './applications.ts';
+import { KAFKA_RECIPE } from './kafka-recipe.ts';
 import { OWN_SHELL_RECIPES } from './own-shell-recipes.ts';
 import { BASE, DOWNLOADERS, type Recipe, RECIPES } from './recipes.ts';
 import { VALUE_RECIPES } from './value-recipes.ts';
@@ -23,13 +24,19 @@ const EXCLUDED = [
   'var/{cache,lib}/apt',
 ];
 
+/** Builds the image of an application of this suite. */
+export async function buildImage(
+  application: Application<ApplicationName | OwnShellName | ValueName | typeof KAFKA.name>,
+): Promise<ImageTar> {
+  const recipes = { ...RECIPES, ...OWN_SHELL_RECIPES, ...VALUE_RECIPES, kafka: KAFKA_RECIPE };
+  return await buildFromRecipe(application, recipes[application.name]);
+}
+
 /** Builds an image with whole packages, cached by recipe. Needs root, and pip, npm, mvn or micromamba for some. */
-export async function buildImage({
-  name,
-  image,
-  port,
-}: Application<ApplicationName | OwnShellName | ValueName>): Promise<ImageTar> {
-  const recipe = { ...RECIPES, ...OWN_SHELL_RECIPES, ...VALUE_RECIPES }[name];
+export async function buildFromRecipe(
+  { name, image, port }: Omit<Application, 'request'>,
+  recipe: Recipe,
+): Promise<ImageTar> {
   const make = async (directory: string) => {
     const layer = toLayer(await createLayer(recipe, directory), 'none');
     const defaults = { ...recipe, path: PATH, environment: { ...recipe.environment, PORT: String(port) } };

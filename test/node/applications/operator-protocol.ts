@@ -19,6 +19,12 @@ export interface Operator {
     violations: readonly ViolationLine[],
     label: 'To record' | 'To allow' | 'As the last resort',
   ) => Promise<{ readonly printed: string; readonly trial: string }>;
+  /** Like `explain` below, but runs the one printed command that has this pattern. */
+  readonly choose: (
+    namespace: string,
+    violations: readonly ViolationLine[],
+    pattern: string,
+  ) => Promise<string>;
   /** Runs `explain` for the first violation of a managed policy, and then its command. Returns all that both print. */
   readonly explain: (namespace: string, violations: readonly ViolationLine[]) => Promise<string>;
   /** The policy that `protect WORKLOAD --mode protect` writes for a proposal. Both are files. */

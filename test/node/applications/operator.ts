@@ -79,6 +79,16 @@ export function createOperator(
     return toFile(await read(namespace, MANAGED_POLICY_NAME));
   }
 
+  /** Stores the violations of a managed policy, and returns all that `explain` prints for the first one. */
+  async function explainFirst(namespace: string, lines: readonly ViolationLine[]): Promise<string> {
+    const { podName = '', executablePath = '', containerName = '' } = lines[0] ?? {};
+    await store({ namespace, name: MANAGED_POLICY_NAME }, withIds(lines));
+    const words = ['explain', podName, executablePath, '-c', containerName, '-n', namespace];
+    const { stdout, stderr } = await runner.plugin(words);
+    note(stdout + stderr);
+    return stdout + stderr;
+  }
+
   /**
    * Only `explain` offers to allow a changed program, or a shell that was denied. For the libraries, the files on volumes
    * and the programs of a shell text that an operator recognises, the guide has one command.
@@ -136,20 +146,16 @@ export function createOperator(
       for (const line of listPrinted(source, label)) await type(line);
       return { printed, trial: toFile(await read(namespace, TRIAL_POLICY_NAME)) };
     },
+    async choose(namespace, lines, pattern) {
+      const printed = await explainFirst(namespace, lines);
+      const commands = printed.match(/kubectl runtime-enforcer .*/g) ?? [];
+      const [line, ...others] = commands.filter((each) => each.includes(shellWord(pattern)));
+      if (line === undefined || others.length > 0)
+        throw new Error(`expected one command with ${pattern} in:\n${printed}`);
+      return printed + (await type(line));
+    },
     async explain(namespace, lines) {
-      const { podName = '', executablePath = '', containerName = '' } = lines[0] ?? {};
-      await store({ namespace, name: MANAGED_POLICY_NAME }, withIds(lines));
-      const { stdout, stderr } = await runner.plugin([
-        'explain',
-        podName,
-        executablePath,
-        '-c',
-        containerName,
-        '-n',
-        namespace,
-      ]);
-      const printed = stdout + stderr;
-      note(printed);
+      const printed = await explainFirst(namespace, lines);
       return printed + (await type(findPrinted(printed, 'To allow')));
     },
     promote(text) {

@@ -140,6 +140,53 @@ ${LINK_BUSYBOX}`,
     entrypoint: ['/entrypoint.sh'],
     command: ['celery', '--app=tasks', 'worker', '--concurrency=1'],
   },
+  airflow: {
+    packages: ['python3', 'libstdc++6', 'tzdata'],
+    download: {
+      registry: 'pypi',
+      packages: ['apache-airflow-core==3.3.2', 'apache-airflow-providers-standard==1.21.0'],
+    },
+    files: {
+      // In place of the scheduler, each request renders and executes the task. The flaw: a run's parameter is in the text.
+      'app/worker.py': `import http.server, os, urllib.parse
+from airflow.providers.standard.operators.bash import BashOperator
+from airflow.sdk import DAG
+
+EXPORT = """set -euo pipefail
+mkdir -p /data/exports
+touch /data/exports/{{ params.table }}
+ls /data/exports | wc -l
+"""
+
+def run(table):
+    task = BashOperator(task_id="export", bash_command=EXPORT, dag=DAG("nightly"))
+    context = {"params": {"table": table}}
+    task.render_template_fields(context)
+    try:
+        return task.execute(context)
+    except Exception as error:
+        return repr(error)
+
+class Client(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        table = urllib.parse.unquote_plus(self.path.partition("?table=")[2])
+        text = run(table) if table else "airflow serves"
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+if __name__ == "__main__":
+    http.server.HTTPServer(("", int(os.environ["PORT"])), Client).serve_forever()
+`,
+    },
+    // Running the task stores the byte code of its modules.
+    run: `mv /download /app/packages
+export PYTHONDONTWRITEBYTECODE= PYTHONPATH=/app/packages:/app AIRFLOW_HOME=/app/home
+python3 -c 'import worker; result = worker.run("a"); assert result == "1", result'
+rm -r /data/exports`,
+    environment: { PYTHONPATH: '/app/packages', AIRFLOW_HOME: '/app/home' },
+    entrypoint: ['python3', '/app/worker.py'],
+  },
   php: {
     packages: ['apache2-bin', 'libapache2-mod-php8.4', 'iputils-ping', 'libcap2-bin'],
     files: {

@@ -6,9 +6,9 @@ import { type Application, toPostgresSession } from '../../harness/images/applic
 import { eventually } from '../../harness/runner/eventually.ts';
 import { WITH_OWN_SHELLS } from './applications.ts';
 import { request, send } from './clients.ts';
-import { INJECTED_OUTPUT, type Scenario } from './scenario.ts';
+import { INJECTED_OUTPUT, type Running, type Scenario } from './scenario.ts';
 
-const [postgresql, pm2, celery, php] = WITH_OWN_SHELLS;
+const [postgresql, pm2, celery, php, airflow] = WITH_OWN_SHELLS;
 const POSTGRES = '/usr/lib/postgresql/17/bin/postgres';
 
 export const OWN_SHELL_SCENARIOS: readonly Scenario[] = [
@@ -67,7 +67,31 @@ export const OWN_SHELL_SCENARIOS: readonly Scenario[] = [
     needs: { kind: 'nothing' },
     injections: [async () => await list(celery, '; id')],
   },
+  {
+    application: airflow,
+    program: '/usr/bin/python3.13',
+    startShell: async (running) => await mustExport(running, 'orders'),
+    async rehearse(running) {
+      for (const table of ['customers', 'invoices']) await mustExport(running, table);
+    },
+    work: async (running) => await mustExport(running, 'returns_2031'),
+    needs: {
+      kind: 'texts',
+      entries: [
+        'set -euo pipefail\nmkdir -p /data/exports\ntouch /data/exports/{}{}\nls /data/exports | wc -l\n',
+      ],
+    },
+    // The result of a task is the last line of its output.
+    injections: ['a; id; exit', 'a\nid\nexit', 'a$(id >&2); exit'].map(
+      (table) => async () => String(await request(airflow, { table })),
+    ),
+  },
 ];
+
+async function mustExport({ data }: Running, table: string): Promise<void> {
+  assert.match(String(await request(airflow, { table })), /^\d+$/);
+  assert.ok((await readdir(`${data}/exports`)).includes(table));
+}
 
 async function list(application: Application, name: string): Promise<string> {
   return String(await request(application, { name }));

@@ -1,8 +1,10 @@
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { runHostCommand } from '../../../tools/host/host-command.ts';
 import type { ImageDefaults } from '../../../tools/release/images/oci-image.ts';
 import type { ApplicationName } from './applications.ts';
 
-const JAVA_HOME = '/usr/lib/jvm/java-21-openjdk-amd64';
+export const JAVA_HOME = '/usr/lib/jvm/java-21-openjdk-amd64';
 const NETTY = '4.2.21.Final';
 
 /** A Dockerfile, as data. */
@@ -35,11 +37,26 @@ export const DOWNLOADERS = {
       await runHostCommand(['mvn', '--batch-mode', '--quiet', 'dependency:copy', ...properties]);
     }
   },
+  async 'maven-with-dependencies'(packages: readonly string[], target: string) {
+    const dependencies = packages.map((each) => `<dependency>${toCoordinates(each)}</dependency>`).join('');
+    const project = `<modelVersion>4.0.0</modelVersion>${toCoordinates('local.test:image:1')}`;
+    const pom = join(target, 'pom.xml');
+    await mkdir(target);
+    await writeFile(pom, `<project>${project}<dependencies>${dependencies}</dependencies></project>`);
+    const flags = ['--batch-mode', '--quiet', '--file', pom, `-DoutputDirectory=${target}`];
+    await runHostCommand(['mvn', ...flags, 'dependency:copy-dependencies']);
+  },
   async 'conda-forge'(packages: readonly string[], target: string) {
     const flags = ['--yes', '--quiet', '--no-deps', '--always-copy', '--override-channels'];
     await runHostCommand(['micromamba', 'create', ...flags, '-c', 'conda-forge', '-p', target, ...packages]);
   },
 };
+
+/** `GROUP:NAME:VERSION` as elements of a POM. */
+function toCoordinates(artifact: string): string {
+  const [group = '', name = '', version = ''] = artifact.split(':');
+  return `<groupId>${group}</groupId><artifactId>${name}</artifactId><version>${version}</version>`;
+}
 
 export const BASE: Recipe = {
   packages: [

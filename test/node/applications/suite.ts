@@ -7,7 +7,7 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
-import type { Application } from '../../harness/images/application-clients.ts';
+import { type Application, APPLICATIONS as COMMON } from '../../harness/images/application-clients.ts';
 import { buildApplicationImages } from '../../harness/images/applications.ts';
 import { buildTestImages } from '../../harness/images/build.ts';
 import { setup as packagePlugin } from '../../harness/plugin/package-plugin.ts';
@@ -20,6 +20,7 @@ import type { ImageTar } from '../../harness/vm/image-import.ts';
 import {
   APPLICATIONS,
   INJECTION_IN_GUEST,
+  KAFKA,
   MOSQUITTO,
   TOMCAT,
   WITH_OWN_SHELLS,
@@ -62,9 +63,13 @@ export const run: RunSuite = async (report) => {
 };
 
 async function buildCommonAssets(): Promise<Assets> {
-  const images = (await buildApplicationImages()).filter(({ ref }) => ref.includes('/postgres:'));
-  for (const application of selectByName([...APPLICATIONS, ...WITH_VOLUMES, TOMCAT, MOSQUITTO]))
-    images.push(await buildImage(application));
+  const [, postgres] = COMMON;
+  const images: ImageTar[] = [];
+  for (const each of selectByName([postgres, ...APPLICATIONS, ...WITH_VOLUMES, TOMCAT, MOSQUITTO, KAFKA])) {
+    if (each.name === 'postgres')
+      images.push(...(await buildApplicationImages()).filter(({ ref }) => ref === each.image));
+    else images.push(await buildImage(each));
+  }
   return await withDisk(images, 'disk-for-applications');
 }
 
