@@ -27,6 +27,7 @@ jobs:
           - drafts applications
           - walk-through
           - alerts
+          - add-ons
           - installation
           - faults
           - kind

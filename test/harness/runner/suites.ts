@@ -59,6 +59,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'release', level: 'e2e', tier: 'by-name' },
   { name: 'kind', level: 'e2e', tier: 'by-name' },
   { name: 'alerts', level: 'e2e', tier: 'by-name' },
+  { name: 'add-ons', level: 'e2e', tier: 'by-name' },
   { name: 'faults', level: 'e2e', tier: 'by-name' },
   { name: 'conformance', level: 'e2e', tier: 'by-name' },
 ];

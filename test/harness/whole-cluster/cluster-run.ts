@@ -52,6 +52,8 @@ export interface SuiteNeeds {
   readonly certManager?: true;
   /** Include the images of real applications. */
   readonly applications?: true;
+  /** Leave out the collector's image, which takes minutes to build. */
+  readonly withoutCollector?: true;
   /** Further images. */
   readonly images?: readonly ImageTar[];
   /** Include the images of these earlier releases, each below a repository of its own. */
@@ -111,8 +113,9 @@ export async function runClusterFile(
  */
 export async function prepareWholeCluster(needs: SuiteNeeds = {}): Promise<Readonly<Record<string, string>>> {
   await (programs ??= preparePrograms());
-  const { newestContainerd, nextAgent, certManager, applications, released, images } = needs;
-  const key = JSON.stringify({ nextAgent, certManager, applications, released, images });
+  const { newestContainerd, nextAgent, certManager, applications, released, images, withoutCollector } =
+    needs;
+  const key = JSON.stringify({ nextAgent, certManager, applications, released, images, withoutCollector });
   const disk = disks.get(key) ?? nodeDisk(needs);
   disks.set(key, disk);
   return {
@@ -152,7 +155,7 @@ async function nodeDisk({
     });
     const images = [
       ...(await buildTestImages(printProgress)),
-      await createCollectorImage(directory),
+      ...(needs.withoutCollector ? [] : [await createCollectorImage(directory)]),
       ...(await createWebImages(directory)),
       ...(await createShopImages(directory)),
       ...product,
