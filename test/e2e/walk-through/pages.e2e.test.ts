@@ -130,7 +130,7 @@ describe('guides', () => {
     it.each(await pageSections('guides/resolve-violations.md'))('$title', play);
   });
 
-  describe('software that needs an exception', async () => {
+  describe('known software', async () => {
     it.each(await pageSections('guides/known-software.md'))('$title', play);
   });
 
