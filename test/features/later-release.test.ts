@@ -67,6 +67,7 @@ const WRITING: Readonly<Record<string, readonly string[]>> = {
   'policy create': ['-f FILE'],
   'policy ack': ['POLICY --all --reason known'],
   'policy canary': ['POLICY --for 1h'],
+  'policy handover': ['POLICY'],
   'policy monitor': ['POLICY'],
   'policy protect': ['POLICY'],
   promote: ['deploy-web'],
