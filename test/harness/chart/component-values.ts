@@ -1,3 +1,4 @@
+import { ROOT_CHART_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { expect } from 'vitest';
 import { CERTIFICATE_MODES } from './combinations.ts';
@@ -131,7 +132,7 @@ export function programCases(component: 'agent' | 'controller' | 'debugger'): Va
       `${component}.serviceAccount.annotations`,
       within({ serviceAccount: { annotations: { role: 'x' } } }),
       (rendered) => named(rendered, 'ServiceAccount', `runtime-enforcer-${component}`)?.metadata.annotations,
-      { role: 'x' },
+      { role: 'x', [ROOT_CHART_ANNOTATION]: 'true' },
     ],
     [
       `${component}.podSecurityContext`,
