@@ -5,9 +5,10 @@ import { DEFAULT_CAPACITY } from './load/load-plan.ts';
 import { readOutcomes, OUTCOME_NAMES } from './outcomes.ts';
 
 describe('kernel maps', () => {
-  it('take less than 5 MB of kernel memory by default, on two processors', () => {
+  it('take less than 5 MB of kernel memory by default, on two processors, and 70 kB for init files', () => {
     const { maps, close } = openExampleMaps(loadNative(), { capacity: DEFAULT_CAPACITY });
-    const { allowed, ...others } = maps;
+    const { allowed, initVolumes, ...others } = maps;
+    const forInitFiles = initVolumes.memoryBytes();
     const all = [...Object.values(others), ...allowed.map(({ map }) => map)];
     const bytes = all.reduce((sum, map) => sum + map.memoryBytes(), 0);
     // Only this map has a value for each processor.
@@ -15,6 +16,7 @@ describe('kernel maps', () => {
     const ofFurtherProcessors = (valueBytes - 2 * valueSize) * maxEntries;
     close();
     expect(bytes - ofFurtherProcessors).toBeLessThan(5_000_000);
+    expect(forInitFiles).toBeLessThan(70_000);
   });
 
   it('adds up the outcomes of all processors', async () => {
