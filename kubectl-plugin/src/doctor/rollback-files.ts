@@ -5,7 +5,7 @@ import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
-import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import { narrowestScope, type NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import {
@@ -122,12 +122,13 @@ function findSharedMappings(checked: CheckedContainer, mapping: ReadonlySet<stri
   const key = [policy.metadata.namespace, workload?.kind, workload?.name, container].join('/');
   if (!mapping.has(key) && !containersWithMappings(readLearnedCalls(policy)).includes(container))
     return undefined;
+  const scope = scopeOfContainer(checked);
   return {
     check: 'rollback',
     severity: 'warning',
     subject: `${titleOf(checked)}, container ${container}`,
     message: `${RELEASE} denies its shared mappings of memory files. The repair also lets it load libraries from memory files`,
-    repair: policyCommand('set', checked, [container, 'memoryFiles=Allow']),
+    repair: scope && policyCommand('set', checked, [container, 'memoryFiles=Allow'], scope),
   };
 }
 
@@ -156,30 +157,28 @@ function titleOf({ pod, workload = { kind: 'Pod', name: pod.metadata.name } }: C
 
 /** Switches the workload of a container to monitor mode. */
 export function exemptionCommand(checked: CheckedContainer): string | undefined {
-  return policyCommand('monitor', checked, []);
+  const scope = scopeOfContainer(checked);
+  return scope && policyCommand('monitor', checked, [], scope);
 }
 
-/** A command of the policy that checks a container, for the narrowest scope that covers its next pod, if it has one. */
-function policyCommand(
+/** The narrowest scope that covers the next pod of a container, if it has one. */
+export function scopeOfContainer({ workload, image = '' }: CheckedContainer): NarrowScope | undefined {
+  return narrowestScope({ workloadKind: workload?.kind ?? '', workloadName: workload?.name ?? '', image });
+}
+
+/** A command for the policy that checks a container, or for its cluster policy. */
+export function policyCommand(
   verb: string,
-  checked: CheckedContainer,
+  { policy }: CheckedContainer,
   operands: readonly string[],
-): string | undefined {
-  const { policy, workload, image = '' } = checked;
+  scope: NarrowScope | undefined,
+  options: readonly string[] = [],
+): string {
   const manager = managerOf(policy);
-  const words = [
-    'policy',
-    verb,
-    manager === undefined ? policy.metadata.name : `cwp/${manager}`,
-    ...operands,
-  ];
-  const scope = narrowestScope({
-    workloadKind: workload?.kind ?? '',
-    workloadName: workload?.name ?? '',
-    image,
-  });
-  if (scope === undefined) return undefined;
-  if (scope.workload !== undefined) words.push('--workload', workloadOperand(scope.workload));
-  if (scope.image !== undefined) words.push('--image', scope.image);
-  return `kubectl runtime-enforcer ${[...words, '-n', policy.metadata.namespace].map(shellWord).join(' ')}`;
+  const target = manager === undefined ? policy.metadata.name : `cwp/${manager}`;
+  const words = ['policy', verb, target, ...operands];
+  if (scope?.workload !== undefined) words.push('--workload', workloadOperand(scope.workload));
+  if (scope?.image !== undefined) words.push('--image', scope.image);
+  words.push(...options, '-n', policy.metadata.namespace);
+  return `kubectl runtime-enforcer ${words.map(shellWord).join(' ')}`;
 }

@@ -1,7 +1,6 @@
 // Who is denied after a rollback has been prepared, and the commands that give them what the earlier release can express.
 import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
 import { type EffectiveRules, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { shellAccessOf } from '@runtime-enforcer/api/policy/shell-access';
 import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
@@ -21,17 +20,13 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { HOLE } from '@runtime-enforcer/api/shell/holes';
 import { toReleasedEntry } from '@runtime-enforcer/api/shell/released-entries';
 import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
-import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
 import type { Line } from '../base/line.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import type { Note } from '../base/terminal.ts';
 import { fieldsAfter, lacksTemporaryExceptions } from '../doctor/rollback-check.ts';
 import { isRefusedEntry } from '../doctor/rollback-entries.ts';
-import { exemptionCommand } from '../doctor/rollback-files.ts';
-import { shellWord } from '../output/shell-word.ts';
-import { workloadOperand } from '../rules/policy-exceptions.ts';
+import { exemptionCommand, policyCommand, scopeOfContainer } from '../doctor/rollback-files.ts';
 import type { CheckedContainer } from '../views/exception-coverage.ts';
-import { PLUGIN } from './plan.ts';
 
 /** How `system()`, `popen()` and Node.js start a shell. */
 const SHELL_CALLS = [
@@ -174,19 +169,14 @@ function hasField(version: string, name: string): boolean {
 }
 
 function toCommand({ checked, version }: Outlook, settings: Settings, until: string | undefined): string {
-  const { policy, container, workload, image = '' } = checked;
-  const manager = managerOf(policy);
-  const words = ['policy', 'set', manager === undefined ? policy.metadata.name : `cwp/${manager}`, container];
+  const words = [checked.container];
   for (const name of ALL_LIST_NAMES) {
     for (const entry of settings[name] ?? [])
       words.push(`${name}+=${typeof entry === 'string' ? entry : JSON.stringify(entry)}`);
   }
   for (const name of SWITCH_NAMES) if (settings[name] !== undefined) words.push(`${name}=${settings[name]}`);
-  const placed = { workloadKind: workload?.kind ?? '', workloadName: workload?.name ?? '', image };
-  const scope = hasField(version, 'workload') ? narrowestScope(placed) : undefined;
-  if (scope?.workload !== undefined) words.push('--workload', workloadOperand(scope.workload));
-  if (scope?.image !== undefined) words.push('--image', scope.image);
-  if (until !== undefined)
-    words.push('--for', `${Math.ceil((Date.parse(until) - clusterNowMs()) / 60_000)}m`);
-  return `${PLUGIN} ${[...words, '-n', policy.metadata.namespace].map(shellWord).join(' ')}`;
+  const scope = hasField(version, 'workload') ? scopeOfContainer(checked) : undefined;
+  const end =
+    until === undefined ? [] : ['--for', `${Math.ceil((Date.parse(until) - clusterNowMs()) / 60_000)}m`];
+  return policyCommand('set', checked, words, scope, end);
 }
