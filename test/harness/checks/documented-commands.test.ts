@@ -4,7 +4,7 @@ import { COMMANDS, helpText, readCommand } from '@runtime-enforcer/agent/command
 import { parseImagesOptions } from '../../../tools/release/images/options.ts';
 import { describe, expect, it } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
-import { SELECTORS } from '../runner/suites.ts';
+import { SELECTORS, SUITES } from '../runner/suites.ts';
 import { documentBlocks, typedCommands } from './document-blocks.ts';
 
 /** A command in a code block, or inline code, and its document. */
@@ -119,6 +119,9 @@ describe('documented commands', () => {
         for (const name of given) expect([...benches, 'all', 'NAME'], at).toContain(name);
       else if (script === 'test')
         for (const name of given) expect([...SELECTORS, 'SUITE', '--serial'], at).toContain(name);
+      else if (script === 'test:release')
+        for (const name of given)
+          expect([...SUITES.map((suite) => suite.name), 'SUITE', '--table'], at).toContain(name);
       else if (script === 'test:unit' || script === 'test:watch')
         for (const path of given) expect(existsSync(join(REPOSITORY, path)), `${at}: ${path}`).toBe(true);
       else if (script === 'images')
