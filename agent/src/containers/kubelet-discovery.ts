@@ -1,4 +1,4 @@
-import { readdir, readFile, readlink } from 'node:fs/promises';
+import { readdir, readFile, readlink, stat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import type { Native } from '../kernel/native.ts';
 import { presentCgroupId, type CgroupTree } from './cgroup-tree.ts';
@@ -166,9 +166,19 @@ export async function findFirstProcess(directory: string): Promise<ProcessFacts 
   return first;
 }
 
+/** Whether the root of the process is this directory. False if either cannot be read. */
+export async function hasRoot(pid: number, directory: string): Promise<boolean> {
+  try {
+    const [root, other] = await Promise.all([stat(`/proc/${pid}/root`), stat(directory)]);
+    return root.dev === other.dev && root.ino === other.ino;
+  } catch {
+    return false;
+  }
+}
+
 /** The second field is an arbitrary name, and ends at the last parenthesis. */
-function parseProcessFacts(pid: number, stat: string): ProcessFacts | undefined {
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+function parseProcessFacts(pid: number, line: string): ProcessFacts | undefined {
+  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
   /** By its number in proc_pid_stat(5). */
   const field = (number: number): number => Number(fields[number - 3] ?? 0);
   if (fields.length < 20) return undefined;

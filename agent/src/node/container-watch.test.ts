@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ReconcileReport } from '../containers/container-binder.ts';
-import type { NriPodSandbox } from '../nri/messages.ts';
+import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { ContainerWatch, type PodSource, type ReadPod } from './container-watch.ts';
 import { createKnownPods } from '../standalone/known-pods.ts';
 import { createFakeKernel, fakeReporting, type FakeKernel } from '../testing/fake-kernel.ts';
@@ -43,6 +43,7 @@ function start(source: ReadPod | PodSource = {}, timings = TIMINGS): void {
   watch = new ContainerWatch({
     tree: { root: join(root, 'cgroup') },
     logDirectory: join(root, 'log'),
+    hostRoot: join(root, 'host'),
     binder: kernel.binder,
     podSource: typeof source === 'function' ? { readPod: source } : source,
     isConnected: () => isConnected,
@@ -82,6 +83,18 @@ const pod: NriPodSandbox = {
   cgroupParent: '',
   runtimeHandler: '',
   pid: 0,
+};
+const created: NriContainer = {
+  id: id('app'),
+  podSandboxId: pod.id,
+  name: 'app',
+  state: 'created',
+  image: 'shop/web:1',
+  pid: 0,
+  labels: new Map(),
+  annotations: new Map(),
+  args: [],
+  cgroupsPath: '',
 };
 const awaitComparisons = async (count: number): Promise<void> => {
   const verify = vi.spyOn(kernel.binder, 'verify');
@@ -272,22 +285,27 @@ describe('connected to the runtime', () => {
     isConnected = true;
     for (const name of ['sandbox', 'app']) await createCgroup(name);
     start();
-    watch.remember([pod], {
-      id: id('app'),
-      podSandboxId: pod.id,
-      name: 'app',
-      state: 'created',
-      image: 'shop/web:1',
-      pid: 0,
-      labels: new Map(),
-      annotations: new Map(),
-      args: [],
-      cgroupsPath: '',
-    });
+    watch.remember([pod], created);
     await expect
       .poll(() => kernel.binder.container(id('app')))
       .toMatchObject({ policies: [{ key: 'shop/web' }], image: 'shop/web:1' });
     expect(registrations).toBe(0);
+  });
+
+  it("does not bind a container that a slow runtime is still creating in the node's root", async () => {
+    isConnected = true;
+    await symlink('/', join(root, 'host'));
+    for (const name of ['sandbox', 'app']) await createCgroup(name);
+    start();
+    watch.remember([pod], created);
+    await awaitComparisons(4);
+    expect(kernel.binder.container(id('app'))).toBeUndefined();
+    expect(registrations).toBe(0);
+
+    await rm(join(root, 'host'));
+    await expect
+      .poll(() => kernel.binder.container(id('app')))
+      .toMatchObject({ policies: [{ key: 'shop/web' }] });
   });
 
   it('registers again for an unidentified container, with backoff', async () => {

@@ -10,6 +10,7 @@ import type { ContainerBinder, ReconcileReport } from '../containers/container-b
 import {
   findContainerNames,
   findFirstProcess,
+  hasRoot,
   linkedContainerId,
   listContainerLinks,
   listPodCgroups,
@@ -63,6 +64,8 @@ export interface PodSource {
 interface ContainerWatchParts {
   readonly tree: Pick<CgroupTree, 'root'>;
   readonly logDirectory: string;
+  /** A path to the root directory of the node. */
+  readonly hostRoot: string;
   readonly binder: Pick<ContainerBinder, 'container' | 'containers' | 'hasEnded' | 'bindRunning' | 'verify'>;
   /** Awaited before containers of these pods are bound. Must not reject. */
   readonly prepare?: (pods: readonly NriPodSandbox[]) => Promise<void>;
@@ -311,7 +314,7 @@ export class ContainerWatch {
       try {
         const result = await this.#identify(cgroup);
         if (result === 'unnamed') unnamed.push(cgroup);
-        else if (result !== 'ended') found.push(result);
+        else if (result !== 'notRunning') found.push(result);
       } catch (error) {
         problem = error;
       }
@@ -330,12 +333,15 @@ export class ContainerWatch {
   }
 
   /** Rejects if the request for the pod fails. */
-  async #identify(cgroup: PodCgroup): Promise<FoundContainer | 'unnamed' | 'ended'> {
-    const names = await this.#namesOf(cgroup.containerId);
+  async #identify(cgroup: PodCgroup): Promise<FoundContainer | 'unnamed' | 'notRunning'> {
+    const linked = await findContainerNames(this.#parts.logDirectory, this.#links, cgroup.containerId);
+    const names = linked ?? this.#createdNames(cgroup.containerId);
     const known = names && (await this.#podOf(names, cgroup.containerId));
     if (names === undefined || known === undefined) return 'unnamed';
     const process = await findFirstProcess(`${this.#parts.tree.root}${cgroup.path}`);
-    if (process === undefined) return 'ended';
+    if (process === undefined) return 'notRunning';
+    // A slot keeps the root that its container had when it was bound, and a slow runtime may not have changed it yet.
+    if (linked === undefined && (await hasRoot(process.pid, this.#parts.hostRoot))) return 'notRunning';
     const { pod, image } = known;
     const container: NriContainer = {
       id: cgroup.containerId,
@@ -352,10 +358,8 @@ export class ContainerWatch {
     return { pod, container };
   }
 
-  /** From the log link, or else from CreateContainer, but only once no StartContainer event is expected any more. */
-  async #namesOf(containerId: string): Promise<ContainerNames | undefined> {
-    const linked = await findContainerNames(this.#parts.logDirectory, this.#links, containerId);
-    if (linked !== undefined) return linked;
+  /** The names from CreateContainer, but only once no StartContainer event is expected any more. */
+  #createdNames(containerId: string): ContainerNames | undefined {
     const mayGetEvent = this.#parts.isConnected() && !this.#unidentifiedBefore.has(containerId);
     return mayGetEvent ? undefined : this.#created.get(containerId);
   }

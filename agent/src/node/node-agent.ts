@@ -18,6 +18,7 @@ import {
 import type { LateContainer } from '../containers/container-binder.ts';
 import { describeContainer } from '../containers/container-locator.ts';
 import { CONTAINER_LOG_DIRECTORY } from '../containers/kubelet-discovery.ts';
+import { HOST_PID } from '../kernel/mount-info.ts';
 import { readAgentPod } from '../containers/own-pods.ts';
 import type { ContainerLookup } from '../kernel/enforcer.ts';
 import { readMounts } from '../kernel/mount-info.ts';
@@ -454,6 +455,7 @@ export class NodeAgent {
     return new ContainerWatch({
       tree,
       logDirectory: CONTAINER_LOG_DIRECTORY,
+      hostRoot: `/proc/${HOST_PID}/root`,
       binder,
       prepare: (pods) => policies.prepareRunning(pods),
       podSource,
