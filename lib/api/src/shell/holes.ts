@@ -2,7 +2,7 @@
 
 /** Stands for a value whose bytes need no quoting where the hole stands. */
 export const HOLE = '{}';
-/** Stands for a value in any quoting. Release 0.4.0 refuses every entry that contains it. */
+/** Stands for a value whose special characters are quoted or escaped. Release 0.4.0 refuses every entry that contains it. */
 export const WIDE_HOLE = '{}{}';
 /** Before a wide hole and outside of quotes: the value may be a negative number. */
 export const MAY_BE_NEGATIVE = '-?';

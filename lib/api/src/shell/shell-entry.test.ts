@@ -364,3 +364,17 @@ describe('a text', () => {
     expect(shellTextOf(['sh', '-ic', 'a'])).toBeUndefined();
   });
 });
+
+describe('the quoting of a wide hole', () => {
+  it.each(['!', '^', ']', '{', '}', '#', '~'])('takes %s only in quotes or after a backslash', (special) => {
+    expect(fitsShellEntry('echo {}{}', `echo a${special}b`)).toBe(false);
+    for (const word of [`'a${special}b'`, `"a${special}b"`, `a\\${special}b`])
+      expect(fitsShellEntry('echo {}{}', `echo ${word}`), word).toBe(true);
+  });
+
+  it('has a literal question mark within quotes', () => {
+    expect(fitsShellEntry('echo {}{}?', "echo ''")).toBe(true);
+    expect(fitsShellEntry("echo '{}{}?'", "echo ''")).toBe(false);
+    expect(fitsShellEntry("echo '{}{}?'", "echo 'a?'")).toBe(true);
+  });
+});
