@@ -1,4 +1,5 @@
 // The rows of docs/reference/incidents.md. Every path is a copy of a harmless guest program.
+// After adding a row, run the test with RUNTIME_ENFORCER_WRITE_INCIDENTS=true, which writes the table.
 
 /** Programs of which each starts the next, and then the arguments of the last. The entrypoint's shell starts the first. */
 export type Run = readonly string[];
