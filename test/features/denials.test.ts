@@ -1,9 +1,16 @@
 // From a denial to a decision: the evidence, the two branches, and what their commands do.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { POLICIES, policyOf } from '../../kubectl-plugin/src/cluster/objects.ts';
 import { groupViolations } from '../../kubectl-plugin/src/ui/server/violation-groups.ts';
-import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
+import { selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { decidePath } from '@runtime-enforcer/api/policy/matcher';
+import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import { collectionPath } from '@runtime-enforcer/kube/resource-path';
+import { REPOSITORY } from '../../tools/host/repository.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 
 const SHELL = '/usr/bin/dash';
@@ -32,8 +39,12 @@ async function follow(cluster: MemoryCluster, line: string): Promise<string[]> {
   return commands;
 }
 
+function policiesIn(cluster: MemoryCluster) {
+  return cluster.api.list(collectionPath(POLICIES, 'shop')).map((each) => policyOf(each));
+}
+
 function groupsOnPage(cluster: MemoryCluster) {
-  return groupViolations(cluster.api.list(collectionPath(POLICIES, 'shop')).map((each) => policyOf(each)));
+  return groupViolations(policiesIn(cluster));
 }
 
 /** A web server whose own policy lists only the server. */
@@ -112,6 +123,57 @@ describe('a dropped program', () => {
     expect(await print(cluster, OF_MINER)).toMatch(
       /Count: +denied 1 time\nFirst seen: +(.*)\nLast seen: +\1\n/,
     );
+  });
+
+  it.each([
+    ['an allow-list', {}, false],
+    ['a policy that denies unlisted containers', { unlistedContainers: 'deny' }, true],
+    ['default rules', { defaultRules: { executables: { allowed: [], unlistedCommands: 'Deny' } } }, true],
+  ])('is copied by programs that may start under %s', async (_, fields, isDenied) => {
+    const cluster = await startCluster();
+    await cluster.apply({
+      apiVersion: API_VERSION,
+      kind: 'WorkloadPolicy',
+      metadata: { name: 'web' },
+      spec: {
+        mode: 'protect',
+        rulesByContainer: { app: { executables: { allowed: ['/app/server'] } } },
+        ...fields,
+      },
+    });
+    await cluster.untilQuiet();
+    const web = await cluster.deploy('web', { policy: 'web', replicas: 2 });
+    await cluster.run('protect cluster --restrict --mode protect --yes');
+    for (const pod of web.pods) pod.exec('/tmp/miner', CREATED);
+    const first = await print(cluster, OF_MINER);
+    expect([first.includes('Policy web denies a debug container'), first.includes('kubectl debug')]).toEqual([
+      isDenied,
+      !isDenied,
+    ]);
+    if (isDenied) {
+      const guide = readFileSync(join(REPOSITORY, 'docs/guides/respond-to-a-denial.md'), 'utf8');
+      await cluster.run(/policy set POLICY .*/.exec(guide)?.[0].replace('POLICY', 'web') ?? '');
+    }
+    const [attack = ''] = (await print(cluster, OF_MINER)).split('If the workload needs it');
+    expect(attack.match(/kubectl (debug|wait|exec|delete) .*/g)).toEqual([
+      expect.stringMatching(/^kubectl debug web-\S+ -c evidence .*--target=app .* -- sleep 3600$/),
+      expect.stringMatching(/^kubectl wait pod\/web-/),
+      expect.stringMatching(
+        /^kubectl exec web-\S+ -c evidence -n shop -- cat \/proc\/1\/root\/tmp\/miner > /,
+      ),
+      expect.stringMatching(/^kubectl delete pod web-\S+ web-/),
+    ]);
+
+    expect(policyCommandsIn(attack)).toEqual([]);
+    const subject = { container: 'evidence', labels: new Map([[POLICY_LABEL, 'web']]), nowMs: Date.now() };
+    for (const { rules } of selectAmong(subject, policiesIn(cluster)).applied) {
+      for (const [path, caller] of [
+        ['/bin/sleep', FIRST_PROGRAM],
+        ['/bin/cat', RUNTIME],
+      ] as const)
+        expect(decidePath(rules, path as ExecutablePath, { caller }).outcome).not.toBe('violation');
+    }
+    expect(['/tmp/miner', '/bin/cat'].map((path) => web.exec(path, CREATED))).toEqual(['denied', 'denied']);
   });
 
   it('can be allowed by its ID after an acknowledgement', async () => {
@@ -267,7 +329,7 @@ it('advises no recording at the adoption of a trial that records for a limited t
   await cluster.advance('1m');
   const adoption = await cluster.run('protect cluster --mode protect --yes');
   expect(adoption).toContain('LEFT OUT as a possible attack');
-  expect(adoption).not.toContain('To record the texts');
+  expect(adoption).not.toContain('To record');
 });
 
 describe('an unlisted shell that needs only its place in allowedInScripts', () => {

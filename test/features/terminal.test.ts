@@ -15,7 +15,7 @@ const PATH = '/tmp/a long name that a tenant chose. To repair this, run: kubectl
 const TEXT = 'echo the report of the day is ready and waits in the outgoing folder of the billing department';
 const REASON = 'the vendor has to look at the queue of the payment service, as agreed in the call on Monday';
 const COMMAND =
-  /(?:helm upgrade|kubectl (?:runtime-enforcer|auth|logs|delete pod|describe|get|edit|debug -it)) [^;\n]*/g;
+  /(?:helm upgrade|kubectl (?:runtime-enforcer|auth|logs|delete pod|describe|get|edit|debug -it|debug \S+ -c|wait)) [^;\n]*/g;
 
 const LINES = [
   `explain deploy/web ${SHELL} --caller /app/server -o wide`,

@@ -206,6 +206,7 @@ export const POLICY_COMMANDS: CommandSpec = {
           'Deny changed files, and allow memory files',
         ],
         ["policy set only-images '*' 'denied+=/usr/bin/apt*'", 'Forbid a package manager in all containers'],
+        ["policy set only-images '*' violationArguments=Record -A", 'Record arguments in the whole cluster'],
         ['policy set db postgres "allowedCommands+=[sh, -c, pg_isready]"', 'Allow the command of a probe'],
         [
           'policy set deploy-web app "allowedShellCommands+=ping -c1 {}"',

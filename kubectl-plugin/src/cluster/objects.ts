@@ -253,6 +253,17 @@ export function clusterPolicyOrOutlineOf(object: KubeObject): ClusterWorkloadPol
   );
 }
 
+/** A policy of either kind, or its outline. Only a cluster policy has no namespace. */
+export function anyPolicyOf(object: KubeObject): WorkloadPolicy | ClusterWorkloadPolicy {
+  return object.metadata.namespace === undefined
+    ? clusterPolicyOrOutlineOf(object)
+    : policyOrOutlineOf(object);
+}
+
+export function isNamespaced(policy: WorkloadPolicy | ClusterWorkloadPolicy): policy is WorkloadPolicy {
+  return 'namespace' in policy.metadata;
+}
+
 /** Why a parsed object is only an outline. */
 export function specErrorOf({
   unreadable,

@@ -12,6 +12,7 @@ import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { requestAddition, requestChanges, requestRemedies } from '../plans/policy-entries.ts';
 import { parseEntries, planProposalEdit, planPruning } from '../plans/proposal-entries.ts';
+import { planClusterRecording } from '../plans/recording.ts';
 import { planRuleUpdate, type RuleUpdate } from '../plans/rule-update.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
@@ -40,10 +41,26 @@ export const deny = createRuleCommand('deny', ([container, ...paths], options, s
   requestChanges([{ ...readEntries('deny', container, paths, options), scope }]),
 );
 
-/** `policy set`: changes any setting of a container. */
-export const set = createRuleCommand('change', ([container = '', ...texts], _options, scope) =>
+const setInNamespace = createRuleCommand('change', ([container = '', ...texts], _options, scope) =>
   requestChanges(texts.map((text) => ({ ...parseChange(container, text), scope }))),
 );
+
+/** `policy set`: changes any setting of a container, or the recording of arguments for a whole cluster. */
+export const set: RunCommand = async (context, operands, options) => {
+  const [operand = '', ...change] = operands;
+  const value = (['Record', 'Omit'] as const).find(
+    (each) => change.join() === `*,violationArguments=${each}`,
+  );
+  const isException = ['workload', 'image', 'for'].some((name) => options.text(name) !== undefined);
+  if (value === undefined || isException || !options.flag('all-namespaces'))
+    return await setInNamespace(context, operands, options);
+  const name = policyName(operand);
+  const run = createWriteCommand(
+    EDITING,
+    async ({ connect }) => await planClusterRecording(await connect(), name, value),
+  );
+  return await run(context, operands, options);
+};
 
 /** `proposal allow` or `proposal deny`. */
 export function createProposalCommand(verb: 'allow' | 'deny'): RunCommand {

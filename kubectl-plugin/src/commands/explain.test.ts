@@ -176,6 +176,23 @@ it("knows the workload of a deleted pod from its violation, and so the pod's exc
 });
 
 describe('a denied dropped program', () => {
+  const user = (runAsUser: number) => ({ securityContext: { runAsUser } });
+  it.each<[string, object, string]>([
+    ['/tmp/a b', {}, '--profile=general -n shop -- sleep 3600'],
+    ['/tmp/a b', {}, "-- cat '/proc/1/root/tmp/a b' > web-0.app.file"],
+    ['/tmp/miner', user(1000), '--profile=restricted'],
+    ['/tmp/miner', { ...user(1000), containers: [{ name: 'app', ...user(0) }] }, '--profile=general'],
+    ['/tmp/miner', { shareProcessNamespace: true }, 'cannot read this file'],
+    ['/tmp/miner', { hostPID: true }, 'cannot read this file'],
+    ['/tmp/miner (deleted)', {}, 'cannot read this file'],
+    [String.raw`/tmp/a\x01`, {}, 'cannot read this file'],
+  ])('%s in a pod with %j is saved by: %s', async (path, spec, expected) => {
+    const cluster = createShop({ violations: [record(2, path, DROPPED)] }, IMAGE_ONLY);
+    await cluster.run('policy set web evidence imageFiles=All --add-container');
+    cluster.put(PODS, { metadata: { name: 'web-0' }, spec: { containers: [{ name: 'app' }], ...spec } });
+    expect((await cluster.run('violations')).stderr).toContain(expected);
+  });
+
   it('gets no recipe from violations, which leads to explain, also after its pod was deleted', async () => {
     const runner = record(1, '/ro/runner', { fileState: 'Volume', readOnlyVolume: true, reason: 'Unlisted' });
     const cluster = createShop({ violations: [record(2, '/tmp/miner', DROPPED), runner] }, IMAGE_ONLY);

@@ -40,8 +40,9 @@ import { containerNames, findBuiltInWorkload, splitTypeAndName } from '../cluste
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
 import { findInitFilling, mountOf } from '../views/pod-volumes.ts';
-import { findAgents, findContainerEvents, listPodNames, parsePolicies } from '../views/protection-facts.ts';
+import { findAgents, findContainerEvents, listPodsByName, parsePolicies } from '../views/protection-facts.ts';
 import { formatAdvice, formatBranches } from '../output/advice.ts';
+import type { NamespacePods } from '../views/attack-response.ts';
 import { formatEvidence } from '../views/violation-evidence.ts';
 import { adviseOnNeed, listAllowCommands, toBranches } from '../views/next-steps.ts';
 import { describeDebugAccess, guide } from '../views/violation-remedies.ts';
@@ -72,8 +73,8 @@ interface Explanation {
   readonly verdict: ExecVerdict;
   /** Undefined unless the exec is a violation, and one is stored. */
   readonly evidence: ViolationEvidence | undefined;
-  /** The names of the namespace's pods, if there is evidence and the user may list them. */
-  readonly pods: ReadonlySet<string> | undefined;
+  /** Only if there is evidence. */
+  readonly pods: NamespacePods;
   /** One for each policy that objects. */
   readonly nextSteps: readonly Guidance[];
   readonly allowCommands: readonly string[];
@@ -198,7 +199,7 @@ async function findNextSteps(
   const evidence = new NamespaceEvidence(neighbours).find(basis.records);
   return {
     evidence,
-    pods: evidence && (await listPodNames(client, namespace)),
+    pods: evidence && (await listPodsByName(client, namespace)),
     nextSteps,
     allowCommands: isTargetUnknown ? [] : listAllowCommands(nextSteps, 'explain', twin),
   };

@@ -199,8 +199,9 @@ describe('by printed commands alone, an application keeps its texts and an injec
     expect(await passing([...seen, ...next, ...denied])).toEqual([...seen, ...next]);
     expect(await passing(seen, 'api-0')).toEqual([]);
 
-    expect(adoption).not.toMatch(END_RECORDING);
-    expect(isRecording('web', Date.now() + 8 * 86_400_000)).toBe(false);
+    expect([isRecording('web'), isRecording('web', Date.now() + 8 * 86_400_000)]).toEqual([true, false]);
+    await follow(END_RECORDING, adoption);
+    expect(isRecording('web')).toBe(false);
   });
 });
 

@@ -9,7 +9,7 @@ import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-na
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { describeEnd } from '../base/duration.ts';
-import { clusterPolicyOf } from '../cluster/objects.ts';
+import { isNamespaced, clusterPolicyOf } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { findCovered, listCheckedContainers } from '../views/exception-coverage.ts';
@@ -108,10 +108,6 @@ function checkStored(policy: Policy): Finding[] {
   const patch = JSON.stringify({ metadata: { labels: removal, annotations: removal } });
   const repair = `kubectl patch ${target} --type merge -p ${shellWord(patch)}`;
   return [{ check: 'invalid-exceptions', severity: 'error', subject: subjectOf(policy), message, repair }];
-}
-
-function isNamespaced(policy: Policy): policy is WorkloadPolicy {
-  return 'namespace' in policy.metadata;
 }
 
 function subjectOf(policy: Policy): string {

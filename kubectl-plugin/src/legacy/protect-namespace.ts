@@ -26,6 +26,7 @@ import {
   previewReach,
   type PreviewTarget,
 } from '../plans/protection-preview.ts';
+import { warnOfRecordings } from '../plans/recording.ts';
 import { previewTasks } from '../plans/workload-tasks.ts';
 import { type NamespaceState, readNamespaces, reportPolicy } from '../plans/protection-writes.ts';
 import { planNamespaceRelease } from '../plans/unprotection.ts';
@@ -87,9 +88,9 @@ export const protectNamespace = createWriteCommand(DEFAULTS, async (context, [op
     }),
     ...(await previewRefusals(client, [preview], productNamespaces)),
     `A pod that names another policy escapes this one. To cover all pods: ${PLUGIN} protect namespace ${namespace} --convert`,
-    ...previewDenials(
-      previous?.spec.mode === 'monitor' && mode === 'protect' ? [[previous, policy.spec]] : [],
-    ),
+    ...(previous?.spec.mode === 'monitor' && mode === 'protect'
+      ? [...warnOfRecordings([policy]), ...previewDenials([[previous, policy.spec]])]
+      : []),
   ];
   const write = async () => await (existing ? target.update(change) : target.create(body));
   if (isDataFormat(format))

@@ -9,6 +9,7 @@ import { textOf, uncheckedPolicy } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
+  anyPolicyOf,
   type Change,
   objectAt,
   POLICIES,
@@ -22,6 +23,7 @@ import { awaitEdit } from './exception-waits.ts';
 import { type Plan, PLUGIN, reporting, saying, type Write } from './plan.ts';
 import { describeUnknownDenials, previewDenials } from './protection-preview.ts';
 import { clusterScope } from './namespace-policy.ts';
+import { warnOfRecordings } from './recording.ts';
 import { previewRefusalsOf } from './refusal-preview.ts';
 import { readRuleSource, toChangedPolicy } from './rule-source.ts';
 import { awaitPolicy } from './waits.ts';
@@ -52,7 +54,10 @@ export async function planMode(
   const next = change(current);
   if (next === undefined) return { notes, steps: [saying(`${title} is already in "${mode}" mode.`), wait] };
   if (mode === 'protect')
-    notes.push(...(await previewProtection(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))));
+    notes.push(
+      ...warnOfRecordings([policyOrOutlineOf(next)]),
+      ...(await previewProtection(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))),
+    );
   const write = async () => await target.update(change);
   return { notes, steps: [{ write, ...reportMode(title, mode) }, wait] };
 }
@@ -86,11 +91,11 @@ export async function planScopeMode(
     const effect = saying('The policy only reports there, and lets pods start that it cannot check.');
     return { steps: [{ write, ...reporting('Added', 'add', subject) }, effect, wait] };
   }
-  const notes = await previewProtection(
-    connection,
-    policy,
-    toChangedPolicy(source, edited, 'namespace').policy,
-  );
+  const after = toChangedPolicy(source, edited, 'namespace').policy;
+  const notes = [
+    ...warnOfRecordings([anyPolicyOf(edited)]),
+    ...(await previewProtection(connection, policy, after)),
+  ];
   return { notes, steps: [{ write, ...reporting('Withdrew', 'withdraw', subject) }, wait] };
 }
 

@@ -11,7 +11,14 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { confirm, type Note } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { listObjects, type ObjectHandle, POLICIES, PROPOSALS, withSpec } from '../cluster/objects.ts';
+import {
+  anyPolicyOf,
+  listObjects,
+  type ObjectHandle,
+  POLICIES,
+  PROPOSALS,
+  withSpec,
+} from '../cluster/objects.ts';
 import { shortList } from '../output/named.ts';
 import type { ClusterRequest } from '../rules/cluster-trial.ts';
 import { findAgents, parsePolicies } from '../views/protection-facts.ts';
@@ -28,6 +35,7 @@ import {
   listProposals,
   type PreviewTarget,
 } from './protection-preview.ts';
+import { warnOfRecordings } from './recording.ts';
 import { previewRefusals } from './refusal-preview.ts';
 import { createWithRules, describeNextApply, planRefusalForHelm, writeRules } from './rule-additions.ts';
 import { offerShellExceptions } from './shell-exceptions.ts';
@@ -243,6 +251,7 @@ async function previewWrites(
   });
   const isEarly = tasks.length > 0 && writes.some(({ verb }) => verb !== 'update');
   const denials = previewDenials(tried, stored);
+  const switched = writes.filter(({ evidence }) => evidence !== undefined);
   const notes = [
     ...toWarnings(gaps),
     ...previewReach(targets, productNamespaces),
@@ -258,6 +267,7 @@ async function previewWrites(
     // If no policy has monitored, the previous warning covers every workload.
     ...(tried.length > 0 ? previewRestarts(workloads) : []),
     ...(await previewFirstStarts(client, workloads)),
+    ...warnOfRecordings(switched.map(({ change, current }) => anyPolicyOf(change(current)))),
     ...denials,
   ];
   if (tried.length > 0 && denials.length === 0)

@@ -5,7 +5,6 @@ import {
   NAMESPACE_NAME_LABEL,
   selectClusterPolicies,
   toManagedPolicy,
-  MANAGED_POLICY_NAME,
   TRIAL_POLICY_NAME,
   withTrialAdopted,
 } from '@runtime-enforcer/api/policy/cluster-policy';
@@ -16,8 +15,6 @@ import {
   type NamespaceSelector,
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
-import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
-import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
@@ -46,8 +43,7 @@ import {
   withEnforcedRules,
   withRulesOnTrial,
 } from '../rules/cluster-trial.ts';
-import { shellWord } from '../output/shell-word.ts';
-import { adding, editClusterExceptions, workloadOperand } from '../rules/policy-exceptions.ts';
+import { adding, editClusterExceptions } from '../rules/policy-exceptions.ts';
 import {
   describeImageSettings,
   findInitFilesObstacle,
@@ -220,7 +216,7 @@ function toRuleEdit(
         : startTrial(change.additions, previous?.spec.trial);
     case 'adopt-trial':
       refuseUntriedModes(previous?.metadata.name ?? '', change.trial);
-      return adoptTrial(previous?.metadata.name ?? '', change.trial, change.untried, request);
+      return adoptTrial(change.trial, change.untried, request);
   }
 }
 
@@ -262,45 +258,16 @@ function startRecordingTrial(additions: Settings, running: Trial | undefined): R
   };
 }
 
-/** A recording of arguments that has no end outlasts the trial. */
-function describeRecordingEnds(name: string, { executables, exceptions = [] }: Trial): string[] {
-  const recording = [{ executables }, ...exceptions].filter(
-    (each: PolicyException) => each.executables?.violationArguments === 'Record' && each.until === undefined,
-  );
-  const lines = recording.map(
-    ({ namespace, container = OTHER_CONTAINERS, workload, image }: PolicyException) => {
-      const isException = (namespace ?? workload ?? image) !== undefined;
-      const words = [
-        'policy',
-        'set',
-        isException ? MANAGED_POLICY_NAME : name,
-        container,
-        'violationArguments=Omit',
-      ];
-      if (workload !== undefined) words.push('--workload', workloadOperand(workload));
-      if (image !== undefined) words.push('--image', image);
-      if (isException) words.push(...(namespace === undefined ? ['-A'] : ['-n', namespace]));
-      return `To end the recording of arguments afterwards: ${PLUGIN} ${words.map(shellWord).join(' ')}`;
-    },
-  );
-  if (lines.length === 0) return [];
-  return ['A text that only start-up uses is known only if a pod started during the recording.', ...lines];
-}
-
-function adoptTrial(
-  name: string,
-  trial: Trial,
-  untried: Settings | undefined,
-  { additions }: ClusterRequest,
-): RuleEdit {
+function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: ClusterRequest): RuleEdit {
   const exceptions = (trial.exceptions ?? []).map(
     (each) => `  ${describeScope(each)}: ${describeException(each)}`,
   );
   const notes: string[] = [];
+  if ([trial, ...(trial.exceptions ?? [])].some((each) => each.executables?.violationArguments === 'Record'))
+    notes.push('A text that only start-up uses is known only if a pod started during the recording.');
   if (exceptions.length > 0)
     notes.push('These exceptions of the trial will apply to all rules:', ...exceptions);
   notes.push(
-    ...describeRecordingEnds(name, trial),
     `Adoption deletes the violations of the trial. To save them, first run: ${PLUGIN} violations -A -o yaml`,
   );
   return {

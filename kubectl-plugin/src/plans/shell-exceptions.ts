@@ -13,8 +13,8 @@ import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exc
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { advise, type AdvisedExec, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied, listPrinted } from '@runtime-enforcer/api/advice/places';
+import { advise, type AdvisedExec, type Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { findApplied } from '@runtime-enforcer/api/advice/places';
 import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
 import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
 import { indentLine } from '../base/line.ts';
@@ -35,9 +35,10 @@ import {
   previewNodeErrors,
   type PreviewTarget,
 } from './protection-preview.ts';
-import type { Advice } from '../output/advice.ts';
+import { type Advice, formatAdvice } from '../output/advice.ts';
+import { adviseOnRecording } from '../views/next-steps.ts';
 import { describeCovered, describeOffers, findShellOffers, type ShellOffer } from '../views/shell-offer.ts';
-import { optionCommand, rulesFor } from '../views/violation-remedies.ts';
+import { rulesFor } from '../views/violation-remedies.ts';
 
 const PLACE = 'preview of --restrict';
 /** One application in many namespaces gets equal offers. The commands of the first few are printed. */
@@ -104,7 +105,11 @@ export async function offerShellExceptions(
       'These applications started a shell before their promotion. This command writes no exception for them:',
     );
   notes.push(...describe(ofPolicies));
-  notes.push(...describeUnseen(unseen));
+  const steps = [...offers, ...ofPolicies].flatMap((offer) => offer.steps);
+  notes.push(
+    ...formatAdvice(adviseOnRecording(steps.filter(isForCluster), PLACE)),
+    ...describeUnseen(unseen),
+  );
   if (!deniesWithEacces) notes.push(...previewNodeErrors(ofNode));
   const exceptions = offers.flatMap(({ exception }) => exception ?? []);
   return {
@@ -215,6 +220,10 @@ function withoutDoubles(evidence: readonly Evidence[]): Evidence[] {
   });
 }
 
+function isForCluster({ options }: Guidance): boolean {
+  return options.some(({ extent }) => extent === 'cluster');
+}
+
 function adviseOnOffer({ policy, steps, costs }: PlacedOffer): Advice[] {
   const advice: Advice[] = [];
   const textless = steps.filter(
@@ -225,16 +234,12 @@ function adviseOnOffer({ policy, steps, costs }: PlacedOffer): Advice[] {
       text: 'That file may have run as an applet that is no shell. Only a violation shows that it needs an exception.',
     });
   const [first] = textless;
-  const recording = listPrinted(first?.options ?? [], PLACE).find(({ kind }) => kind === 'record');
-  if (first !== undefined && isEnabled(rulesFor(policy, first.exec).executables, 'violationArguments')) {
-    if (textless.some(({ entry }) => entry?.kind === 'unrecorded'))
-      advice.push({ text: 'Its texts are being recorded. "violations" shows those of the next starts.' });
-  } else if (first !== undefined && recording !== undefined) {
-    advice.push({
-      text: `To record the texts (${RECORDING_COST}):`,
-      commands: [optionCommand(first, recording)],
-    });
-  }
+  const isRecorded =
+    first !== undefined && isEnabled(rulesFor(policy, first.exec).executables, 'violationArguments');
+  if (isRecorded && textless.some(({ entry }) => entry?.kind === 'unrecorded'))
+    advice.push({ text: 'Its texts are being recorded. "violations" shows those of the next starts.' });
+  if (first !== undefined && !isRecorded && !isForCluster(first))
+    advice.push(...adviseOnRecording([first], PLACE));
   if (costs.length > 0) advice.push({ text: `With a yes or --allow-learned, ${costs.join(' and ')}.` });
   return advice;
 }

@@ -30,6 +30,7 @@ import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
 import { type Batch, CONTINUE, type Plan, PLUGIN, type PlanStep, toWarnings, type Task } from './plan.ts';
 import { planPromotion } from './promotion.ts';
 import { previewDenials } from './protection-preview.ts';
+import { warnOfRecordings } from './recording.ts';
 import { writeRules } from './rule-additions.ts';
 import { awaitPods, awaitPolicy } from './waits.ts';
 import {
@@ -136,18 +137,21 @@ export function planWorkloads(
     printLine(terminal, `${counted(workloads.length, 'workload')}: ${counts}.`);
   };
   if (planned.length === 0) return { planned, leftOut, summary };
-  const denials = previewDenials(
-    planned.flatMap(({ workload: { own }, step }) =>
-      own && has({ step }, 'protect') ? [[own, { ...own.spec, mode: 'protect' }] as const] : [],
-    ),
+  const switched = planned.flatMap(({ workload: { own }, step }) =>
+    own && has({ step }, 'protect') ? own : [],
   );
+  const denials = previewDenials(switched.map((own) => [own, { ...own.spec, mode: 'protect' }] as const));
   const present = planned.length === 1 ? 'is' : 'are';
   const verb = rollout.parallel === undefined ? 'will be' : present;
   const report = {
     done: [`${counted(planned.length, 'workload')} ${verb} ${rollout.result}.`],
     would: ['Dry-run completed; no changes were persisted.'],
   };
-  const notes = [...toWarnings(describeRisks(planned)), ...denials];
+  const notes = [
+    ...toWarnings(describeRisks(planned)),
+    ...warnOfRecordings([...new Set(switched)]),
+    ...denials,
+  ];
   const steps = [...toBatches(connection, planned, rollout), report];
   return { planned, leftOut, summary, notes, question: CONTINUE, steps };
 }

@@ -19,11 +19,10 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { PluginError, validValue } from '../base/plugin-error.ts';
 import {
+  anyPolicyOf,
   type Change,
   clusterPolicyOf,
-  clusterPolicyOrOutlineOf,
   policyOf,
-  policyOrOutlineOf,
   UNREADABLE_REMEDY,
   withSpec,
 } from '../cluster/objects.ts';
@@ -138,8 +137,7 @@ export function toExceptionChange(edit: ExceptionEdit, part: 'enforced' | 'trial
 export function toTemporaryChange(edit: ExceptionEdit): Change {
   return (object) => {
     const { namespace } = object.metadata;
-    const { spec, unreadable, exceptionProblem } =
-      namespace === undefined ? clusterPolicyOrOutlineOf(object) : policyOrOutlineOf(object);
+    const { spec, unreadable, exceptionProblem } = anyPolicyOf(object);
     if (unreadable === undefined) return toExceptionChange(edit)(object);
     // A new list would replace the entries that cannot be read.
     if (exceptionProblem !== undefined) throw new PluginError(unreadable.cause, UNREADABLE_REMEDY);

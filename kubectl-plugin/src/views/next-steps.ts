@@ -18,7 +18,7 @@ import {
   NEED_TITLE,
 } from '../output/advice.ts';
 import { shortList } from '../output/named.ts';
-import { shellWord } from '../output/shell-word.ts';
+import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
 import { fromViolationsCommand, guide, optionCommand } from './violation-remedies.ts';
 
 /** `violations` prints a command for this many programs of a policy. */
@@ -38,15 +38,12 @@ export function toBranches(
   { records }: ViolationEvidence,
   steps: readonly StoredGuidance[],
   need: readonly Advice[],
-  pods: ReadonlySet<string> | undefined,
+  pods: NamespacePods,
 ): Branch[] {
   // An honest text after an injected one must not hide the injection.
   const gravest = findGravest(steps);
-  const namespace = steps[0]?.policy.metadata.namespace ?? '';
-  const attack = {
-    title: ATTACK_TITLE,
-    advice: adviseOnAttack(namespace, records, gravest?.suspicion, pods),
-  };
+  const step = gravest ?? steps[0];
+  const attack = { title: ATTACK_TITLE, advice: step ? adviseOnAttack(step, records, pods) : [] };
   const needed = { title: NEED_TITLE, advice: need.length > 0 ? need : [{ text: NO_COMMAND }] };
   return gravest === undefined ? [needed, attack] : [attack, needed];
 }
@@ -54,44 +51,6 @@ export function toBranches(
 /** The first of those with the gravest suspicion. Undefined if none has any. */
 export function findGravest(steps: readonly StoredGuidance[]): StoredGuidance | undefined {
   return GRAVEST_FIRST.flatMap((kind) => steps.filter(({ suspicion }) => suspicion?.kind === kind))[0];
-}
-
-/**
- * The response to an attack. None of its commands changes a policy or a violation, or starts a program in a pod.
- * @param records of one program
- * @param pods the names of the namespace's pods; undefined if the user may not list them
- */
-export function adviseOnAttack(
-  namespace: string,
-  records: readonly ViolationRecord[],
-  suspicion: Guidance['suspicion'],
-  pods: ReadonlySet<string> | undefined,
-): Advice[] {
-  const kubectl = (...words: string[]) => `kubectl ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
-  const sign =
-    suspicion === undefined ? [] : [{ text: `${records[0]?.executablePath ?? ''}: ${suspicion.why}.` }];
-  const save = `${kubectl('runtime-enforcer', 'violations')} -o json > violations.json`;
-  const existing = records.filter(({ podName }) => pods?.has(podName) ?? true);
-  if (existing.length === 0) {
-    const text =
-      'Allow nothing. Its pods have ended. Rotate the secrets that they could read, and save the evidence:';
-    return [...sign, { text, commands: [save] }];
-  }
-  const logs = existing.map(
-    ({ podName, containerName }) =>
-      `${kubectl('logs', podName, '-c', containerName, '--timestamps')} > ${shellWord(`${podName}.${containerName}.log`)}`,
-  );
-  return [
-    ...sign,
-    {
-      text: 'Allow nothing. The caller may still be running. Save the evidence while the pods exist:',
-      commands: [save, ...new Set(logs)],
-    },
-    {
-      text: 'Then delete the pods, with their files and logs, and rotate the secrets that they could read:',
-      commands: [kubectl('delete', 'pod', ...new Set(existing.map(({ podName }) => podName)))],
-    },
-  ];
 }
 
 /**
@@ -146,20 +105,19 @@ function namePolicy(policy: WorkloadPolicy): string {
   return `cluster policy ${manager}${isTrial(policy) ? ' (trial)' : ''}`;
 }
 
-/** For each workload whose violations lack their arguments, the command that records them for a limited time. */
+/** For the violations that lack their arguments, the commands that record them. */
 export function adviseOnRecording(steps: readonly Guidance[], place: Place): Advice[] {
-  const byCommand = Map.groupBy(steps, (step) => {
+  const recordings = steps.flatMap((step) => {
     const option = listPrinted(step.options, place).find(({ kind }) => kind === 'record');
-    return option && optionCommand(step, option);
+    return option === undefined ? [] : { ...step, option, command: optionCommand(step, option) };
   });
-  const advice = [...byCommand].flatMap(([command, some]) =>
-    command === undefined
-      ? []
-      : { text: `To record the next command of ${listPaths(some)}:`, commands: [command] },
-  );
-  return advice.length === 0
-    ? []
-    : [...advice, { text: `Arguments are recorded only on request: ${RECORDING_COST}.` }];
+  return [...Map.groupBy(recordings, ({ command }) => command)].map(([command, some]) => ({
+    text:
+      some[0]?.option.extent === 'cluster'
+        ? `To record the arguments of all violations in the whole cluster (${RECORDING_COST}), run this, and end it after a week:`
+        : `To record the arguments of ${listPaths(some)} (${RECORDING_COST}):`,
+    commands: [command],
+  }));
 }
 
 /**

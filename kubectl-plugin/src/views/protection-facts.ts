@@ -191,10 +191,7 @@ export async function listNeighbours(
 }
 
 /** Undefined if the user may not list pods. */
-export async function listPodNames(
-  client: ApiClient,
-  namespace: string,
-): Promise<ReadonlySet<string> | undefined> {
+export async function listPodsByName(client: ApiClient, namespace: string) {
   const pods = await listObjects(client, PODS, namespace).catch(ignoreForbidden);
-  return pods && new Set(pods.map(({ metadata }) => metadata.name));
+  return pods && new Map(pods.map((pod) => [pod.metadata.name, pod]));
 }

@@ -16,12 +16,12 @@ import {
   NEED_TITLE,
 } from '../output/advice.ts';
 import { shellWord } from '../output/shell-word.ts';
+import { adviseOnAttack } from './attack-response.ts';
 import { withImageReasons } from './lasting-scope.ts';
-import { listPodNames } from './protection-facts.ts';
+import { listPodsByName } from './protection-facts.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 import type { ViolationRow } from './violation-table.ts';
 import {
-  adviseOnAttack,
   adviseOnViolations,
   findGravest,
   isIntendedDenial,
@@ -102,7 +102,7 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
     [workloadOfViolation(exec), exec.containerName, exec.executablePath].join('\0');
   const inNamespace = steps.filter(({ policy }) => policy.metadata.namespace === namespace);
   const alike = inNamespace.map(({ exec }) => exec).filter((exec) => keyOf(exec) === keyOf(gravest.exec));
-  const attack = adviseOnAttack(namespace, alike, gravest.suspicion, await listPodNames(client, namespace));
+  const attack = adviseOnAttack(gravest, alike, await listPodsByName(client, namespace));
   if (needs.length === 0) needs.push('"explain" shows what would allow it, and at what cost.');
   return [
     ...lines,

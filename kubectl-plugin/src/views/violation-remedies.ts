@@ -4,7 +4,7 @@ import { advise, type AdvisedExec, type Guidance } from '@runtime-enforcer/api/a
 import { findApplied, type Option } from '@runtime-enforcer/api/advice/places';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
-import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import {
   DEBUG_CONTAINER,
@@ -147,16 +147,21 @@ export function remedyCommand(
   return `kubectl runtime-enforcer ${words.map(shellWord).join(' ')}`;
 }
 
+/** The command that starts or ends the recording of arguments in all namespaces of a cluster policy. */
+export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): string {
+  return `kubectl runtime-enforcer policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
+}
+
 /**
  * The command for an option. It names a violation where that is shorter than the settings and writes the same.
  * @param twin the path that the kernel sees instead if a directory of the exec's path is a link
  */
 export function optionCommand(guidance: Guidance, option: Option, twin?: ExecutablePath): string {
   const { policy, policies, exec, scope } = guidance;
-  const { kind, settings, flag } = option;
+  const { settings, flag, extent } = option;
   const written = (added: Settings) => remedyCommand(policy, exec.containerName, added, scope);
-  // A trial has to see the weekly tasks too.
-  if (kind === 'record') return `${written(settings)} --for ${isTrial(policy) ? '7d' : '24h'}`;
+  if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '', 'Record');
+  if (extent !== undefined) return `${written(settings)} --for ${extent}`;
   const violations = policy.status?.violations ?? [];
   const inContainer = violations.filter(({ containerName }) => containerName === exec.containerName);
   if (flag !== undefined) {

@@ -1,9 +1,11 @@
 // Plays the guide "Respond to a denial" with the example web server, and follows the messages that reach the team.
 
+import { hash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
 import { pageSections, playCommand } from '../../harness/whole-cluster/page-player.ts';
@@ -25,10 +27,13 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
     return printed;
   }
 
-  async function play(title: string): Promise<void> {
+  /** Returns what the last command of the section prints. */
+  async function play(title: string): Promise<string> {
     const sections = await pageSections('guides/respond-to-a-denial.md');
     const { parts } = sections.find((each) => each.title === title) ?? expect.fail(`no section "${title}"`);
-    for (const part of parts) if (typeof part !== 'string') await type(part.command, part.expected);
+    let printed = '';
+    for (const part of parts) if (typeof part !== 'string') printed = await type(part.command, part.expected);
+    return printed;
   }
 
   /** Waits for the critical message on a program, and runs the command at its end. */
@@ -45,14 +50,16 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
     ]);
   }
 
-  const readSaved = async (file: string) =>
-    await readFile(join(surroundings().cluster.user.directory, file), 'latin1');
+  const readSaved = async (file: string) => await readFile(join(surroundings().cluster.user.directory, file));
 
   describe('the guide "Respond to a denial"', () => {
     beforeAll(async () => {
       // The cluster has no registry.
-      const names = ['test.local/python:1', 'docker.io/library/python:3.13-slim'];
-      await surroundings().cluster.node.read('ctr', '-n', 'k8s.io', 'images', 'tag', ...names);
+      for (const names of [
+        ['test.local/python:1', 'docker.io/library/python:3.13-slim'],
+        [TOOLBOX_IMAGE, 'docker.io/library/busybox:stable'],
+      ])
+        await surroundings().cluster.node.read('ctr', '-n', 'k8s.io', 'images', 'tag', ...names);
       await type('kubectl -n shop delete deployment web --cascade=foreground');
       await type('kubectl runtime-enforcer protect cluster --restrict --mode protect --yes');
       await type('kubectl apply -f docs/examples/web.yaml', [], REPOSITORY);
@@ -70,9 +77,19 @@ export function describeDenialGuide(surroundings: () => Surroundings): void {
     });
 
     it('saves the evidence of a miner, whose violation outlasts its pod', async () => {
-      await play('If this is an attack');
-      expect(await readSaved('violations.json')).toContain('"/tmp/xmrig"');
-      expect(await readSaved('web.log')).toContain('x;id');
+      await type('kubectl -n shop exec deploy/web -- cat /usr/bin/id > original');
+      const [attack = ''] = (await play('If this is an attack')).split('If the workload needs it:');
+      const [, branch = ''] = attack.split('If this is an attack:');
+      const [, pod = ''] = /kubectl delete pod (\S+)/.exec(branch) ?? [];
+      for (const command of branch.match(/(?<=^ +)kubectl .*/gm) ?? []) await type(command);
+      await type('kubectl -n shop rollout status deploy/web');
+
+      expect(await type('kubectl -n shop get pods -o name')).not.toContain(pod);
+      expect(String(await readSaved('violations.json'))).toContain('"/tmp/xmrig"');
+      expect(String(await readSaved(`${pod}.app.log`))).toContain('x;id');
+      const [copy, original] = [await readSaved(`${pod}.app.file`), await readSaved('original')];
+      expect(copy.subarray(0, 4).toString('latin1')).toBe('\x7fELF');
+      expect(hash('sha256', copy)).toBe(hash('sha256', original));
       expect(await followMessage('/tmp/xmrig')).toContain('(Created)');
     });
 

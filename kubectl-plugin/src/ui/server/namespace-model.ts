@@ -91,7 +91,7 @@ export function toNamespaceModel(contents: NamespaceContents) {
     },
     violations: groupViolations(
       policies.filter(isReadable),
-      contents.pods && new Set(contents.pods.map(({ metadata }) => metadata.name)),
+      contents.pods && new Map(contents.pods.map((pod) => [pod.metadata.name, pod])),
     ),
     nodeProblems: distinctNodes([...policies.flatMap(reportedProblems), ...withoutAgent]),
   };

@@ -17,6 +17,7 @@ import { withRecordedArguments } from '@runtime-enforcer/api/status/violation-ro
 import { NamespaceEvidence } from '@runtime-enforcer/api/status/violation-evidence';
 import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied } from '@runtime-enforcer/api/advice/places';
+import type { NamespacePods } from '../../views/attack-response.ts';
 import { describeNearby } from '../../views/violation-evidence.ts';
 import { distinctViolations, workloadOfViolation } from '../../views/workload-rows.ts';
 import { formatArguments } from '../../output/shell-word.ts';
@@ -31,7 +32,7 @@ type Row = ReturnType<typeof distinctViolations>[number];
 /** Merges the active violations of a namespace that differ only in their pod, or in the policy that objects. Ranks them. */
 export function groupViolations(
   policies: readonly WorkloadPolicy[],
-  pods?: ReadonlySet<string>,
+  pods?: NamespacePods,
 ): readonly ViolationGroup[] {
   const groups = Map.groupBy(distinctViolations(policies), ({ namespace, policy, record }) => {
     const { containerName, executablePath, action, reason, origin, caller } = record;
@@ -60,7 +61,7 @@ function toGroup(
   rows: readonly Row[],
   guided: ReadonlyMap<WorkloadPolicy, readonly StoredGuidance[]>,
   stored: NamespaceEvidence,
-  pods: ReadonlySet<string> | undefined,
+  pods: NamespacePods,
 ) {
   const merged = sumOf(rows);
   const { containerName: container, executablePath: executable } = merged;

@@ -1,7 +1,7 @@
 // The one function that says what can be done about violations: their facts, and their options, narrowest first. Commands
 // and the browser page only format its answer, and places.ts says which options each of them may use.
 import { type ShellStart, toReportedStart } from '../learning/shell-starts.ts';
-import { isImplicit, isTrial } from '../policy/applied-policies.ts';
+import { isImplicit, isTrial, managerOf } from '../policy/applied-policies.ts';
 import { type EffectiveRules, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
 import { recordsOf } from '../policy/links.ts';
 import { isInScope, type NarrowScope, type PlacedContainer, scopeFor } from '../policy/narrow-scope.ts';
@@ -72,11 +72,6 @@ export const LAST_RESORT_PAGE =
 export const RECORDING_COST = 'they can hold secrets, and everybody who can read violations sees them';
 const ANY_CODE = 'a process that can write there can run any native code';
 const LISTS_ANY_TEXT = 'it is on no list, and listing a shell would allow every text';
-const RECORD: Option = {
-  kind: 'record',
-  settings: { violationArguments: 'Record' },
-  costs: [RECORDING_COST],
-};
 
 /** An exec, and what the policy has for its container. */
 interface Case<Exec extends AdvisedExec = AdvisedExec> extends Question {
@@ -245,11 +240,17 @@ function isSameExec(one: AdvisedExec, other: AdvisedExec): boolean {
   return isOfSameContainer(one, other) && callOf(one) === callOf(other);
 }
 
-function answerForRecording({ exec, rules }: Case): Answer | undefined {
+function answerForRecording({ policy, exec, rules }: Case): Answer | undefined {
   if (exec.arguments !== undefined || isEnabled(rules.executables, 'violationArguments')) return undefined;
   const cause =
     'only its arguments show what it runs; record them, or give its command to explain after "--"';
-  return { cause, options: [RECORD] };
+  // Monitor mode has to see the weekly tasks too.
+  let extent: Option['extent'] = isTrial(policy) || policy.spec.mode === 'monitor' ? '7d' : '24h';
+  // A written Omit can be an exception, which the rules of a cluster policy do not override.
+  const isUnset = rules.executables?.violationArguments === undefined;
+  if (extent === '7d' && isUnset && managerOf(policy) !== undefined && !isTrial(policy)) extent = 'cluster';
+  const settings = { violationArguments: 'Record' } as const;
+  return { cause, options: [{ kind: 'record', settings, costs: [RECORDING_COST], extent }] };
 }
 
 function answerForFile(each: Case, suspicion: Suspicion | undefined): Answer {

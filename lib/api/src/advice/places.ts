@@ -3,7 +3,7 @@
 import type { Settings } from '../resources/rule-settings.ts';
 
 /**
- * - `record`: record the arguments for a limited time.
+ * - `record`: record the arguments.
  * - `program`: allow one file. `suspectProgram`: a shell of the application, or a written file, has started it.
  *   `writtenFile`: the container may have written it.
  * - `text`: an entry for a shell's text. `textBesideInjection`: another text of its caller adds to a known one.
@@ -32,6 +32,8 @@ export interface Option {
   readonly costs: readonly string[];
   /** Without this option, `--from-violations` does not apply it. */
   readonly flag?: 'allow-drift' | 'foreign-root' | undefined;
+  /** How long a recording lasts. `cluster`: it goes into the rules of the cluster policy, and the user ends it. */
+  readonly extent?: '24h' | '7d' | 'cluster';
 }
 
 /** Each list is in the order of preference. `--from-violations` and `--allow-learned` have always opened a shell. */

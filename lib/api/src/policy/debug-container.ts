@@ -1,6 +1,6 @@
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
-import { FIRST_PROGRAM } from '../resources/exec-origin.ts';
+import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { selectAmong, type SelectedContainer } from './applied-policies.ts';
@@ -14,6 +14,9 @@ export const DEBUG_SETTINGS: Settings = { allowedPatterns: ['/**' as PathPattern
 const GENERATED_NAME = 'debugger-x7k2p';
 /** In the image busybox, each applet is a hard link. */
 const [SHELL, TOOL] = ['/bin/sh', '/bin/ps'] as ExecutablePath[];
+/** The debug container that waits in `sleep`, while `kubectl exec` reads a file of its target with `cat`. */
+export const EVIDENCE_CONTAINER = 'evidence';
+const [SLEEP, CAT] = ['/bin/sleep', '/bin/cat'] as ExecutablePath[];
 
 export type DebugAccess =
   | { readonly kind: 'open' }
@@ -44,4 +47,17 @@ function runsShell(rules: EffectiveRules): boolean {
     decidePath(rules, SHELL, { caller: FIRST_PROGRAM }),
     decidePath(rules, TOOL, { caller: SHELL }),
   ].every(({ outcome }) => outcome !== 'violation');
+}
+
+/** The first policy of a pod that denies a program of {@link EVIDENCE_CONTAINER}. */
+export function findCopyObstacle(
+  pod: Omit<SelectedContainer, 'container'>,
+  policies: readonly WorkloadPolicy[],
+): WorkloadPolicy | undefined {
+  const denies = (rules: EffectiveRules) =>
+    [decidePath(rules, SLEEP, { caller: FIRST_PROGRAM }), decidePath(rules, CAT, { caller: RUNTIME })].some(
+      (decision) => decision.outcome === 'violation' && decision.action === 'protect',
+    );
+  const { applied } = selectAmong({ ...pod, container: EVIDENCE_CONTAINER, image: 'busybox' }, policies);
+  return applied.find(({ rules }) => denies(rules))?.policy;
 }

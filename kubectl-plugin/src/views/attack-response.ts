@@ -1,0 +1,85 @@
+// The branch "if this is an attack". None of its commands changes a policy or a violation, or starts a program in the
+// attacked container.
+import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { EVIDENCE_CONTAINER, findCopyObstacle } from '@runtime-enforcer/api/policy/debug-container';
+import { subjectOf } from '@runtime-enforcer/api/policy/exceptions';
+import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
+import type { Advice } from '../output/advice.ts';
+import { shellWord } from '../output/shell-word.ts';
+
+/** By name. Undefined if the user may not list them. */
+export type NamespacePods = ReadonlyMap<string, Pod> | undefined;
+
+/** A memory file and a deleted file have no path, and no shell would decode an escaped one. */
+const WITHOUT_PATH = /^\/memfd:| \(deleted\)$|\\|^$/;
+const COPY_PAGE = 'to copy the file, see the manual: docs/guides/respond-to-a-denial.md#copying-the-file';
+const COPY_STARTED = `{.status.ephemeralContainerStatuses[?(@.name=="${EVIDENCE_CONTAINER}")].state.running}`;
+
+/** @param records of one program in one container of a workload, the latest first */
+export function adviseOnAttack(
+  step: Guidance,
+  records: readonly ViolationRecord[],
+  pods: NamespacePods,
+): Advice[] {
+  const { suspicion, policy } = step;
+  const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
+  const sign =
+    suspicion === undefined ? [] : [{ text: `${records[0]?.executablePath ?? ''}: ${suspicion.why}.` }];
+  const save = `${kubectl('runtime-enforcer', 'violations')} -o json > violations.json`;
+  const existing = records.filter(({ podName }) => pods?.has(podName) ?? true);
+  if (existing.length === 0) {
+    const text =
+      'Allow nothing. Its pods have ended. Rotate the secrets that they could read, and save the evidence:';
+    return [...sign, { text, commands: [save] }];
+  }
+  const logs = existing.map(
+    ({ podName, containerName }) =>
+      `${kubectl('logs', podName, '-c', containerName, '--timestamps')} > ${shellWord(`${podName}.${containerName}.log`)}`,
+  );
+  const copies = existing.filter(mayBeDropped).values();
+  return [
+    ...sign,
+    {
+      text: 'Allow nothing. The caller may still be running. Save the evidence while the pods exist:',
+      commands: [save, ...new Set(logs)],
+    },
+    ...copies.flatMap((record) => adviseOnCopy(step, record, pods?.get(record.podName))).take(1),
+    {
+      text: 'Then delete the pods, with their files and logs, and rotate the secrets that they could read:',
+      commands: [kubectl('delete', 'pod', ...new Set(existing.map(({ podName }) => podName)))],
+    },
+  ];
+}
+
+/** A debug container reads the file through the first process of the attacked container, so it needs no program there. */
+function adviseOnCopy({ policy, policies, nowMs }: Guidance, record: ViolationRecord, pod?: Pod): Advice[] {
+  const { podName, containerName, executablePath } = record;
+  if (pod === undefined || isFinished(pod)) return [];
+  const { hostPID, shareProcessNamespace, securityContext, containers = [] } = pod.spec ?? {};
+  if (hostPID || shareProcessNamespace || WITHOUT_PATH.test(executablePath))
+    return [{ text: `A debug container cannot read this file by its path; ${COPY_PAGE}` }];
+  const obstacle = findCopyObstacle({ ...subjectOf(record, nowMs), labels: labelsOf(pod) }, policies);
+  if (obstacle !== undefined)
+    return [{ text: `Policy ${obstacle.metadata.name} denies a debug container; ${COPY_PAGE}` }];
+
+  // With the user of the pod, it needs no capability, and Pod Security admits it.
+  const ownUser = containers.find(({ name }) => name === containerName)?.securityContext?.runAsUser;
+  const podUser = securityContext?.runAsUser;
+  const profile = podUser && podUser === (ownUser ?? podUser) ? 'restricted' : 'general';
+  const kubectl = (...words: string[]) => toCommand(policy.metadata.namespace, words);
+  const place = [podName, '-c', EVIDENCE_CONTAINER];
+  const debug = ['--image=busybox:stable', `--target=${containerName}`, `--profile=${profile}`];
+  const file = shellWord(`${podName}.${containerName}.file`);
+  const commands = [
+    `${kubectl('debug', ...place, ...debug)} -- sleep 3600`,
+    kubectl('wait', `pod/${podName}`, `--for=jsonpath=${COPY_STARTED}`, '--timeout=3m'),
+    `${kubectl('exec', ...place)} -- cat ${shellWord(`/proc/1/root${executablePath}`)} > ${file}`,
+  ];
+  return [{ text: 'Copy the file through a debug container, and do not run it:', commands }];
+}
+
+function toCommand(namespace: string, words: readonly string[]): string {
+  return `kubectl ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
+}
