@@ -55,7 +55,7 @@ interface Scenario {
   readonly needs: readonly Need[];
   /** How many commands write that exception, if `policy allow --from-violations` covers two needs. */
   readonly commands?: number;
-  /** Its learned policy lacks a shell that it starts. No command allows that shell before its text is recorded. */
+  /** Its learned policy lacks a shell that a program of `allowedInScripts` starts. That takes the last resort. */
   readonly hasUnlearnedShell?: true;
   /** The programs that get the last resort, because no text can be listed for them. */
   readonly shellCallers?: readonly string[];
@@ -326,9 +326,10 @@ enforcedSuite(
           );
         const [ofCluster, ofOwn] = [await resolve(monitoring, seen), await resolve(monitored, seen)];
         console.log(`${name} needs: ${JSON.stringify([ofCluster.commands, ofOwn.commands])}`);
-        const recordings = ofOwn.commands.filter((each) => each.includes('violationArguments=Record'));
-        assert.equal(recordings.length, scenario.hasUnlearnedShell ? 1 : 0);
-        assert.ok(ofOwn.commands.length - recordings.length <= 2);
+        const lastResorts = ofOwn.commands.filter((each) => each.includes(`allowedInScripts+=${DASH}`));
+        assert.equal(lastResorts.length, scenario.hasUnlearnedShell ? 1 : 0);
+        assert.ok(!ofOwn.commands.some((each) => each.includes('violationArguments=Record')));
+        assert.ok(ofOwn.commands.length <= 2);
 
         await load(suite, await callOperator('protect', name, '--mode protect'));
         await load(suite, ofOwn.policy.replace('mode: monitor', 'mode: protect'));

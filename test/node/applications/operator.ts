@@ -16,6 +16,7 @@ import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isStartedByApplicationShell } from '@runtime-enforcer/api/advice/suspicion';
+import { isShell } from '@runtime-enforcer/api/shell/known-programs';
 import { shellWord } from '@runtime-enforcer/kubectl-plugin/output/shell-word';
 import { parse } from 'yaml';
 import { violationStatus } from '../../harness/plugin/cluster-contents.ts';
@@ -119,7 +120,7 @@ export function createOperator(
       if (line !== undefined) return line;
       isUnlistable ||= advice.includes('remedies.md#texts-that-no-entry-can-list');
     }
-    const shell = status?.violations.find(({ reason }) => reason === 'Caller');
+    const shell = status?.violations.find(({ executablePath }) => isShell(executablePath));
     if (isUnlistable && shell !== undefined) return toLastResort(policy, shell);
     throw new Error(`no command is printed for ${JSON.stringify(status?.violations)}`);
   }
@@ -209,9 +210,17 @@ function findPrinted(printed: string, label: string): string {
 /** The command of the manual for the last resort, which the advice on a violation only links. */
 function toLastResort(
   { metadata }: WorkloadPolicy,
-  { containerName, caller = '', workloadKind = '', workloadName = '' }: ViolationRecord,
+  {
+    containerName,
+    executablePath,
+    reason,
+    caller = '',
+    workloadKind = '',
+    workloadName = '',
+  }: ViolationRecord,
 ): string {
-  const words = [metadata.name, containerName, `shellCallers+=${caller}`, '-n', metadata.namespace];
+  const setting = reason === 'Unlisted' ? `allowedInScripts+=${executablePath}` : `shellCallers+=${caller}`;
+  const words = [metadata.name, containerName, setting, '-n', metadata.namespace];
   return `kubectl runtime-enforcer policy set ${words.map(shellWord).join(' ')} --workload ${workloadKind.toLowerCase()}/${workloadName}`;
 }
 
