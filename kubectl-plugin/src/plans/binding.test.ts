@@ -54,7 +54,7 @@ describe('binding to a policy that is weaker than the default', () => {
   it('says what the containers lose, before it asks', async () => {
     const { declined, again } = await bindUnder('protect-namespace');
     expect(declined.stderr).toMatch(
-      /warning: this change lowers protection: container app: .*no longer denied.*\(drift\)/,
+      /warning: this change lowers protection: in container app, .*no longer denied.*\(drift\)/,
     );
     expect(declined.stderr).toContain(
       'container proxy is not in policy api and is restricted only by namespace-default',

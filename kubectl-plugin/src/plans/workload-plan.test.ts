@@ -486,20 +486,20 @@ describe('unprotect workloads', () => {
     }
     const lines = (await cluster.run('unprotect workloads --dry-run')).stderr.trimEnd().split('\n');
     const start =
-      'warning: shop deployment/a, shop deployment/b: this change lowers protection: container app:';
+      'warning: shop deployment/a, shop deployment/b: this change lowers protection: in container app,';
     expect(lines).toEqual([
       `${start} violations are only reported, and no longer denied`,
       `${start} nothing is checked any more`,
     ]);
     expect(
       repeatsWarning(
-        'warning: this change lowers protection: container app: nothing is checked any more',
+        'warning: this change lowers protection: in container app, nothing is checked any more',
         lines,
       ),
     ).toBe(true);
     expect(
       repeatsWarning(
-        'warning: this change lowers protection: container db: nothing is checked any more',
+        'warning: this change lowers protection: in container db, nothing is checked any more',
         lines,
       ),
     ).toBe(false);

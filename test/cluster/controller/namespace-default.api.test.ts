@@ -98,7 +98,7 @@ it('a binding that leaves the default is warned about, and so is a weaker rule',
   const web = { apiVersion: API_VERSION, kind: WORKLOAD_POLICY_KIND, metadata: { name: 'web' }, spec };
   expect(await warningsOf('POST', POLICIES, web)).toEqual([]);
   const leaves: unknown = expect.stringMatching(
-    /^binding pods to "web" lowers protection: container app: .*no longer denied/,
+    /^binding pods to "web" lowers protection: in container app, .*no longer denied/,
   );
   expect(await warningsOf('PATCH', `${POLICIES}/web`, { spec: { binding: { autoBind: true } } })).toEqual([
     leaves,

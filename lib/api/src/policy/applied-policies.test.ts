@@ -151,7 +151,7 @@ describe('losses', () => {
   it('names what binding takes away under a namespace default, and nothing under a policy for all pods', () => {
     const [line, ...others] = bind(named('own', { mode: 'monitor' }), images({ namespaceDefault: true }));
     expect(line).toMatch(
-      /^container app: violations are only reported.*\(drift\).*\(memoryFiles\); denied no longer has \/d$/,
+      /^in container app, violations are only reported.*\(drift\).*\(memoryFiles\); denied no longer has \/d$/,
     );
     expect(others).toEqual([]);
     expect(bind(named('own', { mode: 'monitor' }), images({ allPods: true }))).toEqual([]);
@@ -164,10 +164,10 @@ describe('losses', () => {
       describePolicyLosses(spec, withEntry({ extendsDefault: true, executables: { allowed: ['/x'] } }), 0),
     ).toEqual([]);
     expect(describePolicyLosses(spec, withEntry({}), 0)).toEqual([
-      expect.stringMatching(/^container app: .*\(drift\)/),
+      expect.stringMatching(/^in container app, .*\(drift\)/),
     ]);
     expect(describePolicyLosses(spec, { ...spec, mode: 'monitor' }, 0)).toEqual([
-      'containers without an entry: violations are only reported, and no longer denied',
+      'in all containers, violations are only reported, and no longer denied',
     ]);
     expect(describePolicyLosses({ ...spec, mode: 'monitor' }, spec, 0)).toEqual([]);
     expect(describePolicyLosses(spec, images({}).spec, 0)).toEqual([expect.stringContaining('all pods')]);

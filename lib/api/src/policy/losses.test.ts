@@ -16,28 +16,32 @@ const withExceptions = (exceptions: object[]) =>
 
 describe('a change of exceptions', () => {
   it.each<[object[], object[], string[]]>([
-    [[], [OPEN], [`container app: ${REPORTED}`]],
+    [[], [OPEN], [`in container app, ${REPORTED}`]],
     [
       [],
       [{ ...OPEN, workload: WEB, until: NOON }],
-      [`container app of Deployment web: ${REPORTED}, until ${NOON}`],
+      [`in container app of Deployment web, ${REPORTED}, until ${NOON}`],
     ],
-    [[{ ...OPEN, until: NOON }], [{ ...OPEN, until: NIGHT }], [`container app: ${REPORTED}, until ${NIGHT}`]],
-    [[{ ...OPEN, until: NOON }], [OPEN], [`container app: ${REPORTED}`]],
-    [[OPEN, { mode: 'protect' }], [{ mode: 'protect' }, OPEN], [`container app: ${REPORTED}`]],
+    [
+      [{ ...OPEN, until: NOON }],
+      [{ ...OPEN, until: NIGHT }],
+      [`in container app, ${REPORTED}, until ${NIGHT}`],
+    ],
+    [[{ ...OPEN, until: NOON }], [OPEN], [`in container app, ${REPORTED}`]],
+    [[OPEN, { mode: 'protect' }], [{ mode: 'protect' }, OPEN], [`in container app, ${REPORTED}`]],
     [
       [],
       [{ image: 'nginx', executables: { shells: 'Allow' } }],
-      ['container app with the image nginx: the application may start every shell (shells)'],
+      ['in container app with the image nginx, the application may start every shell (shells)'],
     ],
-    [[{ executables: { denied: ['/a'] } }], [], ['container app: denied no longer has /a']],
+    [[{ executables: { denied: ['/a'] } }], [], ['in container app, denied no longer has /a']],
     [[], [{ executables: { allowed: ['/a'] } }], []],
     [[], [{ ...OPEN, until: '1960-01-01T00:00:00Z' }], []],
     [[OPEN], [], []],
     [
       [],
       [{ ...OPEN, workload: { kind: 'Pod', name: 'Rollout/web' } }],
-      [`container app of Rollout web: ${REPORTED}`],
+      [`in container app of Rollout web, ${REPORTED}`],
     ],
   ])('from %j to %j loses %j', (before, after, losses) => {
     expect(describePolicyLosses(withExceptions(before).spec, withExceptions(after).spec, 0)).toEqual(losses);
@@ -63,8 +67,8 @@ describe('a change of exceptions', () => {
     };
     const after = cluster({ ...OPEN, namespace: 'shop' }, { ...OPEN, image: 'nginx' });
     expect(describeClusterLosses(cluster(), after, 0)).toEqual([
-      { namespace: undefined, loss: `containers without an entry with the image nginx: ${REPORTED}` },
-      { namespace: 'shop', loss: `containers without an entry: ${REPORTED}` },
+      { namespace: undefined, loss: `in all containers with the image nginx, ${REPORTED}` },
+      { namespace: 'shop', loss: `in all containers, ${REPORTED}` },
     ]);
   });
 });
@@ -75,14 +79,14 @@ it('names what a workload loses by an exception of the policy that it is bound t
   const bound = (name: string) => ({ labels: new Map([[POLICY_LABEL, name]]), policies: [opened, strict] });
   const lossesOf = (name: string) =>
     describePodLosses(bound('strict'), bound('web'), [{ container: 'app', workload: { ...WEB, name } }], 0);
-  expect([lossesOf('web'), lossesOf('other')]).toEqual([[`container app: ${REPORTED}`], []]);
+  expect([lossesOf('web'), lossesOf('other')]).toEqual([[`in container app, ${REPORTED}`], []]);
 });
 
 it('counts a written memoryFiles: Deny as stricter than an absent one', () => {
   const absent = policyWith({ executables: { drift: 'Deny' } }).spec;
   const written = policyWith({ executables: { drift: 'Deny', memoryFiles: 'Deny' } }).spec;
   expect(describePolicyLosses(written, absent, 0)).toEqual([
-    'container app: shared mappings of memory files may hold code (memoryFiles)',
+    'in container app, shared mappings of memory files may hold code (memoryFiles)',
   ]);
   expect(describePolicyLosses(absent, written, 0)).toEqual([]);
   expect(comparePolicies(written, absent, 0)).toMatchObject([

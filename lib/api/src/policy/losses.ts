@@ -316,10 +316,14 @@ function describe(lossesByContainer: ReadonlyMap<string, readonly string[]>, sco
   const groups = Map.groupBy(lossesByContainer.keys(), (name) => lossesByContainer.get(name)?.join('; '));
   groups.delete('');
   return Array.from(groups, ([losses, group]) => {
-    const names = group.filter((name) => name !== OTHER_CONTAINERS);
-    const subjects =
-      names.length === 0 ? [] : [`container${names.length > 1 ? 's' : ''} ${names.join(', ')}`];
-    if (names.length < group.length) subjects.push('containers without an entry');
-    return `${subjects.join(' and ')}${describePodScope(scope)}: ${losses}`;
+    const isAll = group.includes(OTHER_CONTAINERS) && group.length === lossesByContainer.size;
+    return `in ${isAll ? 'all containers' : describeContainers(group)}${describePodScope(scope)}, ${losses}`;
   });
+}
+
+function describeContainers(group: readonly string[]): string {
+  const names = group.filter((name) => name !== OTHER_CONTAINERS);
+  const subjects = names.length === 0 ? [] : [`container${names.length > 1 ? 's' : ''} ${names.join(', ')}`];
+  if (names.length < group.length) subjects.push('containers without their own rules');
+  return subjects.join(' and ');
 }
