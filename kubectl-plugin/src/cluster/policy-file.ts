@@ -43,7 +43,7 @@ export async function policiesFromFile(
   if (found.length === 0 && clusterWide.length > 0) {
     throw new PluginError(
       `${quoteFile(file)} contains no ${WORKLOAD_POLICY_KIND}, and this command does not read a ${CLUSTER_WORKLOAD_POLICY_KIND}`,
-      '"check -f" and "policy diff -f" read it, and "kubectl apply -f" creates it',
+      '"check -f" reads it, "policy diff -f" without a name compares it, and "kubectl apply -f" creates it',
     );
   }
   for (const { name } of clusterWide)

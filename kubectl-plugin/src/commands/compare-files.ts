@@ -9,6 +9,7 @@ import { toComparableText } from '@runtime-enforcer/api/resources/exported-polic
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import { formatDocumentError, parseResources } from '@runtime-enforcer/api/resources/policy-document';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { quoteFile } from '../base/input-file.ts';
@@ -23,6 +24,7 @@ import { clusterPolicyOf, policyOf } from '../cluster/objects.ts';
 import { isClusterPolicy, isMeantAsPolicy, namespaceOf } from '../cluster/policy-file.ts';
 import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts';
 import { diffLines } from '../output/line-diff.ts';
+import { shortList } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, printData } from '../output/print.ts';
 import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/temporary-changes';
 import {
@@ -47,10 +49,9 @@ export async function diffFiles(
   { terminal, flags, connect }: CommandContext,
   { path, format, isWholeCluster, only }: FileComparison,
 ): Promise<ExitCode> {
-  const manifests = (await readManifests([path]))
-    .filter(isMeantAsPolicy)
-    .filter((each) => only === undefined || (isClusterPolicy(each) && each.name === only));
-  if (manifests.length === 0) throw new PluginError(`${quoteFile(path)} contains no policy`);
+  const policies = (await readManifests([path])).filter(isMeantAsPolicy);
+  if (policies.length === 0) throw new PluginError(`${quoteFile(path)} contains no policy`);
+  const manifests = only === undefined ? policies : findClusterPolicy(policies, only, path);
   validatePolicies(manifests, path);
 
   const connection = await connect();
@@ -86,6 +87,17 @@ export async function diffFiles(
       );
   }
   return differences.length === 0 ? EXIT_OK : EXIT_FINDING;
+}
+
+/** Throws a PluginError if no cluster policy has the name. */
+function findClusterPolicy(policies: readonly Manifest[], name: string, path: string): readonly Manifest[] {
+  const named = policies.filter((each) => isClusterPolicy(each) && each.name === name);
+  if (named.length > 0) return named;
+  const others = shortList(policies.map((each) => escapeUnprintable(`${each.kind} ${quote(each.name)}`)));
+  throw new PluginError(
+    `${quoteFile(path)} contains no cluster policy named ${quote(name)}, only ${others}`,
+    'to compare each policy of the file with the policy of its name, leave out the name',
+  );
 }
 
 /** Applying the file would not end all differences. */

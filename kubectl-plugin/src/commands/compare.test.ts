@@ -38,6 +38,20 @@ it('names with -A the policies of other namespaces and the cluster policies that
   expect((await cluster.run(`${line} -A queue`)).code).toBe(2);
 });
 
+it.each(['other', 'clusterworkloadpolicy/other'])(
+  'names the cluster policy that a file has instead of %s',
+  async (name) => {
+    const cluster = createFakeCluster();
+    cluster.put(CLUSTER_POLICIES, clusterPolicy());
+    const file = writeManifests(clusterPolicy());
+    const { code, stderr } = await cluster.run(`policy diff ${name} -f ${file}`);
+    expect(code).toBe(1);
+    expect(stderr).toContain('contains no cluster policy named "other", only ClusterWorkloadPolicy "base"');
+    expect(stderr).toContain('leave out the name');
+    expect((await cluster.run(`policy diff -f ${file}`)).code).toBe(0);
+  },
+);
+
 const rules = (executables: object) => ({ executables });
 const commands = (...lines: readonly string[]) =>
   rules({ allowedCommands: lines.map((line) => ({ command: line.split(' ') })) });

@@ -137,11 +137,13 @@ function printDifferences(
   }
 }
 
-/** Whether an operand names a cluster policy of the file. Standard input can be read only once. */
+/** Whether an operand can only mean a cluster policy of the file. Standard input can be read only once. */
 async function namesClusterPolicy(path: string, operand: string): Promise<boolean> {
   if (isClusterPolicyOperand(operand)) return true;
   if (path === '-') return false;
   const manifests = await readManifests([path]).catch(() => []);
-  const named = manifests.filter((each) => isMeantAsPolicy(each) && each.name === operand);
-  return named.length > 0 && named.every(isClusterPolicy);
+  const policies = manifests.filter(isMeantAsPolicy);
+  const named = policies.filter(({ name }) => name === operand);
+  const candidates = named.length > 0 ? named : policies;
+  return candidates.length > 0 && candidates.every(isClusterPolicy);
 }
