@@ -136,6 +136,17 @@ it.each([80, 120])(
   },
 );
 
+it("keeps each workload's state in its row at 80 columns, beside the long names of the product's own", async () => {
+  const cluster = await startCluster();
+  for (const name of ['api', 'cart', 'db', 'web']) await cluster.deploy(name);
+  await cluster.run('protect cluster --mode protect --yes');
+  await cluster.untilQuiet();
+  const shown = await print(cluster, 'workloads -A', 80);
+  expect(shown.match(/^shop +Deployment +\w+ +1 +protected /gm)).toHaveLength(4);
+  expect(shown).toMatch(/^runtime-enforcer .* exempt$/m);
+  expect(await print(cluster, 'workloads -A')).not.toContain('\n\n');
+});
+
 it('fits tables by cutting a reason and moving long cells below their row, but not with -o wide', async () => {
   const cluster = await startIncident();
   for (const line of ['policy exceptions -A', 'workloads -A', 'proposal list', 'violations']) {

@@ -7,6 +7,7 @@ import { selectorOf } from '../cluster/resource-names.ts';
 import { formatCsv } from '../output/csv.ts';
 import { inNamespace } from '../output/named.ts';
 import { parseOutputFormat, printRows } from '../output/print.ts';
+import { formatTable } from '../output/table.ts';
 import {
   createOpeningColumn,
   CSV_COLUMNS,
@@ -18,6 +19,9 @@ import { listWorkloadSteps } from '../plans/next-commands.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 import { UNLISTABLE_NOTE } from '../views/workload-rows.ts';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
+
+/** No policy applies to an exempt workload. */
+const EXEMPT_TITLES = ['NAMESPACE', 'KIND', 'NAME', 'STATE'];
 
 /** `workloads`: lists every workload, the least protected first. */
 export const workloads: RunCommand = async ({ terminal, connect, now }, _operands, options) => {
@@ -70,6 +74,17 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     );
     if (rows.some(({ openUntil }) => openUntil !== undefined))
       columns.push(createOpeningColumn(now().getTime()));
+    const width = terminal.screen?.widths.stdout;
+    const isFitted = format.kind === 'table' && !format.wide && width !== undefined;
+    const exempt = rows.filter(({ state }) => state === 'exempt');
+    const others = rows.filter(({ state }) => state !== 'exempt');
+    if (isFitted && exempt.length > 0 && others.length > 0) {
+      // The long names of the product's own workloads would push the state of all others out of their rows.
+      const ofExempt = columns.filter(({ title }) => EXEMPT_TITLES.includes(title));
+      const options = { headers, width };
+      terminal.write(`${formatTable(others, columns, options)}\n${formatTable(exempt, ofExempt, options)}`);
+      return;
+    }
     printRows(terminal, format, {
       rows,
       columns,
