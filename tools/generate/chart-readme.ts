@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';
 import { parse } from 'yaml';
 import { CHART } from '../host/repository.ts';
+import { describeChoices } from './chart-values.ts';
 import type { SchemaNode } from './resource-definitions.ts';
 
 const INTRODUCTION = `# runtime-enforcer
@@ -48,13 +49,8 @@ function describeGroup(group: SchemaNode, defaults: unknown, parents: readonly s
     const value = isJsonObject(defaults) ? defaults[key] : undefined;
     const { description = '' } = property;
     if (property.properties === undefined) {
-      const choices = property.enum
-        ?.filter((choice) => choice !== '')
-        .map((choice) => `\`${String(choice)}\``)
-        .join(', ');
-      const oneOf = choices === undefined ? '' : ` One of ${choices}.`;
       const byDefault = value === undefined ? '' : ` Default: \`${JSON.stringify(value)}\`.`;
-      items.push(`- ${name}: ${description}${oneOf}${byDefault}`);
+      items.push(`- ${name}: ${description}${describeChoices(property)}${byDefault}`);
     } else {
       sections.push(
         `##${'#'.repeat(path.length)} ${name}`,

@@ -7,6 +7,7 @@ import { ROOT } from '@runtime-enforcer/kubectl-plugin/cli/root-command';
 import { format, type FormatConfig } from 'oxfmt';
 import { CHART, REPOSITORY } from '../host/repository.ts';
 import { createChartReadme } from './chart-readme.ts';
+import { describeValues } from './chart-values.ts';
 import { commandReference } from './command-reference.ts';
 import { fieldVersionList, findFieldVersions } from './field-versions.ts';
 import { debuggerFlagList, flagReference } from './flag-reference.ts';
@@ -37,6 +38,7 @@ const fieldVersions = findFieldVersions(definitions, readReleases());
 /** The next text of each file, from its present one. */
 const FILES: Readonly<Record<string, (present: string) => string | Promise<string>>> = {
   'charts/runtime-enforcer/README.md': createChartReadme,
+  'charts/runtime-enforcer/values.yaml': describeValues,
   'docs/development/debugger.md': (page) => withSection(page, 'flags', debuggerFlagList()),
   'docs/operate/upgrade.md': (page) => withSection(page, 'fields', fieldVersionList(fieldVersions)),
   'docs/reference/commands.md': (page) => withSection(page, 'commands', commandReference(ROOT)),

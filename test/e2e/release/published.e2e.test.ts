@@ -3,10 +3,11 @@ import { delimiter, dirname, join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { createAuthority, issueCertificate } from '@runtime-enforcer/certs/authority';
 import { beforeAll, expect, it } from 'vitest';
+import { parseDocument } from 'yaml';
 import { cacheDirectory } from '../../../tools/host/cache.ts';
 import { helmBinary } from '../../../tools/host/helm-binary.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
-import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { CHART, REPOSITORY } from '../../../tools/host/repository.ts';
 import { hostPlatform, platformName } from '../../../tools/release/plugin/platform.ts';
 import { registryTool } from '../../cluster/registry/registry-server.ts';
 import { documentBlocks, typedCommands } from '../../harness/checks/document-blocks.ts';
@@ -25,10 +26,12 @@ const REGISTRY = `${HOST_ADDRESS}:5000`;
 const README = await readFile(join(REPOSITORY, 'README.md'), 'utf8');
 const LIMIT_MS = 600_000;
 const INSTALLATION = /^helm (install|upgrade --install) /;
+const VALUES = parseDocument(await readFile(join(CHART, 'values.yaml'), 'utf8'));
+const CHART_COLLECTOR_TAG = String(VALUES.getIn(['telemetry', 'defaultCollector', 'image', 'tag']));
 /** Docker Hub is unreachable, so the node has stand-ins under these names. */
 const STAND_INS = {
   'docker.io/library/busybox:stable': TOOLBOX_IMAGE,
-  [`docker.io/otel/opentelemetry-collector-contrib:${/contrib\s+tag: (\S+)/.exec(await readFile(join(REPOSITORY, 'charts/runtime-enforcer/values.yaml'), 'utf8'))?.[1] ?? ''}`]: `${COLLECTOR_REPOSITORY}:${COLLECTOR_TAG}`,
+  [`docker.io/otel/opentelemetry-collector-contrib:${CHART_COLLECTOR_TAG}`]: `${COLLECTOR_REPOSITORY}:${COLLECTOR_TAG}`,
 };
 
 const started = useCluster('other');

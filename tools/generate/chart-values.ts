@@ -1,0 +1,64 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { isMap, isScalar, parseDocument, type YAMLMap } from 'yaml';
+import { CHART } from '../host/repository.ts';
+import type { SchemaNode } from './resource-definitions.ts';
+
+const HEADER = `# The defaults of the chart. README.md also lists the values without a default, and says how layers combine.
+# npm run generate writes the comments from values.schema.json.`;
+const WIDTH = 110;
+const INDENT = 2;
+
+/** Returns `values.yaml` with the same values, and the schema's description above each. Other comments are dropped. */
+export function describeValues(
+  values: string,
+  schema = JSON.parse(readFileSync(join(CHART, 'values.schema.json'), 'utf8')) as SchemaNode,
+): string {
+  const document = parseDocument(values);
+  if (!isMap(document.contents)) throw new Error('values.yaml is not a map');
+  document.commentBefore = null;
+  document.contents.commentBefore = null;
+  describeGroup(document.contents, schema, 0);
+  return `${HEADER}\n\n${document.toString({ lineWidth: 0 })}`;
+}
+
+/** The allowed values as a sentence that follows a description, or nothing. */
+export function describeChoices(property: SchemaNode): string {
+  const choices = property.enum?.filter((choice) => choice !== '').map((choice) => `\`${String(choice)}\``);
+  return choices === undefined ? '' : ` One of ${choices.join(', ')}.`;
+}
+
+function describeGroup(group: YAMLMap, schema: SchemaNode, depth: number): void {
+  for (const [index, { key, value }] of group.items.entries()) {
+    if (!isScalar(key)) throw new Error('values.yaml has a key that is not a text');
+    const name = String(key.value);
+    const property = schema.properties?.[name];
+    if (property?.description === undefined) throw new Error(`values.schema.json does not describe ${name}`);
+    const isEmpty = isMap(value) && value.items.length === 0;
+    const keys =
+      isEmpty && property.properties ? ` Keys: ${Object.keys(property.properties).join(', ')}.` : '';
+    const lines = wrap(
+      property.description + describeChoices(property) + keys,
+      WIDTH - depth * INDENT - '# '.length,
+    );
+    key.commentBefore = lines.map((line) => ` ${line}`).join('\n');
+    key.spaceBefore = depth === 0 && index > 0;
+    if (!isMap(value) || property.properties === undefined) continue;
+    // The parser gives the comment above a map's first key to the map.
+    value.commentBefore = null;
+    describeGroup(value, property, depth + 1);
+  }
+}
+
+function wrap(text: string, width: number): string[] {
+  const lines: string[] = [];
+  let line = '';
+  for (const word of text.split(' ')) {
+    if (line !== '' && line.length + 1 + word.length > width) {
+      lines.push(line);
+      line = '';
+    }
+    line = line === '' ? word : `${line} ${word}`;
+  }
+  return [...lines, line];
+}
