@@ -4,22 +4,43 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { expect, it } from 'vitest';
+import { parse } from 'yaml';
 import { REPOSITORY } from '../../tools/host/repository.ts';
+import { documentBlocks } from '../harness/checks/document-blocks.ts';
 import { startCluster } from '../harness/memory-cluster/cluster.ts';
-import { missingLine, parseSections } from '../harness/whole-cluster/played-document.ts';
+import { missingLine, parseSections, type PlayedCommand } from '../harness/whole-cluster/played-document.ts';
 
 const PLUGIN = 'kubectl runtime-enforcer ';
 const README = readFileSync(join(REPOSITORY, 'README.md'), 'utf8');
-const SESSION = parseSections(README)
-  .flatMap(({ parts }) => parts)
-  .filter((part) => typeof part !== 'string')
-  .filter(({ command }) => command.startsWith(PLUGIN));
+const SESSION = commandsOf(README).filter(({ command }) => command.startsWith(PLUGIN));
 
-it('checks the nodes with the image of this version', () => {
-  expect(README).toContain(`doctor --nodes --image "$REGISTRY/agent:${PRODUCT_VERSION}"`);
+/** The commands below the headings of the second level. */
+function commandsOf(page: string): PlayedCommand[] {
+  return parseSections(page)
+    .flatMap(({ parts }) => parts)
+    .filter((part) => typeof part !== 'string');
+}
+
+it('shows on its first screen only commands and lines that a section plays', () => {
+  const [introduction = ''] = README.split(/^## /m);
+  const shown = commandsOf(`## Introduction\n${introduction}`);
+  expect(shown.at(-1)?.expected.join()).toContain('Operation not permitted');
+  for (const { command, expected } of shown) {
+    const played = commandsOf(README).find((each) => each.command === command);
+    expect(played?.expected, command).toEqual(expect.arrayContaining([...expected]));
+  }
 });
 
-it('prints the lines that the README shows, and no others', async () => {
+it.each(['README.md', 'docs/guides/production.md'])(
+  '%s checks the nodes with the image of this version',
+  (page) => {
+    expect(readFileSync(join(REPOSITORY, page), 'utf8')).toContain(
+      `doctor --nodes --image "$REGISTRY/agent:${PRODUCT_VERSION}"`,
+    );
+  },
+);
+
+it('prints the lines that the README shows and no others, and writes its policy', async () => {
   const cluster = await startCluster({ learning: true });
   // As docs/examples/web.yaml starts.
   const web = await cluster.deploy('web', {
@@ -38,11 +59,14 @@ it('prints the lines that the README shows, and no others', async () => {
     expect(`${stdout}${notes}`.trimEnd().split('\n'), shown).toHaveLength(expected.length);
     codes.push(code);
   }
-  expect(codes).toEqual([3, 0, 0, 0, 0]);
+  expect(codes).toEqual([0, 0, 3, 0, 0]);
+
+  const policy = documentBlocks(README).find(({ language }) => language === 'yaml')?.text ?? '';
+  expect(parse(await cluster.run('export only-images'))).toEqual(parse(policy));
 });
 
 it('continues with the next steps that the review and the promotion print', () => {
-  for (const index of [0, 1]) {
+  for (const index of [2, 3]) {
     const step = SESSION[index]?.expected.at(-1)?.replace(/.*: (?=kubectl )/, '');
     expect(SESSION[index + 1]?.command).toContain(step);
   }

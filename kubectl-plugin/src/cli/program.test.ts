@@ -107,7 +107,7 @@ describe('runProgram', () => {
   it('shows two tiers after the first step, and the older commands only on request', async () => {
     const { output } = await runLine('--help');
     expect(output).toMatch(
-      /protect cluster\n.*\nEveryday commands:\n +protect .*\nFor git and for experts:\n/s,
+      /protect cluster --restrict\n.*\nEveryday commands:\n +protect .*\nFor git and for experts:\n/s,
     );
     expect((await runLine('')).output).toBe(output);
     const all = (await runLine('help --all')).output;

@@ -58,6 +58,8 @@ const ROLLOUT: readonly OptionSpec[] = [
   DRY_RUN,
 ];
 
+const FIRST_STEP = 'Report programs that are not from their image, and shells that applications start';
+
 export const PROTECT_COMMANDS: readonly CommandSpec[] = [
   {
     name: 'protect',
@@ -66,12 +68,9 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
       'The policy of a cluster or namespace allows the unchanged files of each image, the files on read-only volumes, and those that init containers left on an emptyDir. It applies to every pod in addition to the pod\'s own policy, without a restart.\n\nA workload gets the allow-list that it has learned, and its pods are replaced. "protect deploy/web" is short for "protect workloads deploy/web".',
     implied: 'workloads',
     examples: [
-      ['protect cluster', 'Report every program that is not from its image; deny nothing'],
-      ['protect cluster --mode protect', 'Deny those programs'],
-      [
-        'protect namespace shop --restrict',
-        'In one namespace, also report the shells that applications start',
-      ],
+      ['protect cluster --restrict', FIRST_STEP],
+      ['protect cluster --mode protect', 'Deny those programs and shells'],
+      ['protect namespace shop', 'In one namespace, report only the programs that are not from their image'],
       ['protect deploy/web -n shop', 'Give a Deployment its learned allow-list, in monitor mode'],
     ],
     subcommandOptions: [
@@ -100,9 +99,9 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         ],
         mainOptions: ['--mode', '--restrict', '--selector', '--dry-run'],
         examples: [
-          ['protect cluster', 'Report every program that is not from its image; deny nothing'],
-          ['protect cluster --mode protect', 'Deny those programs'],
-          ['protect cluster --restrict', 'Also report the shells that applications start'],
+          ['protect cluster --restrict', FIRST_STEP],
+          ['protect cluster --mode protect', 'Deny those programs and shells'],
+          ['protect cluster', 'Report only the programs that are not from their image'],
           [
             'protect cluster -l stage=production --dry-run',
             'Preview the policy for the namespaces with a label',

@@ -27,7 +27,7 @@ export const ROOT: CommandSpec = {
   name: 'kubectl runtime-enforcer',
   summary: 'Decide which executables the containers of a cluster may start',
   details:
-    'The first step reports every program that is not from its image, and denies nothing:\n  kubectl runtime-enforcer protect cluster',
+    'The first step reports every program that is not from its image, and every shell that an application starts. It denies nothing:\n  kubectl runtime-enforcer protect cluster --restrict',
   subcommands: [
     ...PROTECT_COMMANDS,
     ...DEFAULT_POLICY_COMMANDS,

@@ -109,7 +109,7 @@ it("installs with the README's command, and puts an agent only on the Linux node
 });
 
 it("runs the README's commands, and protects the cluster", async () => {
-  const session = README.find(([first = '']) => first.includes(' protect cluster ')) ?? [];
+  const session = README.findLast(([first = '']) => first.includes(' protect cluster ')) ?? [];
   // No container runs here, so the exec is left out.
   const [protect = '', ...others] = session.filter((line) => !line.includes(' exec '));
   expect(others).toHaveLength(2);
@@ -122,7 +122,7 @@ it("runs the README's commands, and protects the cluster", async () => {
   await run('kubectl -n shop wait pod/windows --for=condition=Ready --timeout=2m');
   await run('kubectl runtime-enforcer protect namespace shop --mode protect --yes');
   expect(await run(`${protect} 2>&1`)).toContain('Some pods in payments, shop are not enforceable');
-  for (const line of others) await run(line);
+  for (const line of others) await run(line.replace('kubectl ', 'kubectl -n shop '));
   const phases = await run(
     `kubectl get workloadpolicies,clusterworkloadpolicies -A -o jsonpath='{.items[*].status.phase}'`,
   );

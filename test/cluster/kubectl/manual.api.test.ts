@@ -110,7 +110,7 @@ describe('the guide to learning', async () => {
 });
 
 it('protects the cluster again, and accepts the policy that its guide shows', async () => {
-  await type(await blocksOf('protect-a-cluster.md', 'Report, then deny'));
+  await type(await blocksOf('protect-a-cluster.md', 'Allow only the image'));
   const policy = yamlOf(await blocksOf('protect-a-cluster.md', 'Keep the policy in git'));
   await writeFile(join(node.shell.directory, 'cluster.yaml'), policy);
   await run('kubectl apply --dry-run=server -f cluster.yaml');

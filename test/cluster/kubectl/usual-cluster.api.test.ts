@@ -28,7 +28,7 @@ import { startFakeMetrics } from './fake-metrics.ts';
 import { type ReleaseComponents, startComponents } from './release-components.ts';
 
 const README = await readFile(join(REPOSITORY, 'README.md'), 'utf8');
-const NEEDS_CONTAINER = /^kubectl (-n shop exec|get --raw) /;
+const NEEDS_CONTAINER = /^kubectl (exec|-n shop exec|get --raw) /;
 const PLUGIN = 'kubectl runtime-enforcer';
 const NODE = 'steady';
 const LOST_NODE = 'spot';
@@ -204,10 +204,16 @@ it('gets an application with a policy and a gVisor pod, and loses a node', async
   await run('kubectl -n shop delete pod old --wait=false');
 });
 
+it('protects the cluster, and names the gVisor pod that will be refused', async () => {
+  const printed = await play(takeCommands('Protect the whole cluster'));
+  const [, exemption = 'false'] =
+    /sandboxed: protect mode refuses .*RuntimeClass gvisor.*\n +(kubectl .*)/.exec(printed) ??
+    expect.fail(printed);
+  await run(exemption);
+  await play(takeCommands('Deny an injection'));
+});
+
 it('promotes what was learned, and labels the pods', async () => {
-  const commands = takeCommands('Promote what was learned');
-  const firstOfPlugin = commands.findIndex(({ command }) => command.startsWith(PLUGIN));
-  await play(commands.slice(0, firstOfPlugin));
   const shop = await createClusterContents(plane.admin.client, 'shop');
   const ownerReferences = [{ apiVersion: '', kind: 'Deployment', name: 'web', uid: '' }];
   const learned = { app: ['/usr/bin/dash', '/usr/bin/mkdir', '/usr/local/bin/python3.13'] };
@@ -223,7 +229,7 @@ it('promotes what was learned, and labels the pods', async () => {
   };
   const observations = learned.app.map((executablePath) => ({ ...seen, executablePath }));
   await shop.proposal('deploy-web', learned, { metadata: { ownerReferences }, status: { observations } });
-  await play([...commands.slice(firstOfPlugin), ...takeCommands('Label the pods')]);
+  await play([...takeCommands('Promote what was learned'), ...takeCommands('Label the pods')]);
 });
 
 it('gets the alert from a Prometheus that loads only what the stack selects', async () => {
@@ -247,6 +253,7 @@ it('gets the alert from a Prometheus that loads only what the stack selects', as
   });
   components.agent.changed();
   const notes = await components.withoutWebhooks(() => play(takeCommands('Get the alert')));
+  expect([...unplayed.keys()]).toEqual([]);
   expect(notes).not.toContain('cannot fire');
   expect(notes).toContain('doctor` names a label that they lack');
 
@@ -271,16 +278,6 @@ it('gets the alert from a Prometheus that loads only what the stack selects', as
   } finally {
     await prometheus.stop();
   }
-});
-
-it('protects the cluster, and names the gVisor pod that will be refused', async () => {
-  const printed = await play(takeCommands('Protect the whole cluster'));
-  const [, exemption = 'false'] =
-    /sandboxed: protect mode refuses .*RuntimeClass gvisor.*\n +(kubectl .*)/.exec(printed) ??
-    expect.fail(printed);
-  await run(exemption);
-  await play(takeCommands('Deny an injection'));
-  expect([...unplayed.keys()]).toEqual([]);
 });
 
 it('names the lost node, and does not call its pod protected', async () => {

@@ -48,6 +48,8 @@ describe('the everyday commands', () => {
     // The quick start drops a program into the workload, which must not get into its allow-list.
     { page: 'docs/start/quick-start.md', further: ['proposal deny'] },
     { page: 'docs/operate/break-glass.md', further: [] },
+    // The way to production needs no proposal and no label.
+    { page: 'docs/guides/production.md', further: ['policy set', 'export', 'policy exceptions'] },
     // The README also shows the single steps of `protect`, and an exception for a shell.
     { page: 'README.md', further: ['promote', 'bind', 'policy set'] },
   ])('suffice for $page', ({ page, further }) => {

@@ -1,0 +1,72 @@
+import { readFile, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { printProgress } from '../../../tools/host/progress.ts';
+import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { installForeignResources } from '../../harness/chart/foreign-resources.ts';
+import { documentBlocks } from '../../harness/checks/document-blocks.ts';
+import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
+import type { FileCluster } from '../../harness/whole-cluster/file-cluster.ts';
+import { IMAGE_REPOSITORY } from '../../harness/whole-cluster/installation.ts';
+import { note } from '../../harness/whole-cluster/notes.ts';
+import { playCommand } from '../../harness/whole-cluster/page-player.ts';
+import type { PlayedSection } from '../../harness/whole-cluster/played-document.ts';
+
+/** The cluster has no registry, so the node has stand-ins under the names that the pages use. */
+const STAND_INS = {
+  'docker.io/library/busybox:stable': TOOLBOX_IMAGE,
+  'docker.io/library/python:3.13-slim': 'test.local/python:1',
+};
+const ASKS = /^kubectl runtime-enforcer (protect|unprotect|policy ack) (?!.*--yes)/;
+
+/** The texts of the code blocks of a page in `docs`. */
+export async function blocksOf(page: string, language: string): Promise<string[]> {
+  const blocks = documentBlocks(await readFile(join(REPOSITORY, 'docs', page), 'utf8'));
+  return blocks.filter((block) => block.language === language).map(({ text }) => text);
+}
+
+/** Types the commands of pages in a directory that stands for a clone, and notes what they print. */
+export class PageReader {
+  /** What each command has printed the last time. */
+  readonly printed = new Map<string, string>();
+  readonly #started: () => FileCluster;
+
+  constructor(started: () => FileCluster) {
+    this.#started = started;
+  }
+
+  /** Provides the files, images and foreign resources that the pages name. */
+  async prepare(): Promise<void> {
+    const { user, node, plane } = this.#started().cluster;
+    for (const name of ['charts', 'docs']) await symlink(join(REPOSITORY, name), join(user.directory, name));
+    for (const [name, image] of Object.entries(STAND_INS))
+      await node.read('ctr', '-n', 'k8s.io', 'images', 'tag', image, name);
+    await installForeignResources(plane.admin.client, printProgress);
+  }
+
+  async type(command: string, expected: readonly string[] = []): Promise<string> {
+    const { cluster } = this.#started();
+    const line = command.replace('$REGISTRY', IMAGE_REPOSITORY);
+    // A reader answers the question on a terminal.
+    const answered = ASKS.test(line) ? `${line} --yes` : line;
+    const printed = await playCommand(cluster, { command: answered, expected }, cluster.user.directory);
+    await note(`$ ${command}\n${printed}`);
+    this.printed.set(command, printed);
+    return printed;
+  }
+
+  /** A command that differs from its page fails the test, and the other commands still run. */
+  async play({ parts }: PlayedSection): Promise<void> {
+    for (const part of parts) {
+      if (typeof part === 'string') continue;
+      // A rejection would be reported with its first words only.
+      await this.type(part.command, part.expected).catch((error: unknown) =>
+        expect.soft(error, String(error)).toBeUndefined(),
+      );
+    }
+  }
+
+  async write(file: string, text: string): Promise<void> {
+    await writeFile(join(this.#started().cluster.user.directory, file), text);
+  }
+}
