@@ -29,7 +29,6 @@ import { nodeOf } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
   ignoreForbidden,
-  listObjects,
   objectAt,
   PODS,
   POLICIES,
@@ -40,7 +39,7 @@ import { containerNames, findBuiltInWorkload, splitTypeAndName } from '../cluste
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findSelectedExclusion, uncheckedReason } from '../views/pod-protection.ts';
 import { findInitFilling, mountOf } from '../views/pod-volumes.ts';
-import { findAgents, findContainerEvents, listPodsByName, parsePolicies } from '../views/protection-facts.ts';
+import { findAgents, findContainerEvents, listPodsByName, listPolicies } from '../views/protection-facts.ts';
 import { formatAdvice, formatBranches } from '../output/advice.ts';
 import type { NamespacePods } from '../views/attack-response.ts';
 import { formatEvidence } from '../views/violation-evidence.ts';
@@ -360,9 +359,8 @@ async function readPolicies(
   named: string | undefined,
   note: (line: string) => void,
 ): Promise<readonly WorkloadPolicy[]> {
-  const objects = await listObjects(client, POLICIES, namespace).catch(ignoreForbidden);
-  if (objects !== undefined) {
-    const policies = [...parsePolicies(objects).policies.values()];
+  const policies = await listPolicies(client, namespace).catch(ignoreForbidden);
+  if (policies !== undefined) {
     for (const policy of policies.filter((each) => !isReadable(each))) {
       const cause = policy.unreadable?.cause ?? '';
       if (policy.metadata.name === named || isImplicit(policy) || mayBindAnyPod(policy))

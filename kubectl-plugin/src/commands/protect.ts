@@ -19,10 +19,11 @@ import { IMAGE_POLICY } from '../plans/namespace-policy.ts';
 import { planNamespaceProtection } from '../plans/namespace-protection.ts';
 import { planClusterProtection } from '../plans/protection.ts';
 import type { Protection } from '../plans/protection-writes.ts';
-import { listPolicies, planNamespaceMonitoring, planNamespaceRelease } from '../plans/unprotection.ts';
+import { planNamespaceMonitoring, planNamespaceRelease } from '../plans/unprotection.ts';
 import { planOpening, readOpening } from '../plans/opening.ts';
 import { parseSetting } from '../rules/setting-text.ts';
 import { planClusterEasing, planClusterRelease } from '../plans/cluster-unprotection.ts';
+import { listPolicies } from '../views/protection-facts.ts';
 
 export const protectCluster = createWriteCommand(PROTECTING, async (context, _operands, options) => {
   const protection = readProtection(context, options);

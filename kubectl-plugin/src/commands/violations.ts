@@ -86,7 +86,7 @@ export const listViolations: RunCommand = async (context, [operand], options) =>
     empty: isComplete ? describeNone(wanted) : `Not all violations${inNamespace(namespace)} could be read.`,
   });
   if (!wanted.acknowledged) {
-    const policies = [...parsePolicies([...objects, ...(neighbours ?? [])]).policies.values()];
+    const policies = [...parsePolicies([...objects, ...(neighbours ?? [])]).values()];
     const listing = { policies, rows, others, isOfWorkload: options.text('workload') !== undefined };
     for (const line of await describeNextSteps(connection.client, listing)) terminal.note(escapeLine(line));
   }

@@ -104,7 +104,9 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     list(NAMESPACES, PRIVILEGED_LABEL),
     known(tryWebhook(client, itemsOf(controllers))),
   ]);
-  const { policies, errors } = parsePolicies(itemsOf(policyObjects));
+  const policies = parsePolicies(itemsOf(policyObjects));
+  const unreadablePolicies = new Map<string, string>();
+  for (const [key, { unreadable }] of policies) if (unreadable) unreadablePolicies.set(key, unreadable.cause);
   const podObjects = await list(PODS, boundPodSelector(policies.values()));
   const { agentNodes, productNamespaces } = toAgentFacts(components.ok ? components.value : undefined);
   const unlabelledPods = await known(listUnlabelledPods(client, [...policies.values()]));
@@ -136,7 +138,7 @@ export async function gatherFacts({ client }: Connection): Promise<ClusterFacts>
     monitoring: await known(readMonitoring(client, itemsOf(crds))),
     secrets,
     policies: mapKnown(policyObjects, () => [...policies.values()].filter(isReadable)),
-    unreadablePolicies: new Map([...errors].map(([key, { message }]) => [key, message])),
+    unreadablePolicies,
     policyObjects,
     clusterPolicies,
     proposals,

@@ -11,7 +11,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { PluginError } from '../base/plugin-error.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { getPolicy, ignoreForbidden, listObjects, objectAt, POLICIES } from '../cluster/objects.ts';
+import { getPolicy, ignoreForbidden, objectAt } from '../cluster/objects.ts';
 import {
   containerNames,
   describeRollout,
@@ -21,7 +21,7 @@ import {
   type WorkloadName,
   type WorkloadResource,
 } from '../cluster/workloads.ts';
-import { parsePolicies } from '../views/protection-facts.ts';
+import { listPolicies } from '../views/protection-facts.ts';
 import { findRolloutBlocker } from '../views/rollout-progress.ts';
 import { findKeeper } from '../views/workload-pods.ts';
 import { CONTINUE, type PlanStep, type Plan, saying, toWarnings } from './plan.ts';
@@ -59,11 +59,10 @@ export async function planBinding(
     );
   }
   const wanted = policy === undefined ? undefined : await getPolicy(connection, policy);
-  const listed = await listObjects(client, POLICIES, namespace).catch(ignoreForbidden);
+  const listed = await listPolicies(client, namespace).catch(ignoreForbidden);
   const warnings: string[] = [];
-  let policies = wanted ? [wanted] : [];
+  let policies = listed ?? (wanted ? [wanted] : []);
   if (listed === undefined) warnings.push('you may not list policies, so what the pods lose is not known');
-  else policies = [...parsePolicies(listed).policies.values()];
   for (const { unreadable } of policies)
     if (unreadable) warnings.push(`it is not known what the pods lose: ${unreadable.cause}`);
   policies = policies.filter(isReadable);

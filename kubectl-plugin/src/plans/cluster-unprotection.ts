@@ -20,7 +20,7 @@ import {
 } from '../cluster/objects.ts';
 import { counted, shortList } from '../output/named.ts';
 import { failWithManualSwitch, isControllerDown } from './break-glass.ts';
-import { describeLost, findLost, findLostCopies, listManagedPolicies } from './lost-violations.ts';
+import { describeLost, findLost, findLostCopies } from './lost-violations.ts';
 import {
   CONTINUE,
   type Plan,
@@ -35,7 +35,8 @@ import { reportMode } from './policy-mode.ts';
 import { clusterScope } from './namespace-policy.ts';
 import { awaitClusterPolicy, CHECK_CONTROLLER } from './waits.ts';
 import type { Note } from '../base/terminal.ts';
-import { describeDenying, listPolicies } from './unprotection.ts';
+import { describeDenying } from './unprotection.ts';
+import { listPolicies, listCopies } from '../views/protection-facts.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;
@@ -132,13 +133,13 @@ async function describeLostCopies(
   { client, name }: ObjectHandle,
   isDeleted: (policy: WorkloadPolicy) => boolean,
 ): Promise<Note[]> {
-  const managed = (await listManagedPolicies(client, name)) ?? [];
+  const managed = (await listCopies(client, name)) ?? [];
   return describeLost(managed.filter(isDeleted).flatMap((policy) => findLost(policy, undefined)));
 }
 
 /** The violations that the rules of `next` allow. */
 async function describeAllowed({ client, name }: ObjectHandle, next: ClusterWorkloadPolicy): Promise<Note[]> {
-  const managed = await listManagedPolicies(client, name);
+  const managed = await listCopies(client, name);
   if (managed === undefined) return [{ warning: 'this deletes the records of the shells that were denied' }];
   return describeLost(findLostCopies(managed, name, () => next));
 }

@@ -3,19 +3,15 @@
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy, toTrialPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
-import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { causeOf } from '@runtime-enforcer/api/status/violation-alerts';
 import { isAllowedNow } from '@runtime-enforcer/api/status/violation-status';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import type { Note } from '../base/terminal.ts';
-import { ignoreForbidden, listObjects, POLICIES } from '../cluster/objects.ts';
 import { counted } from '../output/named.ts';
 import { formatArguments } from '../output/shell-word.ts';
-import { parsePolicies } from '../views/protection-facts.ts';
 
 const MAX_LISTED = 10;
 
@@ -49,16 +45,6 @@ export function findLostCopies(
       const copy = source && (isTrial(policy) ? toTrialPolicy : toManagedPolicy)(source, namespace);
       return findLost(policy, copy?.spec);
     });
-}
-
-/** Undefined if the user may not list them. */
-export async function listManagedPolicies(
-  client: ApiClient,
-  name: string,
-): Promise<WorkloadPolicy[] | undefined> {
-  const selector = `${CLUSTER_POLICY_LABEL}=${name}`;
-  const objects = await listObjects(client, POLICIES, undefined, selector).catch(ignoreForbidden);
-  return objects && [...parsePolicies(objects).policies.values()];
 }
 
 /** The deleted records that can be evidence, without the texts that the change lists. */

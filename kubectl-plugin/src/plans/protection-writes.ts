@@ -3,12 +3,11 @@ import { summarizePolicies, type NamespacePolicies } from '@runtime-enforcer/api
 import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
-import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { hasNoSettings, type Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { confirm, type Note } from '../base/terminal.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
@@ -18,10 +17,11 @@ import {
   POLICIES,
   PROPOSALS,
   withSpec,
+  policyOrOutlineOf,
 } from '../cluster/objects.ts';
 import { shortList } from '../output/named.ts';
 import type { ClusterRequest } from '../rules/cluster-trial.ts';
-import { findAgents, parsePolicies } from '../views/protection-facts.ts';
+import { findAgents } from '../views/protection-facts.ts';
 import { rulesFor } from '../views/violation-remedies.ts';
 import { listWorkloads, type NamespaceWorkloads } from '../views/workload-pods.ts';
 import { describeObstacle, type InitFilesObstacle, offerInitFiles } from './init-files.ts';
@@ -332,6 +332,6 @@ export async function readNamespaces({ client }: Pick<Connection, 'client'>, nam
   const byNamespace = Map.groupBy(all, ({ metadata }) => metadata.namespace);
   return (name: string): NamespaceState => {
     const objects = byNamespace.get(name) ?? [];
-    return { ...of(name), name, objects, forbidden, policies: [...parsePolicies(objects).policies.values()] };
+    return { ...of(name), name, objects, forbidden, policies: objects.map(policyOrOutlineOf) };
   };
 }

@@ -56,19 +56,15 @@ export function warnOfRecordings(policies: readonly (WorkloadPolicy | ClusterWor
 }
 
 function listEndsInCluster(policy: ClusterWorkloadPolicy): Advice[] {
-  const { metadata, spec } = policy;
-  const ends = spec.exceptions.filter(isRecording).map((exception) => {
-    const managed = toManagedPolicy(policy, exception.namespace ?? '');
+  const { name } = policy.metadata;
+  const ends = policy.spec.exceptions.filter(isRecording).map((exception) => {
+    const { metadata, spec } = toManagedPolicy(policy, exception.namespace ?? '');
     // A namespace can have a policy of the same name.
-    return toWithdrawal(
-      { ...managed, metadata: { ...managed.metadata, name: `cwp/${metadata.name}` } },
-      exception,
-    );
+    return toWithdrawal({ metadata: { ...metadata, name: `cwp/${name}` }, spec }, exception);
   });
-  const commands = [clusterRecordingCommand(metadata.name, 'Omit')];
-  return isRecording(spec)
-    ? [{ text: 'To end the recording in the whole cluster:', commands }, ...ends]
-    : ends;
+  const text = 'To end the recording in the whole cluster:';
+  if (isRecording(policy.spec)) ends.unshift({ text, commands: [clusterRecordingCommand(name, 'Omit')] });
+  return ends;
 }
 
 function listEnds(policy: WorkloadPolicy): Advice[] {

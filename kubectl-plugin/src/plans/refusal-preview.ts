@@ -9,11 +9,11 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { labelsOf, type Pod, textOf, textsOf } from '../base/kube-types.ts';
 import type { Warning } from '../base/terminal.ts';
-import { ignoreForbidden, listObjects, POLICIES } from '../cluster/objects.ts';
+import { ignoreForbidden, listObjects } from '../cluster/objects.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
-import { findAgents, findContainerEvents, parsePolicies } from '../views/protection-facts.ts';
+import { findAgents, findContainerEvents, listPolicies } from '../views/protection-facts.ts';
 import { listWorkloads, ownersIn } from '../views/workload-pods.ts';
 import { PLUGIN } from './plan.ts';
 import { listPreviewed, type PreviewTarget } from './protection-preview.ts';
@@ -64,12 +64,11 @@ export async function previewRefusals(
 /** {@link previewRefusals} for one policy as it will be. */
 export async function previewRefusalsOf(client: ApiClient, policy: WorkloadPolicy): Promise<Warning[]> {
   const { namespace } = policy.metadata;
-  const [stored = [], workloads, { productNamespaces }] = await Promise.all([
-    listObjects(client, POLICIES, namespace).catch(ignoreForbidden),
+  const [policies = [], workloads, { productNamespaces }] = await Promise.all([
+    listPolicies(client, namespace).catch(ignoreForbidden),
     listWorkloads(client, namespace),
     findAgents(client),
   ]);
-  const policies = [...parsePolicies(stored).policies.values()];
   return await previewRefusals(client, [{ ...workloads.of(namespace), policy, policies }], productNamespaces);
 }
 

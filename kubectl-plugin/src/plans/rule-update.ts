@@ -31,17 +31,12 @@ import { changeWarnings, editPolicy, type RuleChange } from '../rules/rule-edits
 import { followsDefault, remedyCommand } from '../views/violation-remedies.ts';
 import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
 import { awaitEdit } from './exception-waits.ts';
-import {
-  describeLost,
-  findLost,
-  findLostCopies,
-  findEvidence,
-  listManagedPolicies,
-} from './lost-violations.ts';
+import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
 import { type Plan, PLUGIN, saying, toWarnings } from './plan.ts';
 import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
+import { listCopies } from '../views/protection-facts.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
   ['allow', 'add'],
@@ -165,7 +160,7 @@ async function describeLostEvidence(
   reach: 'namespace' | 'all',
 ): Promise<Note[]> {
   const { name } = source.handle;
-  const managed = reach === 'all' ? await listManagedPolicies(client, name) : undefined;
+  const managed = reach === 'all' ? await listCopies(client, name) : undefined;
   const { spec } = toChangedPolicy(source, edited, 'namespace').policy;
   const lost = managed
     ? findLostCopies(managed, name, () => clusterPolicyOf(edited))

@@ -22,9 +22,8 @@ import { labelsOf } from '../base/kube-types.ts';
 import { confirm, type Note } from '../base/terminal.ts';
 import { hasAgentArgument } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { containerNames } from '../cluster/workloads.ts';
 import { counted, shortList } from '../output/named.ts';
-import { findImageReason } from '../views/lasting-scope.ts';
+import { imageReasonOf } from '../views/lasting-scope.ts';
 import { findAgents } from '../views/protection-facts.ts';
 import { groupByWorkload, parseWorkloadKey } from '../views/workload-pods.ts';
 import { workloadKeyOf, workloadOfViolation } from '../views/workload-rows.ts';
@@ -130,7 +129,7 @@ function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyPr
   for (const proposal of proposals) {
     const key = workloadKeyOf(proposal);
     const workload = proposalWorkload(proposal) && parseWorkloadKey(key);
-    const { template, pods = [] } = groups.get(key) ?? {};
+    const { template, pods = [], object } = groups.get(key) ?? {};
     for (const container of proposal.spec.rulesByContainer.keys()) {
       const observations = proposal.status?.observations.filter((each) => each.containerName === container);
       const image = observations?.flatMap(({ images = [] }) => images).at(-1);
@@ -138,7 +137,7 @@ function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyPr
         workloadKind: workload?.kind ?? '',
         workloadName: workload?.name ?? '',
         image: image ?? '',
-        imageReason: imageReasonOf(groups, key, container),
+        imageReason: imageReasonOf(object, container),
       };
       for (const start of findLearnedStarts(proposal, container, (template ?? pods[0])?.spec))
         evidence.push({ ...start, ...place, isLearned: true });
@@ -156,21 +155,9 @@ function findReported(target: PreviewTarget): Evidence[] {
   const groups = groupByWorkload(target);
   const reported = (witness.status?.violations ?? []).filter(({ action }) => action === 'monitor');
   return reported.map((record) => {
-    const imageReason = imageReasonOf(groups, workloadOfViolation(record), record.containerName);
+    const imageReason = imageReasonOf(groups.get(workloadOfViolation(record))?.object, record.containerName);
     return { ...record, ...toReportedStart(record, witness.status?.violations ?? []), imageReason };
   });
-}
-
-function imageReasonOf(
-  groups: ReturnType<typeof groupByWorkload>,
-  key: ReturnType<typeof workloadKeyOf>,
-  container: string,
-) {
-  const { template, object } = groups.get(key) ?? {};
-  const kind = parseWorkloadKey(key).kind;
-  if (object === undefined) return undefined;
-  const origin = { kind, isControlled: object.owner !== undefined, containers: containerNames(template) };
-  return findImageReason(origin, container);
 }
 
 /** Workloads with the same sidecar need one exception. It must outlast the temporary ones. */

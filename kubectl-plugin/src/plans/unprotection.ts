@@ -5,7 +5,6 @@ import { allRules } from '@runtime-enforcer/api/policy/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type Stored, uncheckedPolicy } from '../base/kube-types.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -20,7 +19,7 @@ import {
   withSpec,
 } from '../cluster/objects.ts';
 import { shortList } from '../output/named.ts';
-import { parsePolicies } from '../views/protection-facts.ts';
+import { listPolicies } from '../views/protection-facts.ts';
 import { describeLost, findLost, type LostViolation } from './lost-violations.ts';
 import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from './namespace-policy.ts';
 import { CONTINUE, type Plan, PLUGIN, reporting, saying, type PlanStep } from './plan.ts';
@@ -175,14 +174,6 @@ export function isDenying({ spec }: WorkloadPolicy): boolean {
   return [spec, ...allRules(spec).values(), ...(spec.exceptions ?? [])].some(
     ({ mode }) => mode === 'protect',
   );
-}
-
-/** Includes the outlines of those that cannot be read. */
-export async function listPolicies(
-  client: ApiClient,
-  namespace: string | undefined,
-): Promise<WorkloadPolicy[]> {
-  return [...parsePolicies(await listObjects(client, POLICIES, namespace)).policies.values()];
 }
 
 function bindingOf(policy: KubeObject) {

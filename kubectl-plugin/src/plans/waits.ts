@@ -1,7 +1,7 @@
 // The waits that follow a write: for the nodes, the namespaces of a cluster policy, or the pods of a workload. A
 // current status is not enough, because a tool may have undone the change. So each wait also checks the change itself.
 import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
-import { CLUSTER_POLICY_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { NamespaceIssue } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
@@ -22,14 +22,13 @@ import {
   objectAt,
   type ObjectHandle,
   PODS,
-  POLICIES,
   policyOrOutlineOf,
   storedManagerOf,
   withReadStatus,
 } from '../cluster/objects.ts';
 import { templatePolicy, type WorkloadName, type WorkloadResource } from '../cluster/workloads.ts';
 import { counted, shortList } from '../output/named.ts';
-import { fetchPodCounts, parsePolicies } from '../views/protection-facts.ts';
+import { fetchPodCounts, listCopies } from '../views/protection-facts.ts';
 import { hasRollouts, progressOf } from '../views/rollout-progress.ts';
 import { groupByWorkload } from '../views/workload-pods.ts';
 import { areCopiesInForce, type Coverage, isInForce, listLateNodes } from './late-nodes.ts';
@@ -164,10 +163,8 @@ function warnOfLateNodes(statuses: Iterable<WorkloadPolicyStatus>): readonly War
 
 /** The statuses of the policies that a cluster policy manages, by namespace. A trial has the same nodes. */
 async function listManagedStatuses(client: Connection['client'], name: string) {
-  const selector = `${CLUSTER_POLICY_LABEL}=${name}`;
-  const managed = await listObjects(client, POLICIES, undefined, selector).catch(ignoreForbidden);
   const statuses = new Map<string, WorkloadPolicyStatus>();
-  for (const policy of parsePolicies(managed ?? []).policies.values())
+  for (const policy of (await listCopies(client, name)) ?? [])
     if (policy.status !== undefined && !isTrial(policy))
       statuses.set(policy.metadata.namespace, policy.status);
   return statuses;

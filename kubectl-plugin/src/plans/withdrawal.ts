@@ -5,7 +5,6 @@ import {
   grantsOf,
 } from '@runtime-enforcer/api/policy/exception-edits';
 import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { describeException, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
@@ -14,16 +13,16 @@ import type { Connection } from '../cluster/connection.ts';
 import {
   CLUSTER_POLICIES,
   clusterPolicyOf,
-  ignoreForbidden,
-  listObjects,
   objectAt,
   POLICIES,
   policyOf,
+  anyPolicyOf,
 } from '../cluster/objects.ts';
 import { type ExceptionEdit, placedExceptions, toExceptionChange } from '../rules/policy-exceptions.ts';
 import { describeWithdrawal } from '../views/withdrawal-effect.ts';
 import { type Plan, reporting } from './plan.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
+import { listCopies } from '../views/protection-facts.ts';
 
 /** Settings to take out of the exceptions of a scope. */
 export interface Withdrawal {
@@ -98,25 +97,14 @@ export async function planExceptionRemoval({ client }: Connection, named: NamedE
   const change = toExceptionChange((all) => all.filter((each) => keyOf(each) !== key), part);
   const what = `the exception of ${target.title} for ${describeScope(exception)}: ${describeException(exception)}`;
   const edited = change(object) ?? object;
-  const after = namespace === undefined ? clusterPolicyOf(edited) : policyOf(edited);
+  const after = anyPolicyOf(edited);
   const harmless = `Nothing will be denied in ${describeScope(exception)}`;
   let effect = describeWithdrawal(exception, after, clusterNowMs());
   if (part === 'trial') effect = `${harmless} until the trial is adopted.`;
-  if (namespace === undefined && !(await mayApplyIn(client, name, exception.namespace)))
+  if (namespace === undefined && (await listCopies(client, name, exception.namespace))?.length === 0)
     effect = `${harmless}, because the policy does not apply there.`;
   return {
     notes: [effect],
     steps: [{ write: async () => await target.update(change), ...reporting('Withdrew', 'withdraw', what) }],
   };
-}
-
-/** False if a cluster policy has no managed policy in the namespace, or in any if that is undefined. */
-async function mayApplyIn(
-  client: Connection['client'],
-  name: string,
-  namespace: string | undefined,
-): Promise<boolean> {
-  const selector = `${CLUSTER_POLICY_LABEL}=${name}`;
-  const managed = await listObjects(client, POLICIES, namespace, selector).catch(ignoreForbidden);
-  return managed === undefined || managed.length > 0;
 }

@@ -53,9 +53,9 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
       proposals: context.proposals?.get(namespace) ?? [],
     };
     for (const [key, all] of findFindings(sources, context.productNamespaces)) {
-      const findings = all.filter(
-        ({ exec }) => !context.offersShells || guide(policy, [], [exec])[0]?.entry === undefined,
-      );
+      const execs = context.offersShells ? all.map(({ exec }) => exec) : [];
+      const steps = guide(policy, [], execs);
+      const findings = all.filter((_, index) => steps[index]?.entry === undefined);
       if (findings.length === 0) continue;
       const tasks = findings
         .slice(0, SHOWN_FILES)

@@ -14,9 +14,9 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import { imagesOf, toPodContainers } from '@runtime-enforcer/api/status/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
-import { ignoreForbidden, listObjects, PODS, POLICIES } from '../cluster/objects.ts';
+import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';
 import { findWorkloadOf, type PodOwners, readPodOwners } from '../cluster/pod-owners.ts';
-import { findAgents, parsePolicies } from './protection-facts.ts';
+import { findAgents, listPolicies } from './protection-facts.ts';
 
 /** A container of an unfinished pod, under one of the policies that apply to it. */
 export interface CheckedContainer extends ExceptionSubject {
@@ -72,19 +72,14 @@ export async function fetchCheckedContainers(
   client: ApiClient,
   namespace: string | undefined,
 ): Promise<CheckedContainers | undefined> {
-  const [pods, objects, { productNamespaces }] = await Promise.all([
+  const [pods, policies, { productNamespaces }] = await Promise.all([
     listObjects(client, PODS, namespace).catch(ignoreForbidden),
-    listObjects(client, POLICIES, namespace).catch(ignoreForbidden),
+    listPolicies(client, namespace).catch(ignoreForbidden),
     findAgents(client),
   ]);
-  if (pods === undefined || objects === undefined) return undefined;
+  if (pods === undefined || policies === undefined) return undefined;
   const owners = await readPodOwners(client, pods);
-  return listCheckedContainers({
-    pods,
-    policies: parsePolicies(objects).policies.values(),
-    owners,
-    productNamespaces,
-  });
+  return listCheckedContainers({ pods, policies, owners, productNamespaces });
 }
 
 /** The containers that fit an exception now, whether it has ended or not. */

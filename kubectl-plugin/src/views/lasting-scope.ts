@@ -6,6 +6,7 @@ import type { ImageReason } from '@runtime-enforcer/api/policy/narrow-scope';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { findObject, ignoreForbidden } from '../cluster/objects.ts';
 import { containerNames, templateOf, WORKLOADS } from '../cluster/workloads.ts';
+import { parseWorkloadKey, type WorkloadObject } from './workload-pods.ts';
 
 export const IMAGE_REASONS: Readonly<Record<ImageReason, string>> = {
   generated: 'another object creates its Deployment, and the next one can have another name',
@@ -28,6 +29,14 @@ export function findImageReason(
   if (origin === undefined) return undefined;
   if (origin.kind === 'Deployment' && origin.isControlled) return 'generated';
   return origin.containers.includes(container) ? undefined : 'injected';
+}
+
+/** {@link findImageReason} for a workload that was listed. */
+export function imageReasonOf(object: WorkloadObject | undefined, container: string) {
+  if (object === undefined) return undefined;
+  const { kind } = parseWorkloadKey(object.key);
+  const containers = containerNames(object.template);
+  return findImageReason({ kind, isControlled: object.owner !== undefined, containers }, container);
 }
 
 /** Undefined for a custom kind, and if the object is missing or forbidden. */

@@ -2,7 +2,7 @@ import { toError } from '@runtime-enforcer/api/base/errors';
 import { isImplicit } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
-import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import { POLICY_LABEL, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { type ContainerEvent, toContainerEvents } from '@runtime-enforcer/api/status/pod-containers';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
@@ -47,7 +47,7 @@ export async function fetchProtectionFacts(
     findAgents(client),
     findContainerEvents(client, namespace),
   ]);
-  const { policies } = parsePolicies(objects);
+  const policies = parsePolicies(objects);
   const unreadable = errorsOf([...policies.values()]);
   if (agents.outage !== undefined) note(`warning: ${agents.outage}`);
   for (const error of unreadable) note(reportError(error).text);
@@ -65,7 +65,7 @@ export async function fetchPodCounts(
     findAgents(client),
   ]);
   if (objects === undefined) return undefined;
-  const { policies } = parsePolicies(objects);
+  const policies = parsePolicies(objects);
   const pods = await listObjects(client, PODS, namespace, boundPodSelector(policies.values())).catch(
     ignoreForbidden,
   );
@@ -77,17 +77,19 @@ export function boundPodSelector(policies: Iterable<WorkloadPolicy>): string | u
   return [...policies].some(isImplicit) ? undefined : POLICY_LABEL;
 }
 
-/** Every policy by `namespace/name`. One that cannot be read is an outline, and has an entry in `errors`. */
-export function parsePolicies(objects: readonly KubeObject[]) {
-  const policies = new Map<string, WorkloadPolicy>();
-  const errors = new Map<string, Error>();
-  for (const object of objects) {
-    const policy = policyOrOutlineOf(object);
-    policies.set(objectKey(object), policy);
-    const error = specErrorOf(policy);
-    if (error !== undefined) errors.set(objectKey(object), error);
-  }
-  return { policies, errors };
+/** Every policy by `namespace/name`. One that cannot be read is an outline. */
+export function parsePolicies(objects: readonly KubeObject[]): ReadonlyMap<string, WorkloadPolicy> {
+  return new Map(objects.map((object) => [objectKey(object), policyOrOutlineOf(object)]));
+}
+
+/** Includes the outlines of those that cannot be read. */
+export async function listPolicies(client: ApiClient, namespace: string | undefined, selector?: string) {
+  return (await listObjects(client, POLICIES, namespace, selector)).map(policyOrOutlineOf);
+}
+
+/** The managed policies of a cluster policy, in one namespace or in all. Undefined if the user may not list them. */
+export async function listCopies(client: ApiClient, name: string, namespace?: string) {
+  return await listPolicies(client, namespace, `${CLUSTER_POLICY_LABEL}=${name}`).catch(ignoreForbidden);
 }
 
 /** Makes a parser return its error. */
@@ -186,8 +188,7 @@ export async function listNeighbours(
   client: ApiClient,
   policy: WorkloadPolicy,
 ): Promise<readonly WorkloadPolicy[]> {
-  const listed = await listObjects(client, POLICIES, policy.metadata.namespace).catch(ignoreForbidden);
-  return listed === undefined ? [policy] : [...parsePolicies(listed).policies.values()];
+  return (await listPolicies(client, policy.metadata.namespace).catch(ignoreForbidden)) ?? [policy];
 }
 
 /** Undefined if the user may not list pods. */

@@ -11,8 +11,7 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
 import type { PlacedContainer } from '@runtime-enforcer/api/policy/narrow-scope';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
-import { containerNames } from '../cluster/workloads.ts';
-import { findImageReason } from './lasting-scope.ts';
+import { imageReasonOf } from './lasting-scope.ts';
 import { isIntendedDenial } from './next-steps.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from './pod-volumes.ts';
 import { findSpecStarts } from './spec-starts.ts';
@@ -122,15 +121,8 @@ function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) 
     workloadName: name,
     podName: subject.pods[0]?.metadata.name ?? '',
     image: new Map(imagesOf(pod ?? {})).get(containerName) ?? '',
-    imageReason: imageReasonOf(subject, containerName),
+    imageReason: imageReasonOf(subject.object, containerName),
   };
-}
-
-function imageReasonOf({ key, object }: Subject, container: string) {
-  if (object === undefined) return undefined;
-  const { kind } = parseWorkloadKey(key);
-  const containers = containerNames(object.template);
-  return findImageReason({ kind, isControlled: object.owner !== undefined, containers }, container);
 }
 
 function findInSpec({ policy, policies }: FindingSources, subject: Subject, pod: Pod): Finding[] {
@@ -176,7 +168,7 @@ function findReported(
     .filter((record) => decide(policy, record).outcome === 'violation')
     .map((record) => ({
       source: 'violation',
-      exec: { ...record, imageReason: imageReasonOf(subject, record.containerName) },
+      exec: { ...record, imageReason: imageReasonOf(subject.object, record.containerName) },
     }));
 }
 

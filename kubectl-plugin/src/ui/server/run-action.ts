@@ -22,7 +22,7 @@ import { parseEntries, planProposalEdit } from '../../plans/proposal-entries.ts'
 import { planNamespaceProtection } from '../../plans/namespace-protection.ts';
 import { planClusterProtection } from '../../plans/protection.ts';
 import { planRuleUpdate } from '../../plans/rule-update.ts';
-import { listPolicies, planNamespaceRelease } from '../../plans/unprotection.ts';
+import { planNamespaceRelease } from '../../plans/unprotection.ts';
 import {
   type Candidate,
   DEFAULT_PARALLEL,
@@ -41,6 +41,7 @@ import { reviewPermission } from './permissions.ts';
 
 import colors from 'picocolors';
 import { clusterNow } from '../../base/cluster-clock.ts';
+import { listPolicies } from '../../views/protection-facts.ts';
 
 interface ActionTarget {
   readonly client: ApiClient;

@@ -13,10 +13,9 @@ export const DEBUG_SETTINGS: Settings = { allowedPatterns: ['/**' as PathPattern
 /** Like the names that `kubectl debug` generates. */
 const GENERATED_NAME = 'debugger-x7k2p';
 /** In the image busybox, each applet is a hard link. */
-const [SHELL, TOOL] = ['/bin/sh', '/bin/ps'] as ExecutablePath[];
+const [SHELL, TOOL, SLEEP, CAT] = ['/bin/sh', '/bin/ps', '/bin/sleep', '/bin/cat'] as ExecutablePath[];
 /** The debug container that waits in `sleep`, while `kubectl exec` reads a file of its target with `cat`. */
 export const EVIDENCE_CONTAINER = 'evidence';
-const [SLEEP, CAT] = ['/bin/sleep', '/bin/cat'] as ExecutablePath[];
 
 export type DebugAccess =
   | { readonly kind: 'open' }
