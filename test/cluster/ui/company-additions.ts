@@ -39,6 +39,7 @@ export async function addConditions(client: ApiClient): Promise<void> {
           executables: {
             allowedInScripts: ['/entry.sh', '/usr/bin/dash'],
             allowedCommands: [{ command: ['sh', '-c', 'test -e /tmp/ready'] }],
+            allowedShellCommands: ['ping {}{}'],
             unlistedCommands: 'Deny',
             violationArguments: 'Record',
           },

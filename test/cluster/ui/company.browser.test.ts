@@ -1,4 +1,4 @@
-import { copyFile, readFile, stat } from 'node:fs/promises';
+import { copyFile, readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
@@ -236,15 +236,19 @@ describe('the violations of 120 workloads', () => {
     const session = await expand('/app/migrate');
     for (const text of ['Reason command not listed', 'erin@example.com had a session', 'Caller the runtime'])
       await see(text, session);
+    await session.getByRole('button', { name: 'Allow' }).click();
+    await see('--reset', dialog.getByRole('insertion'));
+    await page.keyboard.press('Escape');
+    await dialog.waitFor({ state: 'detached' });
+    await page.getByRole('button', { name: '/app/migrate', expanded: true }).click();
+    await session.waitFor({ state: 'detached' });
     const injected = await expand('/usr/bin/dash');
     for (const text of ["Arguments sh -c 'ping x; id'", 'Caller /app/api', 'Reason caller not allowed'])
       await see(text, injected);
     await page.getByRole('columnheader', { name: 'Container' }).waitFor();
+    await see('looks like an injection', injected);
+    expect(await injected.getByRole('button', { name: 'Allow' }).isDisabled()).toBe(true);
     await inspect('workload');
-    await injected.getByRole('button', { name: 'Allow' }).click();
-    await see('ping x; id', dialog.getByRole('insertion'));
-    await see('allowedShellCommands', dialog.getByRole('insertion'));
-    await page.keyboard.press('Escape');
     await page.setViewportSize({ width: 1_000, height: 900 });
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(1_000);
   });
@@ -383,7 +387,8 @@ describe('the proposals', () => {
 it('provides every screenshot of the manual', async () => {
   const guide = await readFile(join(REPOSITORY, 'docs/guides/browser-page.md'), 'utf8');
   const images = guide.match(/ui\/[\w-]+\.png/g) ?? [];
-  expect(images.length).toBeGreaterThan(3);
+  const stored = await readdir(join(REPOSITORY, 'docs/guides/ui'));
+  expect(images.map((image) => basename(image)).toSorted()).toEqual(stored.toSorted());
   for (const image of images) {
     const taken = screenshotPath(basename(image));
     expect((await stat(taken)).mtimeMs).toBeGreaterThan(performance.timeOrigin);
