@@ -7,7 +7,11 @@ import { createPolicyTable } from '@runtime-enforcer/agent/policies/policy-table
 import { exampleLog } from '@runtime-enforcer/agent/testing/kernel-maps-example';
 import { createMemoryMaps, NO_READERS } from '@runtime-enforcer/agent/testing/memory-maps';
 import { examplePolicy } from '@runtime-enforcer/agent/testing/policy-example';
-import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
+import {
+  API_VERSION,
+  CLUSTER_WORKLOAD_POLICY_KIND,
+  WORKLOAD_POLICY_KIND,
+} from '@runtime-enforcer/api/resources/api-names';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 
 const SPEC = {
@@ -20,26 +24,38 @@ const SPEC = {
   ),
 };
 
+const CLUSTER_SPEC = {
+  mode: 'protect',
+  executables: { imageFiles: 'All' },
+  exceptions: Object.values(SPEC.rulesByContainer).map((rules, index) => ({
+    namespace: `team-${index}`,
+    ...rules,
+  })),
+};
+
 beforeEach(() => {
   let nowMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => nowMs++);
   onTestFinished(() => clock.mockRestore());
 });
 
-it('admits a small policy while it reviews a large one', async () => {
+it.each([
+  [WORKLOAD_POLICY_KIND, SPEC],
+  [CLUSTER_WORKLOAD_POLICY_KIND, CLUSTER_SPEC],
+])('admits a small policy while it reviews a large %s', async (largeKind, largeSpec) => {
   const admit = createPolicyChangeAdmission({ implicitIn: () => [] });
   const answered: string[] = [];
-  const review = async (name: string, spec: object): Promise<void> => {
+  const review = async (name: string, kind: string, spec: object): Promise<void> => {
     const object = {
       apiVersion: API_VERSION,
-      kind: WORKLOAD_POLICY_KIND,
+      kind,
       metadata: { name, namespace: 'shop' },
       spec,
     };
     const request = {
       uid: name,
       operation: 'CREATE',
-      kind: { kind: WORKLOAD_POLICY_KIND },
+      kind: { kind },
       namespace: 'shop',
       userInfo: { username: 'ann' },
       object,
@@ -48,7 +64,10 @@ it('admits a small policy while it reviews a large one', async () => {
     expect(await admit(parseReview(text), new AbortController().signal)).toMatchObject({ allowed: true });
     answered.push(name);
   };
-  await Promise.all([review('large', SPEC), nextTurn().then(() => review('small', { mode: 'protect' }))]);
+  await Promise.all([
+    review('large', largeKind, largeSpec),
+    nextTurn().then(() => review('small', WORKLOAD_POLICY_KIND, { mode: 'protect' })),
+  ]);
   expect(answered).toEqual(['small', 'large']);
 });
 

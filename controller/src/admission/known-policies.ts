@@ -12,6 +12,7 @@ import { createReflector, type ReflectorTimings } from '@runtime-enforcer/kube/r
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import {
   type KnownClusterPolicy,
+  readClusterAhead,
   toKnownClusterPolicy,
   validPolicies,
 } from '../cluster-policies/known-cluster-policies.ts';
@@ -90,7 +91,12 @@ export function createKnownPolicies(options: {
   });
   const watches = [
     watch,
-    createReflector({ ...common, resource: CLUSTER_WORKLOAD_POLICIES, store: clusterStore }),
+    createReflector({
+      ...common,
+      resource: CLUSTER_WORKLOAD_POLICIES,
+      store: clusterStore,
+      beforeStore: (object) => readClusterAhead(object, clusterStore.get(objectKey(object))),
+    }),
   ];
   const implicitIn = (namespace: string) =>
     store.byIndex('implicit', namespace).flatMap(({ implicit }) => implicit ?? []);

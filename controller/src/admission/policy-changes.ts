@@ -1,13 +1,14 @@
+import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
-import { editedNamespaces, readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { editedNamespaces, readClusterInSteps } from '@runtime-enforcer/api/policy/cluster-policy';
 import {
-  describeClusterLosses,
+  findClusterLosses,
   findPodLosses,
   findPolicyLosses,
   type ClusterLoss,
   type PodContainer,
 } from '@runtime-enforcer/api/policy/losses';
-import { clusterPolicyWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { findClusterWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
 import {
   CLUSTER_WORKLOAD_POLICY_KIND,
@@ -23,7 +24,7 @@ import { readPolicy } from '../status/known-policy.ts';
 import { type AdmissionVerdict, type Admit, ALLOWED, MAX_WARNINGS, refused } from './admission-review.ts';
 import { reviewAllowLists } from './allow-lists.ts';
 import type { KnownPolicies } from './known-policies.ts';
-import { parseClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { parseClusterInSteps } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 
 const ALLOWING: readonly SettingName[] = ['imageFiles', 'allowed', 'allowedPatterns', 'allowedInScripts'];
 const ALLOWS_NOTHING =
@@ -34,7 +35,8 @@ export function createPolicyChangeAdmission(policies: Pick<KnownPolicies, 'impli
   return async (request) => {
     const { kind, namespace, object, oldObject } = request;
     if (object === undefined) return ALLOWED;
-    if (kind === CLUSTER_WORKLOAD_POLICY_KIND) return reviewClusterPolicy(object, oldObject);
+    if (kind === CLUSTER_WORKLOAD_POLICY_KIND)
+      return await runInSlices(reviewClusterPolicy(object, oldObject));
     const verdict = await runInSlices(reviewAllowLists(request));
     const after = kind === WORKLOAD_POLICY_KIND && verdict.allowed ? await readPolicy(object) : undefined;
     if (after === undefined) return verdict;
@@ -49,7 +51,10 @@ export function createPolicyChangeAdmission(policies: Pick<KnownPolicies, 'impli
   };
 }
 
-function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefined): AdmissionVerdict {
+function* reviewClusterPolicy(
+  object: KubeObject,
+  oldObject: KubeObject | undefined,
+): Steps<AdmissionVerdict> {
   // The metadata has the temporary exceptions.
   const toInput = ({ apiVersion, kind, metadata: { labels, annotations }, spec }: KubeObject) => ({
     apiVersion,
@@ -57,22 +62,22 @@ function reviewClusterPolicy(object: KubeObject, oldObject: KubeObject | undefin
     metadata: { name: 'reviewed', labels, annotations },
     spec,
   });
-  const stored = oldObject && parseClusterWorkloadPolicy(toInput(oldObject));
+  const stored = oldObject && (yield* parseClusterInSteps(toInput(oldObject)));
   const before = stored?.ok ? stored.value : undefined;
-  const after = readClusterPolicy(toInput(object), before);
+  const after = yield* readClusterInSteps(toInput(object), before);
   if (!after.ok) {
     const [error] = after.errors;
     return error === undefined ? ALLOWED : refused(422, formatFieldError(error), { field: error.path });
   }
   const { executables } = after.value.spec;
-  const losses = before ? describeClusterLosses(before, after.value, Date.now()) : [];
+  const losses = before ? yield* findClusterLosses(before, after.value, Date.now()) : [];
   const warnings = new Set<string>();
   if (!ALLOWING.some((name) => isEnabled(executables, name))) warnings.add(ALLOWS_NOTHING);
   for (const loss of losses) warnings.add(toClusterLossWarning(loss));
   const edited = editedNamespaces(after.value, before);
-  const present = clusterPolicyWarnings(after.value, edited);
+  const present = yield* findClusterWarnings(after.value, edited);
   // An unrelated write repeats no warning.
-  const known = new Set(before && present.length > 0 ? clusterPolicyWarnings(before, edited) : []);
+  const known = new Set(before && present.length > 0 ? yield* findClusterWarnings(before, edited) : []);
   for (const warning of present.filter((each) => !known.has(each)).slice(0, MAX_WARNINGS))
     warnings.add(warning);
   return { allowed: true, warnings: [...warnings] };

@@ -39,6 +39,8 @@ import {
   isCopyOf,
   type KnownClusterPolicy,
   type ManagedCopy,
+  readClusterAhead,
+  readCopyAhead,
   toKnownClusterPolicy,
   toManagedCopy,
   validPolicies,
@@ -148,6 +150,7 @@ export class ClusterPolicyLoop implements LeaderTask {
         client,
         resource: CLUSTER_WORKLOAD_POLICIES,
         store: this.#policies,
+        beforeStore: (object) => readClusterAhead(object, this.#policies.get(objectKey(object))),
         onChange: (change) => {
           this.#enqueueStatuses();
           if (change.type === 'updated' && change.value.policy === change.previous.policy) return;
@@ -170,6 +173,7 @@ export class ClusterPolicyLoop implements LeaderTask {
         resource: WORKLOAD_POLICIES,
         labelSelector: CLUSTER_POLICY_LABEL,
         store: this.#copies,
+        beforeStore: (object) => readCopyAhead(object, this.#copies.get(objectKey(object))),
         onChange: ({ value }) => {
           this.#namespaceQueue.add(value.namespace);
           this.#enqueueStatuses();

@@ -1,6 +1,7 @@
+import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { exceptionKey, fingerprint } from '@runtime-enforcer/api/policy/exceptions';
 import {
-  readClusterPolicy,
+  readClusterInSteps,
   distinctNamespaces,
   toManagedPolicy,
   toTrialPolicy,
@@ -22,33 +23,47 @@ import {
   withStoredExceptions,
 } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { isJsonObject, type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';
-import { statusOf, toPolicy } from '../status/known-policy.ts';
+import { runInSlices } from '@runtime-enforcer/kube/slices';
+import { readAhead, statusOf, toPolicy } from '../status/known-policy.ts';
 
 export const NO_BACKUP_LABEL = 'velero.io/exclude-from-backup';
 
 /** A cluster policy in a cache, or why it is invalid. */
-export type KnownClusterPolicy = { readonly object: KubeObject } & (
+export type KnownClusterPolicy = { readonly object: KubeObject } & Reading;
+
+type Reading =
   | { readonly policy: ClusterWorkloadPolicy; readonly problem?: undefined }
-  | { readonly policy?: undefined; readonly problem: string }
-);
+  | { readonly policy?: undefined; readonly problem: string };
+
+/** By the object of a watch event, which its store transforms next. */
+const readings = new WeakMap<KubeObject, Reading>();
+
+/** Does the work of {@link toKnownClusterPolicy} in slices, so that a large policy holds up no review. */
+export async function readClusterAhead(object: KubeObject, previous?: KnownClusterPolicy): Promise<void> {
+  if (previous !== undefined && versionOf(previous.object) === versionOf(object)) return;
+  // The transform meets the same error, and its store reports it.
+  const reading = await runInSlices(read(object)).catch(() => undefined);
+  if (reading !== undefined) readings.set(object, reading);
+}
 
 /** Keeps the parsed spec of `previous` if only the status or other metadata has changed. */
 export function toKnownClusterPolicy(given: KubeObject, previous?: KnownClusterPolicy): KnownClusterPolicy {
   const object = withoutManagedFields(given);
-  const { apiVersion, kind, metadata, spec } = object;
   if (previous !== undefined && versionOf(previous.object) === versionOf(object))
     return { ...previous, object };
+  return { object, ...(readings.get(given) ?? finishSteps(read(object))) };
+}
+
+function* read({ apiVersion, kind, metadata, spec }: KubeObject): Steps<Reading> {
   const annotations = pickGrantAnnotations(metadata.annotations);
   const kept = withStoredExceptions({ annotations }, storedExceptionsOf(metadata));
-  const parsed = readClusterPolicy({
+  const parsed = yield* readClusterInSteps({
     apiVersion,
     kind,
     metadata: { name: metadata.name, ...kept },
     spec,
   });
-  return parsed.ok
-    ? { object, policy: parsed.value }
-    : { object, problem: parsed.errors.map(formatFieldError).join('; ') };
+  return parsed.ok ? { policy: parsed.value } : { problem: parsed.errors.map(formatFieldError).join('; ') };
 }
 
 export function validPolicies(known: Iterable<KnownClusterPolicy>): ClusterWorkloadPolicy[] {
@@ -82,6 +97,11 @@ export interface ManagedCopy {
   readonly pods: number;
   readonly violationCount: number;
   readonly activeViolationCount: number;
+}
+
+/** Does the work of {@link toManagedCopy} in slices. */
+export async function readCopyAhead(object: KubeObject, previous?: ManagedCopy): Promise<void> {
+  if (previous?.version !== versionOf(object)) await readAhead(object);
 }
 
 export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): ManagedCopy {
@@ -121,26 +141,24 @@ export function toManagedCopy(object: KubeObject, previous?: ManagedCopy): Manag
   };
 }
 
-/** By namespace, that of the enforced rules and that of the trial. Namespaces without exceptions share one entry. */
-const wantedHashes = new WeakMap<
-  ClusterWorkloadPolicy,
-  ReadonlyMap<string, Readonly<Record<'enforced' | 'trial', string | undefined>>>
->();
+type WantedHashes = Readonly<Record<'enforced' | 'trial', string | undefined>>;
+
+/** By namespace, each computed at its first use. Namespaces without exceptions share one entry. */
+const wantedHashes = new WeakMap<ClusterWorkloadPolicy, Map<string, WantedHashes | undefined>>();
 
 /** Whether a managed policy has the rules and the label that a cluster policy gives to its namespace. */
 export function isCopyOf(copy: ManagedCopy, policy: ClusterWorkloadPolicy): boolean {
-  let hashes = wantedHashes.get(policy);
+  const byNamespace =
+    wantedHashes.get(policy) ?? new Map(Array.from(distinctNamespaces(policy), (each) => [each, undefined]));
+  wantedHashes.set(policy, byNamespace);
+  const namespace = byNamespace.has(copy.namespace) ? copy.namespace : WITHOUT_EXCEPTIONS;
+  let hashes = byNamespace.get(namespace);
   if (hashes === undefined) {
-    const hashesOf = (namespace: string) => {
-      const trial = toTrialPolicy(policy, namespace);
-      return { enforced: hashWanted(toManagedPolicy(policy, namespace)), trial: trial && hashWanted(trial) };
-    };
-    hashes = new Map(Array.from(distinctNamespaces(policy), (each) => [each, hashesOf(each)]));
-    wantedHashes.set(policy, hashes);
+    const trial = toTrialPolicy(policy, namespace);
+    hashes = { enforced: hashWanted(toManagedPolicy(policy, namespace)), trial: trial && hashWanted(trial) };
+    byNamespace.set(namespace, hashes);
   }
-  const wanted = (hashes.get(copy.namespace) ?? hashes.get(WITHOUT_EXCEPTIONS))?.[
-    copy.isTrial ? 'trial' : 'enforced'
-  ];
+  const wanted = hashes[copy.isTrial ? 'trial' : 'enforced'];
   return copy.clusterPolicy === policy.metadata.name && copy.specHash === wanted;
 }
 

@@ -13,7 +13,13 @@ import { isAlreadyExists, ignoreNotFound } from '@runtime-enforcer/kube/api-erro
 import { isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';
 import { collectionPath, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
-import { isCopyOf, type ManagedCopy, NO_BACKUP_LABEL, toManagedCopy } from './known-cluster-policies.ts';
+import {
+  isCopyOf,
+  type ManagedCopy,
+  NO_BACKUP_LABEL,
+  readCopyAhead,
+  toManagedCopy,
+} from './known-cluster-policies.ts';
 
 /** Every function here throws ApiError and ConnectionError. */
 export interface Call {
@@ -49,7 +55,7 @@ export async function createManagedPolicy(call: Call, managed: WorkloadPolicy): 
   const path = collectionPath(WORKLOAD_POLICIES, wanted.metadata.namespace);
   const body = workloadPolicyObject(wanted);
   try {
-    return toManagedCopy(await send(call, { method: 'POST', path, body }));
+    return await readCopy(await send(call, { method: 'POST', path, body }));
   } catch (error) {
     if (!isAlreadyExists(error)) throw error;
   }
@@ -57,7 +63,9 @@ export async function createManagedPolicy(call: Call, managed: WorkloadPolicy): 
   const { objects } = await listAllPages(call.client, { path, query, signal: call.signal });
   const existing = objects.find((each) => toManagedCopy(each).isTrial === isTrial(wanted));
   const metadata = { generateName: `${wanted.metadata.name}-`, ...labelsAndAnnotations(wanted) };
-  return toManagedCopy(existing ?? (await send(call, { method: 'POST', path, body: { ...body, metadata } })));
+  return await readCopy(
+    existing ?? (await send(call, { method: 'POST', path, body: { ...body, metadata } })),
+  );
 }
 
 /** Replaces the rules in one write, so that agents see the previous policy or the next one, and never none. */
@@ -83,11 +91,16 @@ export async function updateManagedPolicy(
       { op: 'add', path: '/spec', value: workloadPolicyObject(wanted)['spec'] },
     ],
   });
-  if (isCopyOf(toManagedCopy(stored), policy)) return;
+  if (isCopyOf(await readCopy(stored), policy)) return;
   throw new Error(
     `the API server changed WorkloadPolicy ${name} while storing it; upgrade the CustomResourceDefinitions, ` +
       'and exclude managed policies from mutating webhooks',
   );
+}
+
+async function readCopy(object: KubeObject): Promise<ManagedCopy> {
+  await readCopyAhead(object);
+  return toManagedCopy(object);
 }
 
 function labelsAndAnnotations({ metadata, spec }: WorkloadPolicy) {

@@ -1,9 +1,10 @@
 // A ClusterWorkloadPolicy is enforced through a managed WorkloadPolicy in each namespace that it selects. This module
 // selects the namespaces and derives those policies.
-import { finishSteps } from '../base/steps.ts';
+import { finishSteps, type Steps } from '../base/steps.ts';
 import { isDeepStrictEqual } from 'node:util';
 import { CLUSTER_POLICY_LABEL } from '../resources/api-names.ts';
 import {
+  parseClusterInSteps,
   parseClusterWorkloadPolicy,
   type ClusterWorkloadPolicy,
   type NamespaceSelector,
@@ -11,7 +12,11 @@ import {
 import { meetsRequirement, type Requirement } from './label-requirement.ts';
 import { extendRules, withExecutables, type ContainerRules } from '../resources/container-rules.ts';
 import { workloadPolicyObject } from '../resources/plain-object.ts';
-import { parseWorkloadPolicy, type WorkloadPolicy } from '../resources/workload-policy.ts';
+import {
+  parsePolicyInSteps,
+  parseWorkloadPolicy,
+  type WorkloadPolicy,
+} from '../resources/workload-policy.ts';
 import { fieldError, quote, type FieldError, type Parsed } from '../schema/field-error.ts';
 import { isTemporary, lastingExceptions } from '../resources/temporary-exceptions.ts';
 import { applyExceptions } from './exceptions.ts';
@@ -167,12 +172,26 @@ export function readClusterPolicy(
   input: unknown,
   previous?: ClusterWorkloadPolicy,
 ): Parsed<ClusterWorkloadPolicy> {
-  const parsed = parseClusterWorkloadPolicy(input);
+  return finishSteps(checkLimits(parseClusterWorkloadPolicy(input), previous));
+}
+
+/** {@link readClusterPolicy} for a program that must answer others meanwhile. */
+export function* readClusterInSteps(
+  input: unknown,
+  previous?: ClusterWorkloadPolicy,
+): Steps<Parsed<ClusterWorkloadPolicy>> {
+  return yield* checkLimits(yield* parseClusterInSteps(input), previous);
+}
+
+function* checkLimits(
+  parsed: Parsed<ClusterWorkloadPolicy>,
+  previous: ClusterWorkloadPolicy | undefined,
+): Steps<Parsed<ClusterWorkloadPolicy>> {
   if (!parsed.ok) return parsed;
   for (const namespace of editedNamespaces(parsed.value, previous)) {
-    const error = limitError(parsed.value, namespace);
+    const error = yield* limitError(parsed.value, namespace);
     if (error !== undefined) return { ok: false, errors: [error] };
-    const ofTrial = parsed.value.spec.trial && limitError(withTrialAdopted(parsed.value), namespace);
+    const ofTrial = parsed.value.spec.trial && (yield* limitError(withTrialAdopted(parsed.value), namespace));
     if (ofTrial !== undefined)
       return { ok: false, errors: [{ ...ofTrial, path: 'spec.trial', segments: ['spec', 'trial'] }] };
   }
@@ -192,9 +211,10 @@ export function findTemporaryProblem(policy: ClusterWorkloadPolicy): string | un
   return undefined;
 }
 
-function limitError(policy: ClusterWorkloadPolicy, namespace: string): FieldError | undefined {
+function* limitError(policy: ClusterWorkloadPolicy, namespace: string): Steps<FieldError | undefined> {
+  yield;
   const object = workloadPolicyObject(toManagedPolicy(policy, namespace));
-  const managed = parseWorkloadPolicy({ ...object, metadata: { name: MANAGED_POLICY_NAME } });
+  const managed = yield* parsePolicyInSteps({ ...object, metadata: { name: MANAGED_POLICY_NAME } });
   const [error] = managed.ok ? [] : managed.errors;
   if (error === undefined) return undefined;
   if (namespace === WITHOUT_EXCEPTIONS)

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import { finishSteps } from '../base/steps.ts';
 import { API_VERSION, POLICY_LABEL } from '../resources/api-names.ts';
 import { policyWith } from '../testing/rules-example.ts';
 import { readClusterPolicy } from './cluster-policy.ts';
-import { describeClusterLosses, describePodLosses, describePolicyLosses } from './losses.ts';
+import { findClusterLosses, describePodLosses, describePolicyLosses } from './losses.ts';
 import { pathWarnings } from './path-warnings.ts';
 import { comparePolicies } from './policy-difference.ts';
 
@@ -66,7 +67,7 @@ describe('a change of exceptions', () => {
       return parsed.ok ? parsed.value : expect.fail(JSON.stringify(parsed.errors));
     };
     const after = cluster({ ...OPEN, namespace: 'shop' }, { ...OPEN, image: 'nginx' });
-    expect(describeClusterLosses(cluster(), after, 0)).toEqual([
+    expect(finishSteps(findClusterLosses(cluster(), after, 0))).toEqual([
       { namespace: undefined, loss: `in all containers with the image nginx, ${REPORTED}` },
       { namespace: 'shop', loss: `in all containers, ${REPORTED}` },
     ]);

@@ -125,30 +125,30 @@ export interface ClusterLoss {
   readonly loss: string;
 }
 
-/** {@link describePolicyLosses} for the managed policies of a cluster policy. */
-export function describeClusterLosses(
+/** {@link findPolicyLosses} for the managed policies of a cluster policy. */
+export function* findClusterLosses(
   before: ClusterWorkloadPolicy,
   after: ClusterWorkloadPolicy,
   nowMs: number,
-): ClusterLoss[] {
+): Steps<ClusterLoss[]> {
   const finder = new LossFinder(nowMs);
   const lossesIn = (namespace: string) =>
-    finishSteps(
-      describeRuleLosses(
-        toManagedPolicy(before, namespace).spec,
-        toManagedPolicy(after, namespace).spec,
-        finder,
-      ),
+    describeRuleLosses(
+      toManagedPolicy(before, namespace).spec,
+      toManagedPolicy(after, namespace).spec,
+      finder,
     );
-  const general = lossesIn(WITHOUT_EXCEPTIONS);
+  const general = yield* lossesIn(WITHOUT_EXCEPTIONS);
   const losses: ClusterLoss[] = general.map((loss) => ({ namespace: undefined, loss }));
+  yield* listExceptionKeys([...before.spec.exceptions, ...after.spec.exceptions].filter(canChangeProtection));
   const changed = findChangedExceptions(
     before.spec.exceptions.filter(canChangeProtection),
     after.spec.exceptions.filter(canChangeProtection),
   );
   const namespaces = [...new Set(changed.flatMap(({ namespace }) => namespace ?? []))];
   for (const namespace of namespaces.slice(0, MAX_NAMESPACES)) {
-    for (const loss of lossesIn(namespace)) if (!general.includes(loss)) losses.push({ namespace, loss });
+    for (const loss of yield* lossesIn(namespace))
+      if (!general.includes(loss)) losses.push({ namespace, loss });
   }
   if (namespaces.length > MAX_NAMESPACES) losses.push({ namespace: undefined, loss: NOT_COMPARED });
   return losses;

@@ -1,4 +1,4 @@
-import type { Steps } from '../base/steps.ts';
+import { finishSteps, type Steps } from '../base/steps.ts';
 import { quote } from '../schema/field-error.ts';
 import { rulesOf } from './binding.ts';
 import { distinctNamespaces, toManagedPolicy, withTrialAdopted } from './cluster-policy.ts';
@@ -68,13 +68,22 @@ function* listWarnings(spec: WarnedSpec): Generator<string | undefined, undefine
 }
 
 /** The {@link pathWarnings} of all managed policies of a cluster policy, each once. */
-export function clusterPolicyWarnings(
+export function clusterPolicyWarnings(policy: ClusterWorkloadPolicy): readonly string[] {
+  return finishSteps(findClusterWarnings(policy, distinctNamespaces(policy)));
+}
+
+/** {@link clusterPolicyWarnings} of some namespaces, for a program that must answer others meanwhile. */
+export function* findClusterWarnings(
   policy: ClusterWorkloadPolicy,
-  namespaces = distinctNamespaces(policy),
-): readonly string[] {
+  namespaces: Iterable<string>,
+): Steps<string[]> {
   const adopted = withTrialAdopted(policy);
-  const specs = Array.from(namespaces, (each) => toManagedPolicy(adopted, each).spec);
-  return [...new Set(specs.flatMap((spec) => [...pathWarnings(spec)]))];
+  const warnings = new Set<string>();
+  for (const namespace of namespaces) {
+    const { spec } = toManagedPolicy(adopted, namespace);
+    for (const warning of yield* findPathWarnings(spec, Infinity)) warnings.add(warning);
+  }
+  return [...warnings];
 }
 
 /** Whether a warning only suspects a symbolic link. A reader of the image knows better. */

@@ -1,3 +1,4 @@
+import { finishSteps, type Steps } from '../base/steps.ts';
 import { API_VERSION, CLUSTER_WORKLOAD_POLICY_KIND } from './api-names.ts';
 import { clusterPolicyStatus, type ClusterPolicyStatus } from './cluster-policy-status.ts';
 import { executables, POLICY_MODES } from './container-rules.ts';
@@ -12,6 +13,7 @@ import {
   mapped,
   object,
   oneOf,
+  parseInSteps,
   parseWith,
   report,
   text,
@@ -22,7 +24,7 @@ import {
 } from '../schema/validators.ts';
 import {
   lastingExceptions,
-  readTemporaryExceptions,
+  readTemporaryInSteps,
   toStoredExceptions,
   withStoredExceptions,
 } from './temporary-exceptions.ts';
@@ -114,18 +116,28 @@ const clusterWorkloadPolicy: Check<ClusterWorkloadPolicy> = mapped(
     { status: clusterPolicyStatus },
   ),
   ({ metadata: { namespace: _namespace, ...metadata }, spec, status }) =>
-    withTemporaryExceptions(status ? { metadata, spec, status } : { metadata, spec }),
+    status ? { metadata, spec, status } : { metadata, spec },
 );
 
-function withTemporaryExceptions(policy: ClusterWorkloadPolicy): ClusterWorkloadPolicy {
-  const { exceptions, problem } = readTemporaryExceptions(policy.metadata, clusterException);
-  if (problem !== undefined) return { ...policy, exceptionProblem: problem };
-  return { ...policy, spec: { ...policy.spec, exceptions: [...policy.spec.exceptions, ...exceptions] } };
+function* withTemporaryExceptions(
+  parsed: Parsed<ClusterWorkloadPolicy>,
+): Steps<Parsed<ClusterWorkloadPolicy>> {
+  if (!parsed.ok) return parsed;
+  const policy = parsed.value;
+  const { exceptions, problem } = yield* readTemporaryInSteps(policy.metadata, clusterException);
+  if (problem !== undefined) return { ok: true, value: { ...policy, exceptionProblem: problem } };
+  const whole = { ...policy.spec, exceptions: [...policy.spec.exceptions, ...exceptions] };
+  return { ok: true, value: { ...policy, spec: whole } };
 }
 
 /** Reads a ClusterWorkloadPolicy from what JSON or YAML yields. Every unknown field of the spec is an error. */
 export function parseClusterWorkloadPolicy(input: unknown): Parsed<ClusterWorkloadPolicy> {
-  return parseWith(clusterWorkloadPolicy, input);
+  return finishSteps(withTemporaryExceptions(parseWith(clusterWorkloadPolicy, input)));
+}
+
+/** {@link parseClusterWorkloadPolicy} for a program that must answer others meanwhile. */
+export function* parseClusterInSteps(input: unknown): Steps<Parsed<ClusterWorkloadPolicy>> {
+  return yield* withTemporaryExceptions(yield* parseInSteps(clusterWorkloadPolicy, input));
 }
 
 /** Serializes the name, the spec and the temporary exceptions of a cluster policy. */
