@@ -1,7 +1,7 @@
 // Pods, nodes and openings that end or are replaced.
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
-import { PROPOSALS } from '../../kubectl-plugin/src/cluster/objects.ts';
+import { POLICIES, PROPOSALS } from '../../kubectl-plugin/src/cluster/objects.ts';
 import { ClusterCache } from '../../kubectl-plugin/src/ui/server/cluster-cache.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
@@ -82,6 +82,28 @@ it('drops the departed nodes of a stored proposal at its next write, and counts 
   await cluster.advance('90s');
   const mergedFrom = [{ nodeName: 'node-1' }, { nodeName: 'node-2' }];
   expect(cluster.api.get(PROPOSAL)).toMatchObject({ status: { mergedFrom, observations: [{ count: 3 }] } });
+});
+
+it('drops the departed nodes of a policy with its next violation, once it has led for a day', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run('protect cluster --yes');
+  const violate = async (path: string) => {
+    web.exec(path, { fileState: 'Created' });
+    await cluster.untilQuiet();
+    return cluster.policy('cluster-policy')?.['status'] as { readonly mergedFrom: readonly object[] };
+  };
+  const status = await violate('/tmp/first');
+  const departed = { nodeName: 'spot', incarnation: 'i', sequence: 1 };
+  cluster.api.put(objectPath({ resource: POLICIES, namespace: 'shop', name: 'cluster-policy' }), {
+    ...cluster.policy('cluster-policy'),
+    status: { ...status, mergedFrom: [departed, ...status.mergedFrom] },
+  });
+  expect((await violate('/tmp/second')).mergedFrom).toContainEqual(departed);
+  await cluster.skip('25h');
+  await cluster.advance('90s');
+  const mergedFrom = [{ nodeName: web.pod.node.name }];
+  expect(await violate('/tmp/third')).toMatchObject({ mergedFrom, violationCount: 3 });
 });
 
 it('lists no opening that has ended, also while no controller removes it', async () => {

@@ -47,6 +47,7 @@ function context(
     quietMs: () => 0,
     wasOn: () => answer,
     mayHaveMissed: () => false,
+    recentNodes: () => undefined,
     expire: () => undefined,
     createdAt: () => createdAt,
     uidOf: () => undefined,

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { eventually } from '../testing/eventually.ts';
 import { MADE, NOW, pod } from '../testing/status-cluster.ts';
 import { LATE_REPORT_MS, type OutstandingReports } from './deleted-pods.ts';
-import { createPodIndex } from './pod-index.ts';
+import { createPodIndex, DEPARTED_AFTER_MS } from './pod-index.ts';
 
 const PODS = '/api/v1/namespaces/shop/pods';
 const NOTHING_OUTSTANDING: OutstandingReports = { oldestPendingMs: Infinity, isUnread: () => false };
@@ -94,6 +94,17 @@ it('forgets a Job with its last pod', async () => {
   pass(LATE_REPORT_MS);
   await create('third', ofJob);
   await eventually('the Job is read again', () => reads() === 2);
+});
+
+it('takes a node as departed only after it has seen it without pods for a day', async () => {
+  const { index, create, remove, pass } = await startIndex();
+  for (const name of ['staying', 'early', 'late']) await create(name, pod(name));
+  await remove('early');
+  pass(DEPARTED_AFTER_MS);
+  expect(index.recentNodes()).toBeUndefined();
+  await remove('late');
+  pass(1);
+  expect([...(index.recentNodes()?.keys() ?? [])]).toEqual(['staying', 'late']);
 });
 
 it('may have missed only the pods from before its start, and only for the time of late reports', async () => {

@@ -17,6 +17,7 @@ import {
   type PodWithContainers,
   toPodContainers,
 } from '@runtime-enforcer/api/status/pod-containers';
+import type { RecentNodes } from '@runtime-enforcer/api/status/violation-cursors';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
@@ -27,6 +28,9 @@ import { PodOwners, type WantedOwner } from './pod-owners.ts';
 
 /** Distinct traits that new pods can share. */
 const MAX_SHARED_TRAITS = 4_096;
+
+/** A node that has had no pod for this long, not even an agent's, has left the cluster with its violation log. */
+export const DEPARTED_AFTER_MS = 86_400_000;
 
 /** What the state of a pod depends on. The replicas of a workload share one object. */
 interface PodTraits {
@@ -91,6 +95,8 @@ export interface PodIndex extends Pick<Reflector, 'quietMs'> {
   podsOn(nodeNames: ReadonlySet<string>): readonly IndexedPod[];
   /** The namespaces with pods, finished ones included. */
   namespaces(): ReadonlySet<string>;
+  /** The nodes that have not departed. Undefined while this cache is too young to know all of them. */
+  recentNodes(): RecentNodes | undefined;
   /** Forgets the deleted pods of which no report can come any more, and their owners. It reads all pods. */
   expire(reports: OutstandingReports): void;
 }
@@ -120,6 +126,8 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     },
   });
   const deleted = new DeletedPods<IndexedPod>();
+  /** By node, when it was last known to have a pod, on the monotonic clock. */
+  const nodesSeenAtMs = new Map<string, number>();
   const find = (key: string): IndexedPod | undefined => store.get(key) ?? deleted.named(key)[0];
   const owners = new PodOwners({ client, onRead: options.onOwnerRead, onError: options.onOwnerError });
   const workloadOf = ({ namespace, traits, owned }: IndexedPod): PodWorkload => {
@@ -136,6 +144,7 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     onError: onWatchError,
     onChange(change) {
       const { key, value } = change;
+      nodesSeenAtMs.set(value.nodeName, performance.now());
       if (change.type === 'deleted') deleted.add(key, value);
       // Requests the owner, so that it is known before the pod's first violation.
       else if (!value.isFinished) workloadOf(value);
@@ -153,6 +162,10 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
 
   function expire(reports: OutstandingReports): void {
     deleted.expire(reports);
+    const nowMs = performance.now();
+    for (const { nodeName } of store.values()) nodesSeenAtMs.set(nodeName, nowMs);
+    for (const [name, atMs] of nodesSeenAtMs)
+      if (nowMs - atMs > DEPARTED_AFTER_MS) nodesSeenAtMs.delete(name);
     const usedTraits = new Set<PodTraits>();
     const usedOwners: WantedOwner[] = [];
     for (const { namespace, traits, owned } of [...store.values(), ...deleted.values()]) {
@@ -195,6 +208,11 @@ export function createPodIndex(options: PodIndexOptions): PodIndex {
     podsOn: (nodeNames) =>
       [...store.values()].filter((pod) => !pod.isFinished && nodeNames.has(pod.nodeName)),
     namespaces: () => new Set(Array.from(store.values(), ({ namespace }) => namespace)),
+    recentNodes() {
+      const isOldEnough =
+        firstSync !== undefined && performance.now() - firstSync.monotonicMs > DEPARTED_AFTER_MS;
+      return isOldEnough ? nodesSeenAtMs : undefined;
+    },
     expire,
   };
 }

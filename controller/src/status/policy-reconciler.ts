@@ -312,6 +312,7 @@ export class PolicyReconciler {
       podNodes: namesPodNodes ? podNodes : undefined,
       batches,
       nodeNames: fleet().nodes().byName.keys(),
+      recentNodes: pods.recentNodes(),
       requests: known.requests,
       now,
     });

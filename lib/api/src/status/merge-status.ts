@@ -10,6 +10,7 @@ import { toObservedRules } from './observed-rules.ts';
 import { toPodNodes } from './pod-nodes.ts';
 import { statusMessage } from './status-message.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
+import type { RecentNodes } from './violation-cursors.ts';
 import {
   boundedRecords,
   isAllowedNow,
@@ -54,6 +55,8 @@ export interface StatusInput {
   readonly batches: readonly ViolationLogBatch[];
   /** The nodes that have an agent. Their cursors are the last to be dropped. */
   readonly nodeNames?: Iterable<string>;
+  /** If they are known, the cursors of all other nodes are dropped with the next violation. */
+  readonly recentNodes?: RecentNodes | undefined;
   readonly requests: readonly AcknowledgementRequest[];
   /** RFC 3339 */
   readonly now: string;
@@ -77,7 +80,12 @@ export function policyStatus(input: StatusInput): StatusOutcome {
   // No user has seen the entries that are still pending, so they are merged after the acknowledgements.
   const acknowledged = acknowledge(before, requests, now);
   const open = { ...before, violations: acknowledged.violations };
-  const { added, resumed, ...merged } = mergeViolationLogs(open, input.batches, input.nodeNames);
+  const { added, resumed, ...merged } = mergeViolationLogs(
+    open,
+    input.batches,
+    input.nodeNames,
+    input.recentNodes,
+  );
   const active = merged.violations.filter(
     (record) => !reading.ok || !isAllowedNow(record, reading.spec, nowMs),
   );

@@ -107,6 +107,28 @@ it('keeps the cursors of present nodes while nodes are replaced and an agent flo
   }
 });
 
+it.each([
+  ['written out', 20],
+  ['packed', 300],
+])(
+  'drops the cursors of departed nodes that are %s, and keeps those of nodes that may return',
+  (_, count) => {
+    const [departed, absent, present] = [
+      positionsOf(count, 1, 'a'),
+      positionsOf(3, 1, 'b'),
+      positionsOf(3, 1, 'c'),
+    ];
+    const namesOf = (positions: typeof present) => positions.map(({ nodeName }) => nodeName);
+    const stored = advanceCursors(NO_STATUS, [...departed, ...absent, ...present]);
+    const recent = new Set(namesOf([...absent, ...present]));
+    const cursors = readCursors(advanceCursors(stored, positionsOf(1, 1, 'new'), namesOf(present), recent));
+    const kept = [...departed, ...absent, ...present].filter(
+      (each) => cursors.sequenceOf(each) === each.sequence,
+    );
+    expect(kept).toEqual([...absent, ...present]);
+  },
+);
+
 describe('two nodes with the same hash', () => {
   const one = { nodeName: 'node-1765', incarnation: 'first', sequence: 7 };
   const other = { nodeName: 'node-3028', incarnation: 'first', sequence: 9 };

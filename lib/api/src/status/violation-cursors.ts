@@ -37,6 +37,9 @@ interface PackedEntry {
   readonly sequence: number;
 }
 
+/** The names of the nodes that may still send an entry again. */
+export type RecentNodes = Pick<ReadonlySet<string>, 'has'> & { keys(): Iterable<string> };
+
 export interface CursorReader {
   /** The last sequence that is counted, or 0. */
   sequenceOf(source: Source): number;
@@ -61,16 +64,19 @@ export function readCursors({ mergedFrom, mergedFromPacked }: StoredCursors): Cu
 }
 
 /**
- * Advances cursors; they never decrease. At the limit it drops those of nodes that have left, and then earlier incarnations.
+ * Advances cursors; they never decrease. At the limit it drops those of nodes without an agent, and then earlier incarnations.
  * @param nodeNames the nodes that have an agent
+ * @param recent if they are known, the cursors of all other nodes are dropped
  */
 export function advanceCursors(
-  { mergedFrom, mergedFromPacked }: StoredCursors,
+  { mergedFrom: stored, mergedFromPacked }: StoredCursors,
   moved: readonly MergePosition[],
   nodeNames: Iterable<string> = [],
+  recent?: RecentNodes,
 ): StoredCursors {
   if (moved.length === 0)
-    return mergedFromPacked === undefined ? { mergedFrom } : { mergedFrom, mergedFromPacked };
+    return mergedFromPacked === undefined ? { mergedFrom: stored } : { mergedFrom: stored, mergedFromPacked };
+  const mergedFrom = stored.filter(({ nodeName }) => recent?.has(nodeName) !== false);
   if (mergedFromPacked === undefined) {
     const written = advancePositions(mergedFrom, moved);
     if (written.length <= MAX_WRITTEN_OUT) return { mergedFrom: written };
@@ -79,6 +85,14 @@ export function advanceCursors(
   const { present, shared } = hashNodes(presentNames, mergedFrom);
   const isShared = ({ nodeName }: MergePosition): boolean => shared.has(hashOf(nodeName));
   const cursors = unpack(mergedFromPacked ?? '');
+  if (recent !== undefined) {
+    const absent = new Set(
+      Array.from(recent.keys())
+        .filter((name) => !presentNames.has(name))
+        .map(hashOf),
+    );
+    for (const node of cursors.keys()) if (!present.has(node) && !absent.has(node)) cursors.delete(node);
+  }
   const keptWritten = advancePositions(mergedFrom.filter(isShared), moved.filter(isShared));
   for (const each of [...mergedFrom, ...moved]) {
     const [node, source] = [hashOf(each.nodeName), hashOf(sequenceKey(each))];

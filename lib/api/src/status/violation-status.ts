@@ -13,7 +13,7 @@ import {
 } from '../resources/violation.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import type { AcknowledgedViolation, WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
-import { advanceCursors, readCursors, type StoredCursors } from './violation-cursors.ts';
+import { advanceCursors, readCursors, type RecentNodes, type StoredCursors } from './violation-cursors.ts';
 import { type Candidate, selectKept } from './violation-retention.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 
@@ -58,6 +58,7 @@ export function mergeViolationLogs(
   before: Counted,
   batches: Iterable<ViolationLogBatch>,
   nodeNames?: Iterable<string>,
+  recentNodes?: RecentNodes,
 ): Counted & Readonly<Record<'added' | 'resumed', readonly ViolationRecord[]>> {
   const known = new Set(before.violations.map(({ id }) => id));
   const records = new Map<string, ViolationRecord>();
@@ -99,7 +100,7 @@ export function mergeViolationLogs(
   return {
     violations,
     violationCount: count,
-    ...advanceCursors(before, moved, nodeNames),
+    ...advanceCursors(before, moved, nodeNames, recentNodes),
     added: violations.filter(({ id }) => !known.has(id)),
     resumed: violations.filter(({ id }) => resumedIds.has(id)),
   };
