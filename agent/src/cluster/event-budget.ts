@@ -11,7 +11,7 @@ export function createEventBudget({ ofNode, ofPod }: Record<'ofNode' | 'ofPod', 
   const node = createTokenBucket(ofNode);
   const bucketOf = createTokenBuckets(ofPod, MAX_PODS);
   return (pod, nowMs) => {
-    const own = bucketOf(pod);
+    const own = bucketOf(pod, nowMs);
     return own.waitMs(nowMs) === 0 && node.take(nowMs) && own.take(nowMs);
   };
 }

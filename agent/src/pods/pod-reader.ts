@@ -1,7 +1,7 @@
 // Gets single pods and their owners from the API server, for what the container runtime does not know. Agents have no
 // permission to list them. Owners are cached briefly, because replicas start together.
 
-import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
 import {
   readInitLayout,
@@ -102,9 +102,9 @@ export class PodReader {
   async readOwner(namespace: string, wanted: OwnerToRead, limits: RequestLimits): Promise<Owner | undefined> {
     const { resource, name, uid } = wanted;
     const key = JSON.stringify([namespace, resource.group, resource.plural, name, uid]);
+    deleteExpired(this.#owners, ({ requestedAtMs }) => performance.now() - requestedAtMs >= OWNER_FRESH_MS);
     const cached = this.#owners.get(key);
-    if (cached !== undefined && performance.now() - cached.requestedAtMs < OWNER_FRESH_MS)
-      return await cached.owner;
+    if (cached !== undefined) return await cached.owner;
 
     const request = this.#get(resource, namespace, name, limits).then((object) => object && toOwner(object));
     setNewest(this.#owners, key, { requestedAtMs: performance.now(), owner: request }, MAX_OWNERS);

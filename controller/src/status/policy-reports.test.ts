@@ -7,7 +7,7 @@ import {
   type ReportedPolicy,
 } from '@runtime-enforcer/rpc/reported';
 import fc from 'fast-check';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { createPolicyReports, MAX_POLICIES_OF_AGENT } from './policy-reports.ts';
 
 type States = ReadonlyMap<string, ReportedPolicy>;
@@ -46,6 +46,22 @@ function wantAll(count: number) {
   };
   return { reports, want, node: reports.addNode() };
 }
+
+it('forgets the changes of more than an hour ago, and keeps what it knows of a node that lags', () => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const { reports, want, node } = wantAll(2);
+  const first = summarize(reports.salt, want('monitor'));
+  reports.applySummary(node, first);
+  const second = summarize(reports.salt, want('protect'));
+  const isRecognized = (summary: PolicySummary) => reports.applySummary(reports.addNode(), summary);
+  reports.expire();
+  expect(isRecognized(first)).toBe(true);
+  vi.advanceTimersByTime(3_600_001);
+  reports.expire();
+  expect([isRecognized(first), isRecognized(second)]).toEqual([false, true]);
+  expect(reports.of('shop/p-0')(node)).toMatchObject({ mode: 'monitor' });
+});
 
 it('knows no policy of a node until its first list is complete', () => {
   const { reports, want, node } = wantAll(2);

@@ -11,6 +11,8 @@ import type { PolicySummary, ReportedPolicies, ReportedPolicy } from '@runtime-e
 export const MAX_POLICIES_OF_AGENT = 50_000;
 /** A summary is recognized if it is at most this many changes old. Up to twice as many are kept. */
 const HISTORY = 4_096;
+/** An agent whose summary is older than this lists its policies instead. */
+const HISTORY_MS = 3_600_000;
 
 export interface PolicyReports {
   /** For the agents' summaries. */
@@ -34,6 +36,8 @@ export interface PolicyReports {
   of(policy: string): (node: NodeReports) => PolicyFacts | undefined;
   /** Returns the policies whose state may have changed on a node since the previous call. */
   takeChanged(): ReadonlySet<string>;
+  /** Forgets the old changes, and with them the deleted policies. */
+  expire(): void;
 }
 
 type WantedVersion = Pick<WantedPolicy, 'mode' | 'digest'> & { readonly revision?: string };
@@ -55,6 +59,8 @@ export interface NodeReports {
 
 interface Change {
   readonly position: number;
+  /** On the monotonic clock. */
+  readonly atMs: number;
   readonly policy: string;
   readonly facts: Readonly<Record<Basis, PolicyFacts>> | undefined;
   /** The policy's part of the version; 0 without facts. */
@@ -108,9 +114,9 @@ class ReportHistory implements PolicyReports {
       this.#versions[basis] ^= terms[basis] ^ (previous?.terms[basis] ?? 0n);
     }
     this.#position++;
-    const change = { position: this.#position, policy, facts, terms, previous };
+    const change = { position: this.#position, atMs: performance.now(), policy, facts, terms, previous };
     this.#latest.set(policy, change);
-    if (this.#history.push(change) > 2 * this.#historyLength) this.#trimHistory();
+    if (this.#history.push(change) > 2 * this.#historyLength) this.#trimHistory(this.#historyLength);
     return true;
   }
 
@@ -189,6 +195,12 @@ class ReportHistory implements PolicyReports {
     return taken;
   }
 
+  expire(): void {
+    const limitMs = performance.now() - HISTORY_MS;
+    const old = this.#history.findLastIndex(({ atMs }) => atMs < limitMs) + 1;
+    if (old > 0) this.#trimHistory(this.#history.length - old);
+  }
+
   #changesAfter(start: number, end = this.#position): Change[] {
     if (start >= end) return [];
     const forgotten = this.#position - this.#history.length;
@@ -261,12 +273,12 @@ class ReportHistory implements PolicyReports {
     }
   }
 
-  #trimHistory(): void {
-    const end = this.#position - this.#historyLength;
+  #trimHistory(kept: number): void {
+    const end = this.#position - kept;
     for (const node of this.#nodes) this.#advance(node, end);
     for (const { policy } of this.#changesAfter(this.#changedAfter, end)) this.#changed.add(policy);
     this.#changedAfter = Math.max(this.#changedAfter, end);
-    for (const change of this.#history.splice(0, this.#history.length - this.#historyLength)) {
+    for (const change of this.#history.splice(0, this.#history.length - kept)) {
       change.previous = undefined;
       if (change.facts !== undefined || this.#latest.get(change.policy) !== change) continue;
       this.#latest.delete(change.policy);

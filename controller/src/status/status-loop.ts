@@ -213,7 +213,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
     return Math.min(policies.writer.pending.oldestMs(), proposals.pending.oldestMs());
   }
 
-  /** Forgets what is known of pods and nodes that have ended. */
+  /** Forgets what is known of pods, policies and nodes that have ended. */
   function expire(): void {
     const { byName } = fleet.nodes();
     pods.expire({
@@ -223,6 +223,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
         return agent !== undefined && (!agent.isReporting() || agent.isPaused());
       },
     });
+    policyReports.expire();
     fleet.forgetDeparted((nodeNames) => pods.podsOn(nodeNames).map(({ nodeName }) => nodeName));
   }
 

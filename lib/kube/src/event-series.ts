@@ -1,6 +1,6 @@
 // Groups similar notes into one Event and limits their rate, like client-go's event correlator.
 
-import { setNewest } from '@runtime-enforcer/api/base/bounded-map';
+import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { createTokenBuckets } from '@runtime-enforcer/api/base/token-bucket';
 import { truncate } from '@runtime-enforcer/api/base/truncate';
 
@@ -58,7 +58,6 @@ export function createEventSeries(): EventSeries {
   /** Too many different messages of one kind become one. */
   function combine(kindKey: string, message: string, nowMs: number): { key: string; message: string } {
     const kind = recall<Kind>(kinds, kindKey, () => ({ messages: new Set(), lastMs: nowMs }));
-    if (nowMs - kind.lastMs > SIMILAR_WINDOW_MS) kind.messages.clear();
     kind.lastMs = nowMs;
     if (!kind.messages.has(message) && kind.messages.size >= MAX_DIFFERENT_MESSAGES) {
       return { key: kindKey, message: truncate(`${COMBINED_PREFIX}${message}`, MAX_MESSAGE_CHARACTERS) };
@@ -71,7 +70,9 @@ export function createEventSeries(): EventSeries {
     decide({ subject, type, reason, message }, nowMs) {
       const { apiVersion, kind, namespace = '', name, uid = '' } = subject;
       const subjectKey = JSON.stringify([apiVersion, kind, namespace, name, uid]);
-      if (!bucketOf(subjectKey).take(nowMs)) return { action: 'drop' };
+      if (!bucketOf(subjectKey, nowMs).take(nowMs)) return { action: 'drop' };
+      for (const memory of [kinds, counts])
+        deleteExpired<{ lastMs: number }>(memory, ({ lastMs }) => nowMs - lastMs > SIMILAR_WINDOW_MS);
       const combined = combine(
         JSON.stringify([subjectKey, type, reason]),
         truncate(message, MAX_MESSAGE_CHARACTERS),
@@ -79,7 +80,6 @@ export function createEventSeries(): EventSeries {
       );
       const series = combined.key;
       const known = recall(counts, series, () => ({ count: 0, lastMs: nowMs }));
-      if (nowMs - known.lastMs > SIMILAR_WINDOW_MS) known.count = 0;
       known.count++;
       known.lastMs = nowMs;
       return known.count === 1

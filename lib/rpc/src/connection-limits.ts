@@ -57,7 +57,7 @@ export function createHandshakeAdmission<C>(limits: HandshakeLimits): HandshakeA
   return {
     begin(connection, address, nowMs) {
       const pendingHere = pendingOf.get(address) ?? 0;
-      if (!bucketOf(address).take(nowMs) || pendingHere >= limits.pendingPerAddress)
+      if (!bucketOf(address, nowMs).take(nowMs) || pendingHere >= limits.pendingPerAddress)
         return { admitted: false };
       const oldest = addressOf.size >= limits.pending ? addressOf.keys().next() : undefined;
       if (oldest !== undefined && oldest.done !== true) end(oldest.value);

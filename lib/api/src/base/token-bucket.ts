@@ -1,5 +1,5 @@
 // Rate limits as token buckets: one bucket, or one for each key.
-import { setNewest } from './bounded-map.ts';
+import { deleteExpired, setNewest } from './bounded-map.ts';
 
 /** A bucket holds `burst` tokens, and gains one every `refillMs`. */
 export interface Rate {
@@ -28,12 +28,16 @@ export function createTokenBucket({ burst, refillMs }: Rate): TokenBucket {
   };
 }
 
-/** One bucket for each key. Beyond `maxKeys`, a new key replaces the least recently used one. */
-export function createTokenBuckets(rate: Rate, maxKeys: number): (key: string) => TokenBucket {
-  const buckets = new Map<string, TokenBucket>();
-  return (key) => {
-    const bucket = buckets.get(key) ?? createTokenBucket(rate);
-    setNewest(buckets, key, bucket, maxKeys);
+/**
+ * One bucket for each key. A bucket is forgotten when it is full again. Beyond `maxKeys`, a new key replaces the least
+ * recently used one.
+ */
+export function createTokenBuckets(rate: Rate, maxKeys: number): (key: string, nowMs: number) => TokenBucket {
+  const buckets = new Map<string, { readonly bucket: TokenBucket; readonly usedMs: number }>();
+  return (key, nowMs) => {
+    deleteExpired(buckets, ({ usedMs }) => nowMs - usedMs > rate.burst * rate.refillMs);
+    const bucket = buckets.get(key)?.bucket ?? createTokenBucket(rate);
+    setNewest(buckets, key, { bucket, usedMs: nowMs }, maxKeys);
     return bucket;
   };
 }
