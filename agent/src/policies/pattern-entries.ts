@@ -35,8 +35,8 @@ export interface Hint {
 
 /** An entry for each pattern, and one for each shape of each directory. */
 export function toPatternEntries(patterns: readonly PathPattern[]): TableEntry[] {
-  const entries = patterns.map((pattern) => ({
-    text: toByteString(pattern).replace(/\*\*$/, '').replaceAll('*', STORED_STAR),
+  const entries = toByteStrings(patterns).map((bytes) => ({
+    text: bytes.replace(/\*\*$/, '').replaceAll('*', STORED_STAR),
     value: 0,
   }));
   for (const [directory, shapes] of shapesByDirectory(patterns)) {
@@ -71,11 +71,20 @@ export function parsePatternEntry(text: Buffer): PathPattern | undefined {
   return parsed.ok ? parsed.value : undefined;
 }
 
+/** Loading an allow-list needs them several times in one turn, and decoding escapes is slow. */
+const byteStrings = new WeakMap<readonly PathPattern[], readonly string[]>();
+
+function toByteStrings(patterns: readonly PathPattern[]): readonly string[] {
+  const decoded = byteStrings.get(patterns) ?? patterns.map((pattern) => toByteString(pattern));
+  byteStrings.set(patterns, decoded);
+  return decoded;
+}
+
 /** The key is the directory as in `struct shape_key`: its length in one byte, then its tail. */
 function shapesByDirectory(patterns: readonly PathPattern[]): ReadonlyMap<string, readonly number[]> {
   const byDirectory = new Map<string, number[]>();
-  for (const pattern of patterns) {
-    const { directory, shape } = splitPattern(pattern);
+  for (const bytes of toByteStrings(patterns)) {
+    const { directory, shape } = splitPattern(bytes);
     const tail = directory.slice(-DIRECTORY_TAIL_BYTES).padStart(DIRECTORY_TAIL_BYTES, '\0');
     const key = `${String.fromCharCode(directory.length)}${tail}`;
     const shapes = byDirectory.get(key) ?? [];

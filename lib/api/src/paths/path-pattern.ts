@@ -57,7 +57,7 @@ function problemOf(pattern: PathPattern): string | undefined {
   const starred = bytes.replace(/\/\*\*$/, '');
   if (starred.includes(SUBTREE)) return 'has "**" elsewhere than as its last component';
   if (/\*[^/]*\*/.test(starred)) return 'has two wildcards in one component';
-  const { directory, shape } = splitPattern(pattern);
+  const { directory, shape } = splitPattern(toByteString(pattern));
   const { directoryBytes, affixBytes, distance } = PATTERN_LIMITS;
   if (shape.stars.length + Number(shape.subtree) > 2) return 'has more than two wildcards';
   if (directory.length > directoryBytes)
@@ -69,12 +69,14 @@ function problemOf(pattern: PathPattern): string | undefined {
     : undefined;
 }
 
-/** Returns the shape, and the directory before the first wildcard as a byte string with its final slash. */
-export function splitPattern(pattern: PathPattern): {
+/**
+ * Returns the shape, and the directory before the first wildcard with its final slash.
+ * @param bytes a pattern after {@link toByteString}
+ */
+export function splitPattern(bytes: string): {
   readonly directory: string;
   readonly shape: PatternShape;
 } {
-  const bytes = toByteString(pattern);
   const directory = bytes.slice(0, bytes.lastIndexOf('/', bytes.indexOf('*')) + 1);
   const components = bytes.slice(directory.length).split('/');
   const stars = components
@@ -89,7 +91,7 @@ export function findExcessShape(patterns: readonly PathPattern[]): PathPattern |
   if (patterns.length <= PATTERN_LIMITS.shapesPerDirectory) return undefined;
   const byDirectory = new Map<string, Set<string>>();
   return patterns.find((pattern) => {
-    const { directory, shape } = splitPattern(pattern);
+    const { directory, shape } = splitPattern(toByteString(pattern));
     const key = `${directory.length} ${directory.slice(-DIRECTORY_TAIL_BYTES)}`;
     const shapes = byDirectory.get(key) ?? new Set();
     byDirectory.set(key, shapes.add(JSON.stringify(shape)));
