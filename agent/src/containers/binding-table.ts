@@ -31,6 +31,7 @@ import {
 
 /** Slots of ended containers that are remembered for records still in the ring buffers. */
 const ENDED_MAX = 1_024;
+const ENDED_MS = 3_600_000;
 
 /** A container with its slot. It holds one reference to each of its rules. */
 export interface TrackedContainer extends ContainerBinding {
@@ -55,8 +56,8 @@ export class BindingTable {
   readonly #tracked = new Map<string, TrackedContainer>();
   /** By {@link slotKey}, each container as it was in that slot. */
   readonly #bySlot = new Map<string, BoundContainer>();
-  /** The keys of `#bySlot` whose slots are released, oldest first. */
-  readonly #endedSlots: string[] = [];
+  /** The keys of `#bySlot` whose slots are released, oldest first, with the time on the monotonic clock. */
+  readonly #endedSlots = new Map<string, number>();
   readonly #replacementListeners: ((previous: BoundContainer) => void)[] = [];
 
   constructor(parts: BindingTableParts) {
@@ -176,8 +177,13 @@ export class BindingTable {
       releaseRules(policies);
       return Promise.resolve();
     }
-    this.#endedSlots.push(...slotsOf(slot).map(slotKey));
-    while (this.#endedSlots.length > ENDED_MAX) this.#bySlot.delete(this.#endedSlots.shift() ?? '');
+    const nowMs = performance.now();
+    for (const each of slotsOf(slot)) this.#endedSlots.set(slotKey(each), nowMs);
+    for (const [key, endedAtMs] of this.#endedSlots) {
+      if (this.#endedSlots.size <= ENDED_MAX && nowMs - endedAtMs < ENDED_MS) break;
+      this.#endedSlots.delete(key);
+      this.#bySlot.delete(key);
+    }
     return this.#parts.slots.release(slot, () => releaseRules(policies));
   }
 }

@@ -182,6 +182,27 @@ describe('policies for all pods', () => {
     expect([...agent.table.states().keys()]).toEqual([]);
   });
 
+  it('get the late records of an ended container for an hour', async () => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const agent = await createExampleAgent();
+    await agent.apply(ALL);
+    const run = async (name: string) => {
+      const example = startContainer(name);
+      await agent.bind(example);
+      const { slot, generation } = agent.bound(example) ?? expect.fail();
+      await agent.binder.unbind(example.container.id);
+      return () => agent.binder.lookup(slot, generation)?.containerName;
+    };
+    const findFirst = await run('first');
+    vi.advanceTimersByTime(3_599_999);
+    await run('second');
+    expect(findFirst()).toBe('first');
+    vi.advanceTimersByTime(1);
+    await run('third');
+    expect(findFirst()).toBeUndefined();
+  });
+
   it('name each policy that cannot be enforced at the start', async () => {
     const agent = await createExampleAgent();
     const defaultRules = { executables: { drift: 'Deny' } };

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { NO_CURSOR, type Cursor, type ReportedPolicies } from '@runtime-enforcer/rpc/reported';
 import type { PolicyState } from '../policies/policy-state.ts';
 import { examplePolicy } from '../testing/observer-example.ts';
@@ -35,6 +35,20 @@ describe('createPolicyRevisions', () => {
     const reader = createReader(createPolicyRevisions());
     expect(reader.readPage()).toMatchObject({ resync: true, more: false });
     expect(reader.readPage()).toBeUndefined();
+  });
+
+  it('forgets a removal after an hour, and then sends a reader that has missed it the whole list', () => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const revisions = createPolicyRevisions();
+    const reader = createReader(revisions);
+    for (const key of ['shop/first', 'shop/second']) revisions.record(key, examplePolicy());
+    reader.readAll();
+    revisions.record('shop/first', undefined);
+    vi.advanceTimersByTime(3_600_000);
+    revisions.record('shop/second', undefined);
+    expect(reader.readPage()).toMatchObject({ resync: true });
+    expect(reader.known().size).toBe(0);
   });
 
   it.each<Partial<PolicyState>>([

@@ -9,6 +9,8 @@ import { isSameState, toReportedPolicy } from './policy-report.ts';
 
 /** Removed policies that are kept for clients that do not know it yet. */
 const MAX_REMOVED = 10_000;
+/** A client that has been absent for longer reads the whole list again. */
+const REMOVED_MS = 3_600_000;
 /** Policies per page. All nodes report a change at the same time, and a controller buffers a page of each. */
 export const PAGE_BYTES = 16 * 1024;
 
@@ -34,7 +36,7 @@ export function createPolicyRevisions({
   /** Ordered by sequence. At most half of them are superseded. */
   let log: Revision[] = [];
   /** The latest revisions without a state, oldest first. */
-  const removals = new Set<Revision>();
+  const removals = new Map<Revision, number>();
   // Starts at 1: cursor 0 stands for a client that has read nothing.
   let sequence = 1;
   /** Sequence of the latest removal that is no longer kept. */
@@ -43,8 +45,8 @@ export function createPolicyRevisions({
   const isLatest = (revision: Revision): boolean => latest.get(revision.key) === revision;
 
   function forgetRemovals(): void {
-    for (const oldest of removals) {
-      if (removals.size <= maxRemoved) return;
+    for (const [oldest, removedAtMs] of removals) {
+      if (removals.size <= maxRemoved && performance.now() - removedAtMs < REMOVED_MS) return;
       removals.delete(oldest);
       latest.delete(oldest.key);
       forgotten = oldest.sequence;
@@ -67,7 +69,7 @@ export function createPolicyRevisions({
       log.push(revision);
       if (previous !== undefined) removals.delete(previous);
       if (state === undefined) {
-        removals.add(revision);
+        removals.set(revision, performance.now());
         forgetRemovals();
       }
       if (log.length > 2 * latest.size) log = log.filter(isLatest);

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { ApiClient } from './api-client.ts';
 import { ignoreNotFound } from './api-error.ts';
 import { type EventDecision, type EventNote, createEventSeries } from './event-series.ts';
@@ -12,6 +13,8 @@ const MAX_WAITING = 1_000;
 /** Written Events whose count can still be increased. */
 const MAX_OPEN = 4_096;
 const MAX_NAME_CHARACTERS = 253;
+/** By default, the API server deletes an Event this long after its last write. */
+const EVENT_TTL_MS = 3_600_000;
 const WRITE_TIMEOUT_MS = 10_000;
 /** With a longer queue there is a pause after each Event, so that more important writes come first. */
 const FEW_WAITING = 25;
@@ -55,7 +58,7 @@ interface OpenEvent {
 export function createEventRecorder(options: EventRecorderOptions): EventRecorder {
   const { client, component, host, onLost } = options;
   const series = createEventSeries();
-  const open = new Map<string, OpenEvent>();
+  const open = new Map<string, OpenEvent & { readonly writtenAtMs: number }>();
   const counters: EventCounters = { written: 0, suppressed: 0, lost: 0 };
   const stopping = new AbortController();
   let waiting = 0;
@@ -71,10 +74,13 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
     decision: Exclude<EventDecision, { action: 'drop' }>,
     at: Date,
   ): Promise<void> {
+    const nowMs = performance.now();
+    deleteExpired(open, ({ writtenAtMs }) => nowMs - writtenAtMs > EVENT_TTL_MS);
     const known = open.get(decision.series);
     if (decision.action === 'count' && known !== undefined) {
       try {
         await patch(known, { count: decision.count, lastTimestamp: at, message: decision.message });
+        setNewest(open, decision.series, { ...known, writtenAtMs: nowMs }, MAX_OPEN);
         return;
       } catch (error) {
         ignoreNotFound(error);
@@ -82,9 +88,8 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
     }
     // The first note of a series, or its Event has expired.
     open.delete(decision.series);
-    open.set(decision.series, await create(note, decision.message, at));
-    const [oldest] = open.keys();
-    if (open.size > MAX_OPEN && oldest !== undefined) open.delete(oldest);
+    const created = await create(note, decision.message, at);
+    setNewest(open, decision.series, { ...created, writtenAtMs: nowMs }, MAX_OPEN);
   }
 
   async function create({ subject, type, reason }: EventNote, message: string, at: Date): Promise<OpenEvent> {

@@ -8,7 +8,7 @@ const MAX_ENDED = 10_000;
 /** The limit may be exceeded by this factor before the oldest entries are deleted. */
 const EVICTION_SLACK = 1.125;
 /** With fewer deleted entries the order is not compacted. */
-const MIN_STALE = 1_024;
+const MIN_STALE = 64;
 
 /** A state of a key. It never changes after it was read. */
 export interface LogEntry<T> {
