@@ -62,13 +62,16 @@ it('has changed the policy only with commands that the plugin has printed', () =
 
 it('has left nothing to do before the switch', () => {
   const preview = reader.printed.get(`${PLUGIN} protect cluster --mode protect --dry-run`);
-  expect(preview).toContain('Would update');
-  expect(preview).not.toContain('shop/web');
+  // An acknowledgement allows nothing, so the start from before the recording is still listed.
+  expect(preview?.match(/^warning: .*/gm)).toEqual([expect.stringContaining('protect mode denies these')]);
+  expect(preview).toContain('seen 1 time); a start whose text was not recorded may fit the listed texts');
 });
 
 it('ends with one policy, which the exported file has, and with no label, trial or recording', async () => {
   await reader.type(`${PLUGIN} policy diff -A -f policies/`, ['No differences found.']);
-  expect(await reader.type('cat policies/*.yaml')).not.toMatch(
+  const exported = await reader.type(`${PLUGIN} export -A`);
+  expect(exported).toContain('kind: ClusterWorkloadPolicy');
+  expect(exported).not.toMatch(
     /trial|violationArguments|kind: WorkloadPolicy/,
   );
   expect(await reader.type('kubectl get pods -A -l runtimeenforcer.kubewarden.io/policy -o name')).toBe('');
