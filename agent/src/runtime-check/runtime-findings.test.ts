@@ -48,7 +48,7 @@ describe('runtime findings', () => {
       `limited validator: Off: ${GAP}. Set enable = true in [plugins."io.containerd.nri.v1.nri".default_validator] of /etc/containerd/config.toml, and restart containerd.`,
     ]);
     expect(evaluate({ runtime: { name: 'containerd', version: '1.7.24' } })[2]).toBe(
-      `limited validator: containerd 1.7.24 has none: ${GAP}. Update it to be able to refuse them.`,
+      `limited validator: containerd 1.7.24 has no NRI validator: ${GAP}. Update it to be able to refuse them.`,
     );
   });
 

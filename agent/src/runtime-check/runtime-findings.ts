@@ -85,7 +85,7 @@ function evaluateValidator(facts: RuntimeFacts): RuntimeFinding {
   const name = 'validator';
   const gap = 'containers that start while no agent is connected run unchecked until an agent binds them';
   if (hasValidator(runtime) === false) {
-    const sentence = `${runtime.name} ${runtime.version ?? ''} has none: ${gap}. Update it to be able to refuse them.`;
+    const sentence = `${runtime.name} ${runtime.version ?? ''} has no NRI validator: ${gap}. Update it to be able to refuse them.`;
     return { name, state: 'limited', sentence };
   }
   const setting = validatorSetting(runtime);
