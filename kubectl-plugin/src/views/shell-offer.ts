@@ -197,5 +197,7 @@ export function adviseOnRecordingEnd({ policy, container, scope, steps }: ShellO
   const lasting = denied && rulesForRecord(policy.spec, denied.exec, Number.MAX_SAFE_INTEGER);
   if (!isEnabled(lasting?.executables, 'violationArguments')) return [];
   const command = remedyCommand(policy, container, { violationArguments: 'Omit' }, scope);
-  return [{ text: 'To end the recording of arguments, once every task has run:', commands: [command] }];
+  return [
+    { text: 'To end the recording in this container alone, once every task has run:', commands: [command] },
+  ];
 }

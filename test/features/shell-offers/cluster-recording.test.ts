@@ -121,6 +121,22 @@ it.each<[string, readonly string[]]>([
   expect([stored.includes('"before"'), stored.includes('"afterwards"')]).toEqual([true, false]);
 });
 
+it('the reminder beside a denial says that its command leaves the other workloads recorded', async () => {
+  const cluster = await startCluster();
+  const [web, blog] = [await cluster.deploy('web'), await cluster.deploy('blog')];
+  await cluster.run('protect cluster --restrict --mode protect --yes');
+  await cluster.run(`${RECORD} --wait`);
+  web.exec(SHELL, shell('date'));
+  const output = await print(cluster, 'violations');
+  expect(output).toContain('To end the recording in this container alone');
+  await cluster.run(`${recordingCommandsIn(output).join()} --wait`);
+  web.exec(SHELL, shell('secret'));
+  blog.exec(SHELL, shell('uptime'));
+  expect((await print(cluster, 'violations -o wide')).match(/sh -c (secret|uptime)/g)).toEqual([
+    'sh -c uptime',
+  ]);
+});
+
 it('a switch to protect mode names no recording that has ended', async () => {
   const cluster = await startCluster();
   await cluster.deploy('web');
