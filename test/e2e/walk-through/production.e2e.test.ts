@@ -71,9 +71,7 @@ it('ends with one policy, which the exported file has, and with no label, trial 
   await reader.type(`${PLUGIN} policy diff -A -f policies/`, ['No differences found.']);
   const exported = await reader.type(`${PLUGIN} export -A`);
   expect(exported).toContain('kind: ClusterWorkloadPolicy');
-  expect(exported).not.toMatch(
-    /trial|violationArguments|kind: WorkloadPolicy/,
-  );
+  expect(exported).not.toMatch(/trial|violationArguments|kind: WorkloadPolicy/);
   expect(await reader.type('kubectl get pods -A -l runtimeenforcer.kubewarden.io/policy -o name')).toBe('');
 });
 
