@@ -105,6 +105,7 @@ function createWorld() {
         violations: log,
         revisions: createPolicyRevisions(),
         onChange: () => () => undefined,
+        onCredit: () => () => undefined,
       },
       requestDeserialize(requestSerialize(cursors)),
       async (report) => {

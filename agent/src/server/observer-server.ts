@@ -84,6 +84,11 @@ export function createObserverService(
     listeners.add(listener);
     return () => void listeners.delete(listener);
   };
+  const creditListeners = new Set<(reports: number) => void>();
+  const onCredit = (listener: (reports: number) => void): (() => void) => {
+    creditListeners.add(listener);
+    return () => void creditListeners.delete(listener);
+  };
 
   const states = sources.policies();
   const stopsOfRecording: (() => void)[] = [];
@@ -105,12 +110,15 @@ export function createObserverService(
     handlers: {
       watch(request, send, signal) {
         const revisions = request.withRoles ? withRoles : (withoutRoles ??= record((state) => state));
-        return streamReports({ ...sources, revisions, onChange }, request, send, signal, timings);
+        return streamReports({ ...sources, revisions, onChange, onCredit }, request, send, signal, timings);
       },
-      acknowledge: ({ violations, observations }) => ({
-        violationsAccepted: acknowledge(sources.violations, violations),
-        observationsAccepted: acknowledge(sources.observations, observations),
-      }),
+      acknowledge({ violations, observations, credit }) {
+        if (credit !== undefined) for (const listener of creditListeners) listener(credit);
+        return {
+          violationsAccepted: acknowledge(sources.violations, violations),
+          observationsAccepted: acknowledge(sources.observations, observations),
+        };
+      },
       listPoliciesStatus: (request) => policyPage(sources.policies(), request),
       listPods: (request) =>
         podPage(sources.containers(), (each) => sources.kernel?.presentCgroupId(each) ?? 0n, request),

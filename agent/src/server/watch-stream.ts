@@ -17,6 +17,7 @@ import type {
 } from '@runtime-enforcer/rpc/reported';
 import type { CumulativeLog } from '../violations/log/cumulative-log.ts';
 import { nextTurn } from '../base/event-loop.ts';
+import { EntryCredit } from './entry-credit.ts';
 import type { PolicyRevisions } from './policy-revisions.ts';
 import { createPolicySummarizer } from './policy-summarizer.ts';
 
@@ -41,6 +42,8 @@ export interface WatchSources {
   readonly observations: ReadableLog<NodeObservation>;
   /** Calls the listener when node or policies may have changed. Returns a function that removes the listener. */
   readonly onChange: (listener: () => void) => () => void;
+  /** Calls the listener with the credit of each acknowledgement. Returns a function that removes the listener. */
+  readonly onCredit: (listener: (reports: number) => void) => () => void;
 }
 
 export interface WatchTimings {
@@ -56,7 +59,7 @@ export interface WatchTimings {
  */
 export async function streamReports(
   sources: WatchSources,
-  { summaries, ...start }: WatchRequest,
+  { summaries, credit: firstCredit, spreadMs = 0, ...start }: WatchRequest,
   send: (report: NodeReport) => Promise<void>,
   signal: AbortSignal,
   { heartbeatMs = HEARTBEAT_MS, debounceMs = DEBOUNCE_MS }: Partial<WatchTimings> = {},
@@ -64,7 +67,26 @@ export async function streamReports(
   let changed = Promise.withResolvers<undefined>();
   const wake = (): void => changed.resolve(undefined);
   const pause = (ms: number): Promise<void> => sleep(ms, undefined, { signal }).catch(() => undefined);
-  const stops = [sources.violations, sources.observations, sources].map((source) => source.onChange(wake));
+  let spreadTimer: NodeJS.Timeout | undefined;
+  const wakeLater = (): void => {
+    spreadTimer ??= setTimeout(() => {
+      spreadTimer = undefined;
+      wake();
+    }, Math.random() * spreadMs);
+  };
+  const onEntries = spreadMs > 0 ? wakeLater : wake;
+  const stops = [
+    sources.violations.onChange(onEntries),
+    sources.observations.onChange(onEntries),
+    sources.onChange(wake),
+  ];
+  const credit = firstCredit === undefined ? undefined : new EntryCredit(sources.violations, firstCredit);
+  stops.push(
+    sources.onCredit((reports) => {
+      credit?.grant(reports);
+      wake();
+    }),
+  );
   signal.addEventListener('abort', wake);
   const summarize =
     summaries &&
@@ -85,7 +107,7 @@ export async function streamReports(
       const startMs = performance.now();
       const node = sources.node();
       const isNodeChanged = JSON.stringify(node) !== sentNode;
-      const report: Writable<NodeReport> = logPages(sources, cursors);
+      const report: Writable<NodeReport> = logPages(sources, cursors, credit);
       if (isNodeChanged) report.node = node;
       if (summary !== undefined) report.summary = summary;
       else if (policies !== undefined) report.policies = policies;
@@ -110,14 +132,20 @@ export async function streamReports(
       if (summary !== undefined && !isFirst) await pause(DEBOUNCES_AFTER_SUMMARY * debounceMs);
     }
   } finally {
+    clearTimeout(spreadTimer);
     for (const stop of stops) stop();
     signal.removeEventListener('abort', wake);
   }
 }
 
-function logPages(sources: WatchSources, cursors: WatchCursors): NodeReport {
+function logPages(sources: WatchSources, cursors: WatchCursors, credit?: EntryCredit): NodeReport {
+  const allowed = credit?.allows(cursors.violations.sequence) ?? 'all';
+  if (allowed === 'none') return {};
   const violations = logPage(sources.violations, cursors.violations, ({ occurrences }) => occurrences);
-  const observations = logPage(sources.observations, cursors.observations, ({ count }) => count);
+  const observations =
+    allowed === 'all' ? logPage(sources.observations, cursors.observations, ({ count }) => count) : undefined;
+  if ([violations, observations].some((page) => page !== undefined && page.entries.length > 0))
+    credit?.spend();
   const pages: Writable<NodeReport> = {};
   if (violations) pages.violations = violations;
   if (observations) pages.observations = observations;
@@ -130,7 +158,7 @@ const MAX_ENTRIES = 64;
 /** The reading side of a cumulative log. */
 export type ReadableLog<T> = Pick<
   CumulativeLog<T>,
-  'incarnation' | 'changedSince' | 'acknowledge' | 'onChange'
+  'incarnation' | 'changedSince' | 'unreadSince' | 'acknowledge' | 'onChange'
 >;
 
 /**

@@ -17,7 +17,7 @@ import type { PolicyReports } from './policy-reports.ts';
 const MAX_CONNECTING = 64;
 /** After this long without a first report an agent counts as not reporting, and the next one is connected. */
 const FIRST_REPORT_MS = 2_000;
-/** An acknowledgement to a paused agent can open a connection. Thousands at once would make the pings of all time out. */
+/** Each call can open a connection, and its credit brings a report. Thousands at once would hold the event loop. */
 const MAX_ACKNOWLEDGING = 64;
 /** A node may be without a ready agent for this long: while it joins or leaves, and while its agent restarts. */
 export const AGENT_GRACE_MS = 300_000;
@@ -40,9 +40,9 @@ export interface AgentFleet {
   isConnecting(): boolean;
   /** Whether every agent that has reported has the feature, and no first report is expected. */
   allSupport(feature: string): boolean;
-  /** Whether an agent is paused until more of its entries are stored. */
-  hasPaused(): boolean;
-  /** Acknowledges the stored entries to every agent. */
+  /** Whether the entries of an agent wait until more of its entries are stored. */
+  hasHeldBack(): boolean;
+  /** Acknowledges the stored entries to every agent, and grants credit for further ones. */
   acknowledge(): void;
   counts(): Readonly<Record<'reporting' | 'silent', number>>;
 }
@@ -142,6 +142,8 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
       pod,
       client: connect(pod, address),
       intake,
+      agents: () => streams.size,
+      onCreditDue: () => acknowledgements.add(uid),
       onChange(what) {
         if (stream.isReporting() || stream.hasFailed()) endConnecting(stream);
         if (stream.isReady()) unreadySinceMs.delete(pod.nodeName);
@@ -239,7 +241,7 @@ export function createAgentFleet(options: AgentFleetOptions): AgentFleet {
     allSupport: (feature) =>
       queued.size + connecting.size === 0 &&
       streams.values().every(({ node }) => node === undefined || node.features?.includes(feature) === true),
-    hasPaused: () => [...streams.values()].some((stream) => stream.isPaused()),
+    hasHeldBack: () => streams.values().some((stream) => stream.isHeldBack()),
     acknowledge() {
       for (const uid of streams.keys()) acknowledgements.add(uid);
     },

@@ -56,6 +56,8 @@ function createStream(
       rejected: () => undefined,
       pending: () => releases.length + ofOthers(),
     },
+    agents: () => 1,
+    onCreditDue: () => undefined,
     onChange,
     reports: createPolicyReports(),
     log: SILENT_LOG,

@@ -1,22 +1,24 @@
 // Reads the reports of one agent for as long as its pod exists: the state of its node, the states of its policies, and
 // the entries of its two logs. An entry is pending until a status has stored it, and is then acknowledged to the agent.
 //
-// After a lost connection, the last report stays valid for a few seconds. With too many pending entries, reading
-// pauses.
+// After a lost connection, the last report stays valid for a few seconds. With too many pending entries, the agent
+// gets no credit for further ones. Reading pauses if it sends them anyway.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import type { AgentCallError, AgentCallProblem } from '@runtime-enforcer/rpc/agent-call-error';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
-import type {
-  NodeReport,
-  NodeState,
-  PolicySummary,
-  ReportedPage,
-  ReportedViolation,
+import {
+  CREDIT_FEATURE,
+  type NodeReport,
+  type NodeState,
+  type PolicySummary,
+  type ReportedPage,
+  type ReportedViolation,
 } from '@runtime-enforcer/rpc/reported';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
+import { creditOfEach, hasRoomForCredit, type IntakeLoad, needsPause, spreadMsOf } from './intake-limits.ts';
 import { createStoredCursor, type PendingEntry, type ReportRejection } from './pending-entries.ts';
 import type { AgentPod } from './pod-index.ts';
 import type { NodeReports, PolicyReports } from './policy-reports.ts';
@@ -25,12 +27,6 @@ import type { NodeReports, PolicyReports } from './policy-reports.ts';
 const HOLD_MS = 5_000;
 /** Time for the cache of policies to catch up with an agent that reports an unknown version. */
 const CATCH_UP_MS = 500;
-/** With more pending entries than this, an agent is paused. */
-const MAX_PENDING = 5_000;
-/** The same limit for all agents together. It bounds the memory when a thousand nodes report the same violation. */
-const MAX_PENDING_OF_ALL = 20_000;
-/** Entries that each agent may have pending in any case, so that no agent waits for others only. */
-const FAIR_SHARE = 16;
 const PAUSE_POLL_MS = 200;
 /** After a pause of this length the last report of the node is no longer valid. */
 const MAX_PAUSE_MS = 120_000;
@@ -48,6 +44,10 @@ export interface AgentStreamOptions {
   readonly pod: AgentPod;
   readonly client: AgentClient;
   readonly intake: EntryIntake;
+  /** The number of agents that share the intake. */
+  readonly agents: () => number;
+  /** The agent has more entries than credit, and there is room for them. `acknowledge` grants it. */
+  readonly onCreditDue: () => void;
   /** `policies`: `reports` names those that changed. `all`: the state of the node changed. */
   readonly onChange: (what: 'policies' | 'all') => void;
   /** Receives the states of policies. */
@@ -96,6 +96,8 @@ export class AgentStream {
   };
   /** Of all incarnations, because a faulty agent can send many incarnations. */
   #pendingEntries = 0;
+  /** Reports with entries since the last grant. */
+  #spentCredit = 0;
   #isAcknowledging = false;
 
   constructor(options: AgentStreamOptions) {
@@ -156,9 +158,14 @@ export class AgentStream {
     return this.#lastError !== undefined || this.#reportsOtherNode();
   }
 
-  /** Whether the agent is paused until more of its entries are stored. */
+  /** Whether reading is paused until more of the agent's entries are stored. */
   isPaused(): boolean {
     return this.#isPaused;
+  }
+
+  /** Whether further entries may wait in the agent, because it is paused or gets no credit. */
+  isHeldBack(): boolean {
+    return this.isPaused() || (this.#spentCredit > 0 && !hasRoomForCredit(this.#load()));
   }
 
   /**
@@ -177,22 +184,25 @@ export class AgentStream {
     return `${agent} has not reported yet`;
   }
 
-  /** Acknowledges the stored entries. Never rejects. */
+  /** Acknowledges the stored entries, and grants credit if there is room. Never rejects. */
   async acknowledge(): Promise<void> {
     if (this.#isLost || this.#isAcknowledging) return;
-    const cursors: Writable<Parameters<AgentClient['acknowledge']>[0]> = {};
+    const request: Writable<Parameters<AgentClient['acknowledge']>[0]> = {};
     const advancing = new Map<LogProgress, number>();
     for (const name of LOGS) {
       const progress = this.#logs[name];
       const { cursor } = progress.stored;
       if (cursor.sequence <= progress.acknowledgedSequence) continue;
-      cursors[name] = cursor;
+      request[name] = cursor;
       advancing.set(progress, cursor.sequence);
     }
-    if (advancing.size === 0) return;
+    if (advancing.size === 0 && !this.#isCreditDue()) return;
+    const restored = hasRoomForCredit(this.#load()) ? this.#spentCredit : 0;
+    if (restored > 0) request.credit = creditOfEach(this.#options.agents());
     this.#isAcknowledging = true;
     try {
-      await this.#options.client.acknowledge(cursors);
+      await this.#options.client.acknowledge(request);
+      this.#spentCredit -= restored;
       for (const [progress, sequence] of advancing) progress.acknowledgedSequence = sequence;
     } catch (err) {
       this.#options.log.debug({ err, node: this.pod.nodeName }, 'acknowledgement failed; will retry');
@@ -207,12 +217,13 @@ export class AgentStream {
   }
 
   async #run(): Promise<void> {
-    const { client, reports } = this.#options;
+    const { client, reports, agents } = this.#options;
     const summaries = {
       salt: reports.salt,
       accept: (summary: PolicySummary) => this.#acceptSummary(summary),
     };
-    for await (const event of client.watch({ signal: this.#stopping.signal, summaries })) {
+    const limits = () => ({ credit: creditOfEach(agents()), spreadMs: spreadMsOf(agents()) });
+    for await (const event of client.watch({ signal: this.#stopping.signal, summaries, limits })) {
       if (event.kind === 'lost') {
         this.#onConnectionLost(event.error, event.failures);
         continue;
@@ -252,6 +263,9 @@ export class AgentStream {
     if (policies !== undefined) onChange(reports.applyPage(this.policies, policies) ? 'all' : 'policies');
     if (violations !== undefined) this.#applyPage('violations', violations, intake.violation);
     if (observations !== undefined) this.#applyPage('observations', observations, intake.observation);
+    const pages = [violations, observations].filter((page) => page !== undefined);
+    if (pages.some(({ entries, rejected }) => entries.length + rejected > 0)) this.#spentCredit++;
+    if (pages.some(({ more }) => more) && this.#isCreditDue()) this.#options.onCreditDue();
   }
 
   #applyPage<T>(name: LogName, page: ReportedPage<T>, add: (entry: PendingEntry<T>) => void): void {
@@ -283,9 +297,18 @@ export class AgentStream {
     };
   }
 
+  #load(): IntakeLoad {
+    const { intake, agents } = this.#options;
+    return { own: this.#pendingEntries, all: intake.pending(), agents: agents() };
+  }
+
+  /** Whether a grant is worth a call of its own. */
+  #isCreditDue(): boolean {
+    return 2 * this.#spentCredit >= creditOfEach(this.#options.agents()) && hasRoomForCredit(this.#load());
+  }
+
   #hasTooManyPending(): boolean {
-    if (this.#pendingEntries > MAX_PENDING) return true;
-    return this.#pendingEntries >= FAIR_SHARE && this.#options.intake.pending() > MAX_PENDING_OF_ALL;
+    return needsPause(this.#load(), { takesCredit: this.#node?.features?.includes(CREDIT_FEATURE) === true });
   }
 
   async #pause(): Promise<void> {

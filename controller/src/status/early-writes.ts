@@ -81,21 +81,20 @@ export class EarlyWrites {
   /**
    * Does nothing if the budget is used up; the change is then written after the interval.
    * @param workload whose violation it is. Other requests share a budget of the policy.
+   * @returns whether a write follows, and the workload is within its budget
    */
-  request(policy: string, workload = ''): void {
-    if (this.#options.intervalMs <= BATCH_MS) return;
+  request(policy: string, workload = ''): boolean {
+    if (this.#options.intervalMs <= BATCH_MS) return false;
     const nowMs = performance.now();
-    if (this.#batches.has(policy)) {
-      this.#budget.noteRequest(policy, workload, nowMs);
-      return;
-    }
+    if (this.#batches.has(policy)) return this.#budget.noteRequest(policy, workload, nowMs);
     if (!this.#budget.take(policy, workload, nowMs)) {
       const reserved = this.#reservations.get(policy);
-      if (reserved?.extraWrite !== true || !this.#budget.takeShared(nowMs)) return;
+      if (reserved?.extraWrite !== true || !this.#budget.takeShared(nowMs)) return false;
       reserved.extraWrite = false;
     }
     this.#batches.add(policy);
     this.#requests.addAfter(policy, BATCH_MS);
+    return true;
   }
 
   /**

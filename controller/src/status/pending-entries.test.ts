@@ -45,6 +45,22 @@ it('validates in sequence order up to the first undecided entry, and reports rej
   expect(pending.size()).toBe(1);
 });
 
+it('gives one write whole sources up to 2,000 entries, and the next write the others first', () => {
+  const pending = createPendingEntries<string>(() => undefined);
+  const add = (incarnation: string, from: number): void => {
+    for (let at = 0; at < 1_500; at++) pending.add('shop/web', createEntry(from + at, incarnation));
+  };
+  for (const incarnation of ['a', 'b', 'c']) add(incarnation, 1);
+  const first = pending.validate('shop/web', () => 'accepted');
+  add('a', 1_501);
+  pending.remove('shop/web', first);
+  const second = pending.validate('shop/web', () => 'accepted');
+  expect([first, second].map((batches) => batches.map(({ incarnation }) => incarnation))).toEqual([
+    ['a', 'b'],
+    ['c', 'a'],
+  ]);
+});
+
 it('ends before the first entry that is not stored', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(30), { maxLength: 80 }), (steps) => {

@@ -3,6 +3,9 @@
 
 import type { Cursor, ReportedEntry } from '@runtime-enforcer/rpc/reported';
 
+/** One write takes the entries of further sources up to this number, because merging them holds the event loop. */
+const ENTRIES_PER_WRITE = 2_000;
+
 /** Why an entry is rejected: the value of a metric's label. */
 export type Rejection =
   | 'OtherNode'
@@ -40,6 +43,15 @@ export interface ValidatedBatch<T> extends EntrySource {
   readonly rejected: Map<PendingEntry<T>, Rejection>;
 }
 
+/** Whether these batches may have left entries of other sources to a further write. */
+export function isFullWrite(batches: readonly ValidatedBatch<unknown>[]): boolean {
+  return batches.reduce((sum, batch) => sum + sizeOf(batch), 0) >= ENTRIES_PER_WRITE;
+}
+
+function sizeOf({ entries, rejected }: ValidatedBatch<unknown>): number {
+  return entries.length + rejected.size;
+}
+
 /** Counts and logs rejected entries. `fields` are added to the log line. */
 export type ReportRejection = (
   nodeName: string,
@@ -52,22 +64,29 @@ export type ReportRejection = (
 export interface PendingEntries<T> {
   /** An entry that is read again is kept once, and is released for each read. */
   add(key: string, entry: PendingEntry<T>): void;
+  /** Puts a source before all others, for its next write. */
+  prefer(key: string, source: EntrySource): void;
   has(key: string): boolean;
   values(key: string): T[];
-  /** Validates each source in order, up to the first undecided entry: a status stores only a source's last sequence. */
+  /**
+   * Validates the sources of one write, which take turns. Each is validated in order, up to the first undecided entry: a
+   * status stores only a source's last sequence.
+   */
   validate(key: string, validateEntry: (entry: PendingEntry<T>) => Validation): ValidatedBatch<T>[];
   /** Removes the entries of batches after the accepted ones are stored. */
   remove(key: string, batches: readonly ValidatedBatch<T>[]): void;
   /** Rejects the entries that were read before `readBeforeMs`; by default all. */
   rejectAll(key: string, rejection: Rejection, readBeforeMs?: number): void;
   size(): number;
-  /** When the oldest entry was read; infinity if there is none. */
-  oldestMs(): number;
+  /** When the oldest entry of this object, or of all, was read; infinity if there is none. */
+  oldestMs(key?: string): number;
 }
 
 interface SourceQueue<T> extends EntrySource {
   /** By sequence number, in order of arrival. */
   readonly entries: Map<number, PendingEntry<T>>;
+  /** The highest is written first; 0 unless the source is preferred. */
+  rank: number;
 }
 
 export function createPendingEntries<T>(onRejected: ReportRejection): PendingEntries<T> {
@@ -75,12 +94,14 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
   /** Further reads of a pending entry, after a reconnect. */
   const duplicates = new Map<PendingEntry<T>, (() => void)[]>();
   let size = 0;
+  let lastRank = 0;
   const queuesOf = (key: string): SourceQueue<T>[] => [...(byKey.get(key)?.values() ?? [])];
 
   function release(key: string, source: EntrySource, released: readonly PendingEntry<T>[]): void {
     const queues = byKey.get(key);
-    const entries = queues?.get(toSourceKey(source))?.entries;
-    if (queues === undefined || entries === undefined) return;
+    const queue = queues?.get(toSourceKey(source));
+    if (queues === undefined || queue === undefined || released.length === 0) return;
+    const { entries } = queue;
     for (const { sequence } of released) {
       const entry = entries.get(sequence);
       if (entry === undefined) continue;
@@ -90,7 +111,9 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
       for (const releaseDuplicate of duplicates.get(entry) ?? []) releaseDuplicate();
       duplicates.delete(entry);
     }
-    if (entries.size === 0) queues.delete(toSourceKey(source));
+    queue.rank = 0;
+    queues.delete(toSourceKey(source));
+    if (entries.size > 0) queues.set(toSourceKey(source), queue);
     if (queues.size === 0) byKey.delete(key);
   }
 
@@ -99,7 +122,12 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
       const { nodeName, incarnation, sequence } = entry;
       const source = toSourceKey(entry);
       const queues = byKey.get(key) ?? new Map<string, SourceQueue<T>>();
-      const queue: SourceQueue<T> = queues.get(source) ?? { nodeName, incarnation, entries: new Map() };
+      const queue: SourceQueue<T> = queues.get(source) ?? {
+        nodeName,
+        incarnation,
+        entries: new Map(),
+        rank: 0,
+      };
       byKey.set(key, queues.set(source, queue));
       const first = queue.entries.get(sequence);
       if (first === undefined) {
@@ -108,11 +136,19 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
       } else if (duplicates.has(first)) duplicates.get(first)?.push(entry.release);
       else duplicates.set(first, [entry.release]);
     },
+    prefer(key, source) {
+      const queue = byKey.get(key)?.get(toSourceKey(source));
+      if (queue !== undefined) queue.rank = ++lastRank;
+    },
     has: (key) => byKey.has(key),
     values: (key) =>
       queuesOf(key).flatMap(({ entries }) => Array.from(entries.values(), ({ value }) => value)),
-    validate: (key, validateEntry) =>
-      queuesOf(key).map(({ nodeName, incarnation, entries }) => {
+    validate(key, validateEntry) {
+      const batches: ValidatedBatch<T>[] = [];
+      let taken = 0;
+      const queues = queuesOf(key).sort((one, other) => other.rank - one.rank);
+      for (const { nodeName, incarnation, entries } of queues) {
+        if (taken >= ENTRIES_PER_WRITE) break;
         const batch: ValidatedBatch<T> = { nodeName, incarnation, entries: [], rejected: new Map() };
         // Two readers of one sequence can deliver out of order.
         for (const entry of [...entries.values()].sort((one, other) => one.sequence - other.sequence)) {
@@ -121,8 +157,11 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
           if (result === 'accepted') batch.entries.push(entry);
           else batch.rejected.set(entry, result);
         }
-        return batch;
-      }),
+        batches.push(batch);
+        taken += sizeOf(batch);
+      }
+      return batches;
+    },
     remove(key, batches) {
       for (const batch of batches) {
         for (const [{ sequence }, rejection] of batch.rejected) {
@@ -139,8 +178,8 @@ export function createPendingEntries<T>(onRejected: ReportRejection): PendingEnt
       }
     },
     size: () => size,
-    oldestMs: () =>
-      [...byKey.keys()]
+    oldestMs: (key) =>
+      (key === undefined ? [...byKey.keys()] : [key])
         .flatMap(queuesOf)
         .reduce((oldest, { entries: [first] }) => Math.min(oldest, first?.[1].readAtMs ?? oldest), Infinity),
   };

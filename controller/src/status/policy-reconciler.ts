@@ -111,7 +111,7 @@ export class PolicyReconciler {
       log,
       intervalMs,
       hasRolloutEnded: (key) => this.#hasRolloutEnded(key),
-      writes: this.writer.queue,
+      writes: { add: (key) => this.writer.queue.add(key), flush: this.writer.flush },
     });
   }
 
@@ -125,8 +125,8 @@ export class PolicyReconciler {
     if (isStored(known, violation)) return;
     const { workloadKind = 'Pod', workloadName = violation.podName } = violation;
     const workload = `${workloadKind}/${workloadName}`;
-    if (entry.previousCount === 0) this.earlyWrites.request(key, workload);
-    else this.earlyWrites.requestForRepeat(key, workload);
+    if (entry.previousCount > 0) this.earlyWrites.requestForRepeat(key, workload);
+    else if (this.earlyWrites.request(key, workload)) this.writer.pending.prefer(key, entry);
   }
 
   /** @param phase of the status loop. While it starts, the agents are not known yet. */

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import fc from 'fast-check';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { eventually } from '../testing/eventually.ts';
 import {
   advance,
@@ -17,6 +18,7 @@ import {
   useFakeClock,
   violation,
 } from '../testing/status-cluster.ts';
+import type { StatusLoop } from './status-loop.ts';
 
 const PROPOSAL =
   '/apis/runtimeenforcer.kubewarden.io/v1alpha1/namespaces/shop/workloadpolicyproposals/deploy-web';
@@ -362,6 +364,84 @@ describe("a backlog above an agent's limit", () => {
     await eventually('many writes have failed', () => refused > 20);
     isOver = true;
     await eventually('all is stored', () => status().violationCount === MANY);
+  });
+});
+
+it('computes the statuses of many policies in different turns of the event loop, also early ones', async () => {
+  cluster = createCluster(['n1']);
+  const { api, agent, status } = cluster;
+  const names = Array.from({ length: 10 }, (_, index) => `policy-${index}`);
+  for (const name of names) {
+    putPolicy(api, name);
+    api.put(`/api/v1/namespaces/shop/pods/${name}`, pod('n1', name));
+  }
+  let turn = 0;
+  let immediate = setImmediate(function count() {
+    turn++;
+    immediate = setImmediate(count);
+  });
+  onTestFinished(() => clearImmediate(immediate));
+  const turnsOfWrites: number[] = [];
+  api.intercept = (moment, { method }) => {
+    if (method === 'PUT' && moment === 'before') turnsOfWrites.push(turn);
+  };
+  cluster.start(3_600_000);
+  await eventually('all are written', () => names.every((name) => status(name).phase !== undefined));
+  for (const name of names) agent('n1').violate(violation('n1', { policyName: name, podName: name }), 1);
+  await eventually('all are written early', () => names.every((name) => status(name).violationCount === 1));
+  expect(new Set(turnsOfWrites).size).toBe(2 * names.length);
+});
+
+describe('a storm in one policy', () => {
+  const NODES = Array.from({ length: 5 }, (_, index) => `n${index}`);
+  const HOUR_MS = 3_600_000;
+
+  async function start(): Promise<StatusLoop> {
+    cluster = createCluster(NODES);
+    putPolicy(cluster.api);
+    const loop = cluster.start(HOUR_MS);
+    await eventually('the first status is written', () => cluster.status().phase !== undefined);
+    return loop;
+  }
+
+  function repeat(): void {
+    for (const node of NODES)
+      for (let at = 0; at < 1_000; at++) cluster.agent(node).violate(violation(node), 1);
+  }
+
+  it('is stored after a new violation of a quiet workload', async () => {
+    const loop = await start();
+    const { api, agent, status } = cluster;
+    api.put('/api/v1/namespaces/shop/pods/quiet', pod('n4'));
+    for (const node of NODES) agent(node).violate(violation(node), 1);
+    await eventually('the first violations are stored', () => status().violationCount === NODES.length);
+    repeat();
+    await eventually('the repeats are read', () => loop.gauges().pending === 5_000);
+    const written = Promise.withResolvers<string[]>();
+    api.intercept = (moment, { method }) => {
+      if (method === 'PUT' && moment === 'after')
+        written.resolve(status().violations.map(({ podName }) => podName));
+    };
+    agent('n4').violate(violation('n4', { podName: 'quiet', executablePath: '/tmp/miner' }), 1);
+    expect(await written.promise).toContain('quiet');
+  });
+
+  it('is stored in several writes at once, and what follows waits for the interval', async () => {
+    const loop = await start();
+    const { api, status } = cluster;
+    const counts: number[] = [];
+    api.intercept = async (moment, { method }) => {
+      if (method !== 'PUT' || moment !== 'after') return;
+      counts.push(status().violationCount);
+      if (counts.length > 1) return;
+      repeat();
+      await eventually('the repeats are read', () => loop.gauges().pending === 10_000);
+    };
+    repeat();
+    await eventually('the first entries of every node are stored', () => status().mergedFrom.length === 5);
+    for (let turn = 0; turn < 100; turn++) await nextTurn();
+    expect(counts).toEqual([2_000, 4_000, 6_000, 8_000]);
+    expect(loop.gauges().pending).toBe(2_000);
   });
 });
 

@@ -220,7 +220,7 @@ export function createStatusLoop(options: StatusLoopOptions): StatusLoop {
       oldestPendingMs: oldestPendingMs(),
       isUnread(nodeName) {
         const agent = byName.get(nodeName);
-        return agent !== undefined && (!agent.isReporting() || agent.isPaused());
+        return agent !== undefined && (!agent.isReporting() || agent.isHeldBack());
       },
     });
     policyReports.expire();

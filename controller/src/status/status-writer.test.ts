@@ -19,10 +19,10 @@ describe('write failures', () => {
     failures = createStatusWriteFailures(() => nowMs);
   });
   /** The minute at which a failure that repeats every minute becomes permanent; undefined if not within ten. */
-  const givenUpAfter = (error: unknown, isAgentPaused = false): number | undefined =>
+  const givenUpAfter = (error: unknown, isAgentHeldBack = false): number | undefined =>
     Array.from({ length: 10 }, (_, minute) => minute).find((minute) => {
       nowMs = minute * MINUTE_MS;
-      return failures.add('shop/web', error, isAgentPaused);
+      return failures.add('shop/web', error, isAgentHeldBack);
     });
 
   it.each<[string, unknown]>([
@@ -33,11 +33,14 @@ describe('write failures', () => {
       'it is too large for the etcd client',
       answer(500, 'rpc error: trying to send message larger than max (2135210 vs. 2097152)'),
     ],
-  ])('are permanent after five minutes, or after three attempts while an agent is paused: %s', (_, error) => {
-    expect(givenUpAfter(error)).toBe(6);
-    failures.end('shop/web');
-    expect(givenUpAfter(error, true)).toBe(2);
-  });
+  ])(
+    'are permanent after five minutes, or after three attempts while an agent is held back: %s',
+    (_, error) => {
+      expect(givenUpAfter(error)).toBe(6);
+      failures.end('shop/web');
+      expect(givenUpAfter(error, true)).toBe(2);
+    },
+  );
 
   it.each<[string, unknown]>([
     ['no answer', new ConnectionError('PUT /x', new Error('reset'))],

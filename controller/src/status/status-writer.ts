@@ -1,5 +1,5 @@
 // Writes the statuses of one resource, policies or proposals. Each object is reconciled at most once per interval, and
-// its entries stay pending until they are stored.
+// its entries stay pending until they are stored. If they are too many for one write, further writes follow at once.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
@@ -17,6 +17,7 @@ import { CACHE_DELAY_MS, type CacheCompleteness } from './entry-validation.ts';
 import type { NodeExclusions } from './node-exclusions.ts';
 import {
   createPendingEntries,
+  isFullWrite,
   type PendingEntries,
   type PendingEntry,
   type ReportRejection,
@@ -31,8 +32,8 @@ const CONCURRENCY = 16;
 const MAX_BATCH_MS = 1_000;
 /** After this long a write failure counts as permanent. */
 const PERMANENT_AFTER_MS = 300_000;
-/** While an agent is paused because of pending entries, this many consecutive failures are enough. */
-const MAX_FAILURES_WHILE_PAUSED = 3;
+/** While an agent is held back because of pending entries, this many consecutive failures are enough. */
+const MAX_FAILURES_WHILE_HELD_BACK = 3;
 /** The message of etcd, or of the API server's client for it, about an object over the size limit. The code is 500. */
 const TOO_LARGE = /too large|larger than max/;
 /** A missing permission of the controller. A webhook that rejects the object answers with the same code, 403. */
@@ -61,6 +62,8 @@ export interface StatusWriter<Cached, Value> {
   readonly queue: WorkQueue;
   readonly pending: PendingEntries<Value>;
   enqueue(key: string): void;
+  /** Reconciles a queued object now, with all entries that are pending. */
+  readonly flush: WorkQueue['flush'];
   /** Adds a pending entry and schedules a reconcile of its object. */
   readonly add: (entry: PendingEntry<Value>) => void;
   /**
@@ -111,14 +114,22 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
   const selfWrites = createSelfWriteFilter(enqueue);
   const needsReconcile = (key: string): boolean => kind === 'policy' || pending.has(key) || isIncomplete(key);
   let roundStartMs: number | undefined;
+  /** For an object whose writes are under way, the time up to which they store its entries. Later ones wait. */
+  const dueUntilMs = new Map<string, number>();
+  /** The objects whose running reconcile has made a full write. */
+  const fullWrites = new Set<string>();
+  let lastTurn = Promise.resolve();
+  /** One reconcile for each turn of the event loop, so that a review waits for one and not for all that are due. */
+  const takeTurn = (): Promise<void> => (lastTurn = lastTurn.then(() => nextTurn()));
 
   const queue = createWorkQueue({
     concurrency: CONCURRENCY,
     minIntervalMs: intervalMs,
-    beforeProcess: nextTurn,
+    beforeProcess: takeTurn,
     async process(key, signal) {
       const startMs = (roundStartMs ??= performance.now());
       const cached = store.get(key);
+      if (!dueUntilMs.has(key)) dueUntilMs.set(key, performance.now());
       try {
         if (cached !== undefined)
           return needsReconcile(key) ? await reconcile(key, cached, signal) : undefined;
@@ -126,6 +137,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
         return undefined;
       } finally {
         if (pending.has(key)) queue.add(key);
+        continueIfDue(key);
         if (kind === 'policy' && queue.depth().running === 1) {
           metrics?.round(performance.now() - startMs);
           roundStartMs = undefined;
@@ -136,7 +148,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
       metrics?.write(kind, 'failed', 0);
       log.warn({ err, [kind]: key }, `updating the status of the ${kind} failed; will retry`);
       const cached = store.get(key);
-      if (cached !== undefined && failures.add(key, err, fleet().hasPaused())) {
+      if (cached !== undefined && failures.add(key, err, fleet().hasHeldBack())) {
         pending.rejectAll(key, 'NotStored');
         onPermanentFailure?.(cached, err);
       }
@@ -154,6 +166,18 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
 
   function enqueue(key: string): void {
     if (needsReconcile(key)) queue.addDebounced(key, { quietMs: batchMs, maxMs: batchMs });
+  }
+
+  function continueIfDue(key: string): void {
+    const hasMoreDue = fullWrites.delete(key) && pending.oldestMs(key) <= (dueUntilMs.get(key) ?? -Infinity);
+    if (hasMoreDue) void takeTurn().then(() => queue.flush(key));
+    else dueUntilMs.delete(key);
+  }
+
+  async function flush(key: string): Promise<void> {
+    if (dueUntilMs.has(key)) dueUntilMs.set(key, performance.now());
+    await takeTurn();
+    await queue.flush(key);
   }
 
   const watch = createReflector({
@@ -199,6 +223,7 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
       if (result === undefined) return undefined;
       if (result.status !== undefined) writtenVersion = object.metadata.resourceVersion;
       pending.remove(key, batches);
+      if (isFullWrite(batches)) fullWrites.add(key);
       failures.end(key);
       metrics?.write(
         kind,
@@ -214,13 +239,13 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
     }
   };
 
-  return { store, watch, queue, pending, enqueue, add, update };
+  return { store, watch, queue, pending, enqueue, flush, add, update };
 }
 
 /** Finds objects whose status can never be written, so that their pending entries are not kept for ever. */
 export interface StatusWriteFailures {
   /** Returns whether the object's pending entries are to be rejected. */
-  add(key: string, error: unknown, isAgentPaused: boolean): boolean;
+  add(key: string, error: unknown, isAgentHeldBack: boolean): boolean;
   /** The status was written, or the object was deleted. */
   end(key: string): void;
 }
@@ -228,7 +253,7 @@ export interface StatusWriteFailures {
 export function createStatusWriteFailures(now = () => performance.now()): StatusWriteFailures {
   const failures = new Map<string, { readonly sinceMs: number; count: number }>();
   return {
-    add(key, error, isAgentPaused) {
+    add(key, error, isAgentHeldBack) {
       if (isGeneral(error)) {
         failures.delete(key);
         return false;
@@ -238,7 +263,7 @@ export function createStatusWriteFailures(now = () => performance.now()): Status
       failure.count++;
       return (
         now() - failure.sinceMs > PERMANENT_AFTER_MS ||
-        (isAgentPaused && failure.count >= MAX_FAILURES_WHILE_PAUSED)
+        (isAgentHeldBack && failure.count >= MAX_FAILURES_WHILE_HELD_BACK)
       );
     },
     end: (key) => void failures.delete(key),

@@ -53,9 +53,9 @@ export class WriteBudget {
     return this.#shared.take(nowMs);
   }
 
-  /** A request that shares a write costs nothing, but it ends a pause. */
-  noteRequest(policy: string, workload: string, nowMs: number): void {
-    this.#usageOf(this.#workloads, `${policy} ${workload}`, nowMs);
+  /** A request that shares a write costs nothing, but it ends a pause. Returns whether the workload has budget left. */
+  noteRequest(policy: string, workload: string, nowMs: number): boolean {
+    return this.#usageOf(this.#workloads, `${policy} ${workload}`, nowMs).writes < MAX_EARLY_WRITES;
   }
 
   #usageOf(usages: Map<string, Usage>, key: string, nowMs: number): Usage {

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { status, type ClientReadableStream } from '@grpc/grpc-js';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { watchAgent, type WatchOptions, reconnectDelayMs } from './agent-watch.ts';
 import type { NodeReport, WatchCursors } from './reported.ts';
 
@@ -93,6 +93,23 @@ describe('watchAgent', () => {
       kind: 'lost',
       error: { problem: 'deadline', message: 'agent agent-1: it has sent no report for 50 ms' },
     });
+    await events.return();
+  });
+
+  it('ends the call of a reader that pauses, before the agent would close the connection, and continues', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    let first: PassThrough | undefined;
+    const { events, opened, renewals } = watch([(stream) => reports(1, 2)((first = stream)), reports(2)]);
+    await events.next();
+    await vi.advanceTimersByTimeAsync(30_000);
+    expect(first?.destroyed).toBe(true);
+    vi.useRealTimers();
+    expect((await events.next()).value).toMatchObject({
+      report: { violations: { cursor: { sequence: 2 } } },
+    });
+    expect(opened.map(({ violations }) => violations.sequence)).toEqual([0, 1]);
+    expect(renewals()).toBe(0);
     await events.return();
   });
 

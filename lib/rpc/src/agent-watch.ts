@@ -18,6 +18,11 @@ import {
 const FIRST_REPORT_MS = 15_000;
 /** Three times the interval of empty reports. */
 const SILENCE_MS = 90_000;
+/**
+ * If the reader takes longer over one report, the call ends and later continues from the cursors. An agent closes the
+ * connection of a client that does not read for a minute.
+ */
+const MAX_UNREAD_MS = 5_000;
 /** All watches of a process share its event loop. */
 const TURNS = new ConnectionTurns();
 
@@ -31,6 +36,8 @@ export interface WatchOptions {
     /** Called before the report is yielded. If it resolves to false, the report is read again with pages of policies. */
     readonly accept: (summary: PolicySummary) => Promise<boolean>;
   };
+  /** How each call limits the agent's entries. */
+  readonly limits?: () => Pick<WatchRequest, 'credit' | 'spreadMs'>;
   /** For tests. */
   readonly delayMs?: (failures: number) => number;
   readonly silenceMs?: number;
@@ -65,7 +72,7 @@ export async function* watchAgent(
   source: WatchSource,
   options: WatchOptions,
 ): AsyncGenerator<WatchEvent, void> {
-  const { signal, summaries, silenceMs = SILENCE_MS, turns = TURNS } = options;
+  const { signal, summaries, limits, silenceMs = SILENCE_MS, turns = TURNS } = options;
   const { delayMs = (count: number) => reconnectDelayMs(count, Math.random()) } = options;
   let cursors: WatchCursors = {
     policies: NO_CURSOR,
@@ -89,7 +96,7 @@ export async function* watchAgent(
     const cancel = (): void => call?.cancel();
     signal.addEventListener('abort', cancel);
     try {
-      const request: Writable<WatchRequest> = { ...cursors, withRoles: true };
+      const request: Writable<WatchRequest> = { ...cursors, ...limits?.(), withRoles: true };
       if (summaries !== undefined) request.summaries = { salt: summaries.salt, pagesFirst };
       call = source.open(request);
       let waitMs = delayMs(1);
@@ -104,8 +111,14 @@ export async function* watchAgent(
         }
         if (report.policies?.more === false) pagesFirst = false;
         failures = 0;
-        yield { kind: 'report', report };
+        const wasCancelled = yield* handOver(report, cancel);
         cursors = advance(cursors, report);
+        if (wasCancelled) {
+          // The readers of many agents can resume together, each with a new connection.
+          needsTurn = true;
+          waitMs = 0;
+          break;
+        }
       }
       endTurn?.();
       // The agent ends a watch after some time, so that its client connects with a new certificate.
@@ -125,6 +138,21 @@ export async function* watchAgent(
       cancel();
     }
   }
+}
+
+/** Yields one report. Returns whether the reader took so long that the call was cancelled. */
+function* handOver(report: NodeReport, cancel: () => void): Generator<WatchEvent, boolean> {
+  let wasCancelled = false;
+  const timer = setTimeout(() => {
+    wasCancelled = true;
+    cancel();
+  }, MAX_UNREAD_MS).unref();
+  try {
+    yield { kind: 'report', report };
+  } finally {
+    clearTimeout(timer);
+  }
+  return wasCancelled;
 }
 
 /** The cursors after a report. */

@@ -27,6 +27,8 @@ export const OBSERVER_SERVICE = 'runtimeenforcer.agent.v1.AgentObserver';
 export interface Acknowledgement {
   readonly violations?: Cursor;
   readonly observations?: Cursor;
+  /** Replaces what is left of {@link WatchRequest.credit}. */
+  readonly credit?: number;
 }
 
 /** False if the cursor is missing or of another incarnation. */
@@ -71,24 +73,29 @@ export interface BindingListPage {
 
 const PACKAGE = 'runtimeenforcer.agent.v1';
 const MAX_SALT_CHARACTERS = 64;
+const MAX_SPREAD_MS = 30_000;
 
 const watchRequest = createMappedCodec<WireWatchRequest, WatchRequest>(
   `${PACKAGE}.WatchRequest`,
-  ({ policies, violations, observations, summaries, withRoles = false }) => ({
+  ({ policies, violations, observations, summaries, withRoles = false, credit = 0, spreadMs = 0 }) => ({
     withRoles,
+    credit,
+    spreadMs,
     summarySalt: summaries?.salt ?? '',
     pagesFirst: summaries?.pagesFirst ?? false,
     policies: cursorToWire(policies),
     violations: cursorToWire(violations),
     observations: cursorToWire(observations),
   }),
-  ({ policies, violations, observations, summarySalt: salt, pagesFirst, withRoles }) => {
+  ({ policies, violations, observations, summarySalt: salt, pagesFirst, withRoles, credit, spreadMs }) => {
     const request: Writable<WatchRequest> = {
       policies: cursorFromWire(policies),
       violations: cursorFromWire(violations),
       observations: cursorFromWire(observations),
     };
     if (withRoles) request.withRoles = true;
+    if (credit > 0) request.credit = credit;
+    if (spreadMs > 0) request.spreadMs = Math.min(spreadMs, MAX_SPREAD_MS);
     if (salt !== '' && salt.length <= MAX_SALT_CHARACTERS) request.summaries = { salt, pagesFirst };
     return request;
   },
@@ -96,14 +103,18 @@ const watchRequest = createMappedCodec<WireWatchRequest, WatchRequest>(
 
 const acknowledgement = createMappedCodec<WireAcknowledgeRequest, Acknowledgement>(
   `${PACKAGE}.AcknowledgeRequest`,
-  ({ violations, observations }) => ({
+  ({ violations, observations, credit = 0 }) => ({
+    credit,
     violations: violations === undefined ? null : cursorToWire(violations),
     observations: observations === undefined ? null : cursorToWire(observations),
   }),
-  ({ violations, observations }) => ({
-    ...usable('violations', cursorFromWire(violations)),
-    ...usable('observations', cursorFromWire(observations)),
-  }),
+  ({ violations, observations, credit }) => {
+    const cursors = {
+      ...usable('violations', cursorFromWire(violations)),
+      ...usable('observations', cursorFromWire(observations)),
+    };
+    return credit > 0 ? { ...cursors, credit } : cursors;
+  },
 );
 
 function usable<K extends string>(key: K, cursor: Cursor): Partial<Record<K, Cursor>> {

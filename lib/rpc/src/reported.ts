@@ -22,6 +22,10 @@ export interface WatchRequest extends WatchCursors {
   readonly summaries?: { readonly salt: string; readonly pagesFirst: boolean };
   /** The reader compares digests that cover the roles of policies. */
   readonly withRoles?: true;
+  /** The reports with entries that the agent may send until an acknowledgement grants more. Absent: no limit. */
+  readonly credit?: number;
+  /** The agent delays the report of new entries by a random time up to this. */
+  readonly spreadMs?: number;
 }
 
 /** The state of an agent and of enforcement on its node. */
@@ -49,8 +53,15 @@ export const FOREIGN_ROOT_FEATURE = 'foreignRoot';
 export const ROLES_FEATURE = 'roles';
 /** The agent names the workload of a pod by its owners. */
 export const OWNERS_FEATURE = 'owners';
+/** The agent honours {@link WatchRequest.credit} and {@link WatchRequest.spreadMs}. */
+export const CREDIT_FEATURE = 'credit';
 /** The features of this version. */
-export const FEATURES: readonly string[] = [FOREIGN_ROOT_FEATURE, ROLES_FEATURE, OWNERS_FEATURE];
+export const FEATURES: readonly string[] = [
+  FOREIGN_ROOT_FEATURE,
+  ROLES_FEATURE,
+  OWNERS_FEATURE,
+  CREDIT_FEATURE,
+];
 
 /** The state of a policy in a node's kernel. Values of a newer agent are `unknown`. */
 export interface ReportedPolicy {

@@ -220,9 +220,10 @@ describe('an agent that sends', () => {
     const names = await fixture.against(async (watch, mine) => {
       await watch.send(greeting(mine));
       // The flood lasts until the test ends, so that every check runs during it.
-      await endless(watch, (count) => {
-        const first = (count - 1) * PAGE;
-        sent = Math.max(sent, first + PAGE);
+      await endless(watch, () => {
+        // After a long pause, the controller continues with another watch.
+        const first = sent;
+        sent += PAGE;
         const paths = Array.from({ length: PAGE }, (_, at) =>
           violation(mine, { executablePath: `/tmp/${first + at}` }),
         );

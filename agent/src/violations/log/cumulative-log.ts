@@ -43,6 +43,8 @@ export interface CumulativeLog<T> {
     cursor: number,
     limit: number,
   ): { readonly entries: readonly LogEntry<T>[]; readonly cursor: number; readonly more: boolean };
+  /** The entries after `cursor` that no reader has read, in order. They stay unread. */
+  unreadSince(cursor: number): Iterable<LogEntry<T>>;
   /** Confirms that the reader has stored everything up to `cursor`. */
   acknowledge(cursor: number): void;
   /** Calls the listener when there are new entries. Returns a function that removes the listener. */
@@ -209,6 +211,15 @@ class MemoryLog<T> implements KeptLog<T> {
     }
     if (entries.length > 0) this.#lastRead = Math.max(this.#lastRead, last);
     return { entries, cursor: last, more };
+  }
+
+  *unreadSince(cursor: number): Iterable<LogEntry<T>> {
+    const order = this.#order;
+    for (let index = firstAfter(order, Math.max(cursor, this.#lastRead)); index < order.length; index++) {
+      const entry = order[index];
+      if (entry === undefined || entry.sequence > this.#released) return;
+      if (entry.kept) yield entry;
+    }
   }
 
   acknowledge(cursor: number): void {

@@ -92,6 +92,15 @@ export const descriptor = {
                       "type": "bool",
                       "id": 6,
                       "protoName": "with_roles"
+                    },
+                    "credit": {
+                      "type": "uint32",
+                      "id": 7
+                    },
+                    "spreadMs": {
+                      "type": "uint32",
+                      "id": 8,
+                      "protoName": "spread_ms"
                     }
                   }
                 },
@@ -710,6 +719,10 @@ export const descriptor = {
                     "observations": {
                       "type": "Cursor",
                       "id": 2
+                    },
+                    "credit": {
+                      "type": "uint32",
+                      "id": 3
                     }
                   }
                 },

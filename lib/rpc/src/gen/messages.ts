@@ -17,6 +17,8 @@ export interface WireWatchRequest {
   readonly summarySalt: string;
   readonly pagesFirst: boolean;
   readonly withRoles: boolean;
+  readonly credit: number;
+  readonly spreadMs: number;
 }
 
 export interface WireReport {
@@ -154,6 +156,7 @@ export interface WireObservation {
 export interface WireAcknowledgeRequest {
   readonly violations: WireCursor | null;
   readonly observations: WireCursor | null;
+  readonly credit: number;
 }
 
 export interface WireAcknowledgeResponse {
