@@ -1,11 +1,13 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { CertifiedKey } from '@runtime-enforcer/certs/authority';
 import type { PolicyState } from '@runtime-enforcer/agent/policies/policy-state';
+import { FEATURES } from '@runtime-enforcer/rpc/reported';
 import { type SimulatedAgent, createSimulatedAgent } from '../harness/controller/simulated-agents.ts';
-import { createViolator, runStorm, type Storm } from './violation-storm.ts';
+import { createViolator, runStorm, type Storm, type ViolatingPod } from './violation-storm.ts';
 
-/** Commands to a process of simulated agents, which replies with `done`. */
+/** Commands to a process of simulated agents, which replies to each with an {@link AgentsAnswer}. */
 export type AgentsOrder =
   | {
       readonly kind: 'start';
@@ -17,12 +19,22 @@ export type AgentsOrder =
       readonly digest: string;
     }
   | { readonly kind: 'mode'; readonly mode: PolicyMode }
-  | { readonly kind: 'violate'; readonly index: number; readonly path: string }
-  /** Each agent, in turn, violates its policy. */
-  | ({ readonly kind: 'storm' } & Storm);
+  /** Adds a policy in `monitor` mode with the rules of the others. */
+  | { readonly kind: 'policy'; readonly key: string; readonly roles: readonly ImplicitRole[] }
+  /** The default is the bound pod of the node. */
+  | { readonly kind: 'violate'; readonly index: number; readonly path: string; readonly pod?: ViolatingPod }
+  /** Each bound pod, in turn, violates its own policy, or this one as a pod of one DaemonSet. Counts the violations. */
+  | ({ readonly kind: 'storm'; readonly policy: string | undefined } & Storm)
+  /** Counts the connections that the agents have accepted. */
+  | { readonly kind: 'connections' };
+
+export type AgentsAnswer = { readonly id: number } & (
+  | { readonly count: number }
+  | { readonly error: string }
+);
 
 /** Number of policies with pods. Each node runs one pod. */
-const BOUND_POLICIES = 100;
+export const BOUND_POLICIES = 100;
 
 /** The pod on a node, and its policy. */
 export function boundPodOf(index: number): { readonly policy: number; readonly name: string } {
@@ -35,7 +47,7 @@ let policies: readonly string[] = [];
 /** Shared by all policies and nodes, so that the agents take little CPU time from the controller. */
 let state: PolicyState = { state: 'ready', mode: 'monitor', paths: 0, digest: '' };
 
-async function obey(order: AgentsOrder): Promise<void> {
+async function obey(order: AgentsOrder): Promise<number> {
   switch (order.kind) {
     case 'start': {
       const { authority, from, to, port, digest } = order;
@@ -44,10 +56,11 @@ async function obey(order: AgentsOrder): Promise<void> {
       for (let index = from; index < to; index++) {
         const agent = await createSimulatedAgent({ authority, index, port });
         for (const key of policies) agent.policies.set(key, state);
+        agent.node = { ...agent.node, features: FEATURES };
         agents.set(index, agent);
         await agent.start();
       }
-      return;
+      return 0;
     }
     case 'mode':
       state = { ...state, mode: order.mode };
@@ -56,28 +69,39 @@ async function obey(order: AgentsOrder): Promise<void> {
         // The other agents of this process must answer the controller's pings meanwhile.
         await nextTurn();
       }
-      return;
+      return 0;
+    case 'policy': {
+      const added: PolicyState = { ...state, mode: 'monitor', roles: order.roles };
+      for (const agent of agents.values()) agent.policies.set(order.key, added);
+      return 0;
+    }
     case 'violate': {
       const agent = agents.get(order.index);
-      if (agent !== undefined) violate(agent, order.index, order.path);
-      return;
+      if (agent !== undefined) addOccurrence(agent, order.pod ?? violatingPodOf(order.index), order.path);
+      return 0;
     }
     case 'storm':
-      await runStorm(order, [...agents], ([index, agent], path) => violate(agent, index, path));
+      return await runStorm(order, [...agents], ([index, agent], path) =>
+        addOccurrence(agent, violatingPodOf(index, order.policy), path),
+      );
+    case 'connections':
+      return agents.values().reduce((sum, agent) => sum + agent.connections(), 0);
   }
 }
 
-function violate(agent: SimulatedAgent, index: number, executablePath: string): void {
-  const { policy: which, name: podName } = boundPodOf(index);
-  const [namespace = '', policyName = ''] = (policies[which] ?? '').split('/');
-  addOccurrence(agent, { namespace, policyName, podName }, executablePath);
+function violatingPodOf(index: number, violated?: string): ViolatingPod {
+  const { policy, name: podName } = boundPodOf(index);
+  const [namespace = '', own = ''] = (policies[policy] ?? '').split('/');
+  if (violated === undefined) return { namespace, policyName: own, podName };
+  return { namespace, policyName: violated, podName, workloadKind: 'DaemonSet', workloadName: 'bound' };
 }
 
 if (process.send !== undefined) {
-  process.on('message', (order: AgentsOrder) => {
+  const answer = (message: AgentsAnswer): unknown => process.send?.(message);
+  process.on('message', ({ id, order }: { readonly id: number; readonly order: AgentsOrder }) => {
     obey(order).then(
-      () => process.send?.('done'),
-      (error: unknown) => process.send?.(String(error)),
+      (count) => answer({ id, count }),
+      (error: unknown) => answer({ id, error: String(error) }),
     );
   });
   process.on('disconnect', () => process.exit(0));

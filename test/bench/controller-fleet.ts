@@ -1,5 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process';
-import { once } from 'node:events';
+import { on } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ import {
 import { agentAddress, createBoundPod, createPodOnNode } from '../harness/controller/simulated-agents.ts';
 import { printProgress } from '../../tools/host/progress.ts';
 import { eventually } from '../harness/runner/eventually.ts';
-import { type AgentsOrder, boundPodOf } from './controller-agents.ts';
+import { type AgentsAnswer, type AgentsOrder, boundPodOf } from './controller-agents.ts';
 import { cpuSeconds, startCpuClock } from '../harness/host-agent/host-process.ts';
 import type { Report } from './figure.ts';
 
@@ -48,11 +48,16 @@ export interface Seen {
 /** A controller beside a real API server and simulated agents, some of which hang. */
 export interface Fleet {
   readonly plane: ControlPlane;
+  readonly agents: number;
   /** The processes of the agents. */
   readonly children: readonly ChildProcess[];
   readonly policies: { get(key: string): Seen | undefined };
   /** Starts a controller with this status interval; by default the current one. */
-  readonly start: (interval: string, command?: readonly string[]) => Promise<ControllerProcess>;
+  readonly start: (
+    interval: string,
+    command?: readonly string[],
+    args?: readonly string[],
+  ) => Promise<ControllerProcess>;
   /** Whether every status counts this many nodes as successful; by default all whose agents answer. */
   readonly settled: (nodes?: number) => boolean;
 }
@@ -91,13 +96,18 @@ export async function withFleet(agents: number, action: (fleet: Fleet) => Promis
     fixture = await createControllerFixture(plane);
     await prepare(plane, agents, port, children);
     watch.start();
-    const start = async (intervalText: string, command?: readonly string[]): Promise<ControllerProcess> => {
+    const start = async (
+      intervalText: string,
+      command?: readonly string[],
+      args: readonly string[] = [],
+    ): Promise<ControllerProcess> => {
       const started = await fixture?.start({
         ...(command && { command }),
         args: [
           `--wp-status-reconciler-agent-grpc-port=${port}`,
           `--wp-status-reconciler-update-interval=${intervalText}`,
           '--log-level=error',
+          ...args,
         ],
       });
       if (started === undefined) throw new Error('the controller fixture is missing');
@@ -108,7 +118,7 @@ export async function withFleet(agents: number, action: (fleet: Fleet) => Promis
       policies.size >= POLICIES &&
       [...policies.values()].every(({ successfulNodes }) => successfulNodes === nodes);
 
-    await action({ plane, children, policies, start, settled });
+    await action({ plane, agents, children, policies, start, settled });
   } finally {
     await watch.stop();
     for (const child of children) child.kill('SIGKILL');
@@ -182,19 +192,9 @@ async function prepare(
   await installCustomResources(client);
   await plane.serviceAccount(NAMESPACE, 'default');
   await plane.serviceAccount(CONTROLLER_NAMESPACE, 'default');
-  const rulesByContainer = { app: { executables: { allowed: ['/app'] } } };
-  await eachAtOnce(POLICIES, async (index) => {
-    await client.request({
-      method: 'POST',
-      path: collectionPath(WORKLOAD_POLICIES, NAMESPACE),
-      body: {
-        apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
-        kind: 'WorkloadPolicy',
-        metadata: { name: policyName(index) },
-        spec: { mode: 'monitor', rulesByContainer },
-      },
-    });
-  });
+  await eachAtOnce(POLICIES, (index) =>
+    createPolicy(client, { namespace: NAMESPACE, name: policyName(index) }),
+  );
   await eachAtOnce(agents, async (index) => {
     await createPodOnNode(client, {
       namespace: CONTROLLER_NAMESPACE,
@@ -228,7 +228,7 @@ async function prepare(
   for (const [from = 0, to = 0] of ranges) {
     const child = fork(join(import.meta.dirname, 'controller-agents.ts'), { stdio: 'inherit' });
     // It stands for many nodes. If it fell behind, the controller would disconnect all of them.
-    if (process.getuid?.() === 0 && child.pid !== undefined) setPriority(child.pid, -10);
+    if (child.pid !== undefined) raisePriority(child.pid);
     const { authority } = plane.credentials;
     const policies = Array.from({ length: POLICIES }, (_, index) => `${NAMESPACE}/${policyName(index)}`);
     await order(child, { kind: 'start', authority, from, to, port, policies, digest });
@@ -236,6 +236,29 @@ async function prepare(
     if (from === healthy) child.kill('SIGSTOP');
     children.push(child);
   }
+}
+
+/** Creates a policy in `monitor` mode, with the rules that the agents report. */
+export async function createPolicy(
+  client: ApiClient,
+  { namespace, name }: { readonly namespace: string; readonly name: string },
+  spec: object = {},
+): Promise<void> {
+  await client.request({
+    method: 'POST',
+    path: collectionPath(WORKLOAD_POLICIES, namespace),
+    body: {
+      apiVersion: 'runtimeenforcer.kubewarden.io/v1alpha1',
+      kind: 'WorkloadPolicy',
+      metadata: { name },
+      spec: { mode: 'monitor', rulesByContainer: { app: { executables: { allowed: ['/app'] } } }, ...spec },
+    },
+  });
+}
+
+/** Only root can. */
+export function raisePriority(pid: number): void {
+  if (process.getuid?.() === 0) setPriority(pid, -10);
 }
 
 export function policyName(index: number): string {
@@ -251,15 +274,25 @@ async function setMode(client: ApiClient, index: number, mode: PolicyMode): Prom
   });
 }
 
-export async function orderAll(children: readonly ChildProcess[], what: AgentsOrder): Promise<void> {
-  await Promise.all(children.slice(0, PROCESSES).map(async (child) => await order(child, what)));
+/** Orders the agents that answer. Returns the sum of their counts. */
+export async function orderAll(children: readonly ChildProcess[], what: AgentsOrder): Promise<number> {
+  const counts = await Promise.all(children.slice(0, PROCESSES).map((child) => order(child, what)));
+  return counts.reduce((sum, count) => sum + count);
 }
 
-export async function order(child: ChildProcess, what: AgentsOrder): Promise<void> {
-  const answered = once(child, 'message');
-  child.send(what);
-  const [answer] = (await answered) as [unknown];
-  if (answer !== 'done') throw new Error(`agents, ${what.kind}: ${String(answer)}`);
+let lastOrderId = 0;
+
+/** Several orders can be open at a time. */
+export async function order(child: ChildProcess, what: AgentsOrder): Promise<number> {
+  const id = ++lastOrderId;
+  const answers = on(child, 'message', { close: ['exit'] }) as AsyncIterable<[AgentsAnswer]>;
+  child.send({ id, order: what });
+  for await (const [answer] of answers) {
+    if (answer.id !== id) continue;
+    if ('error' in answer) throw new Error(`agents, ${what.kind}: ${answer.error}`);
+    return answer.count;
+  }
+  throw new Error(`agents, ${what.kind}: their process has ended`);
 }
 
 export async function eachAtOnce(count: number, work: (index: number) => Promise<void>): Promise<void> {

@@ -1,16 +1,10 @@
 import { type ChildProcess } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { collectionPath, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { type ControlPlane } from '../harness/control-plane/control-plane.ts';
 import { WORKLOAD_POLICIES, WORKLOAD_POLICY_PROPOSALS } from '@runtime-enforcer/api/resources/api-paths';
-import { createObject } from '../harness/control-plane/create-object.ts';
-import {
-  controllerCommand,
-  type ControllerProcess,
-  readMetrics,
-} from '../harness/controller/controller-process.ts';
+import { controllerCommand } from '../harness/controller/controller-process.ts';
 import { UNTAGGED_RELEASES } from '../../tools/release/version.ts';
 import { releasedController } from '../harness/released/released-programs.ts';
 import { markForPromotion, propose } from '../harness/controller/proposals.ts';
@@ -19,27 +13,21 @@ import { eventually } from '../harness/runner/eventually.ts';
 import { boundPodOf } from './controller-agents.ts';
 import {
   BUDGET_MS,
-  type Fleet,
   idle,
   measureModeChange,
   NAMESPACE,
   order,
-  orderAll,
-  peakMib,
   policyName,
-  PROCESSES,
   seconds,
   type Seen,
   withFleet,
 } from './controller-fleet.ts';
-import { createReport, type Measured, type Report } from './figure.ts';
+import { createReport, type Measured } from './figure.ts';
 
 const AGENTS = 1_000;
 const PROMOTIONS = 100;
 const VIOLATIONS = 100;
 const IDLE_SECONDS = 60;
-const STORM_SECONDS = 60;
-const STORM_PER_SECOND = 10_000;
 /** The last controller that kept the state of every policy on every node, with the flags of its image. */
 const BASELINE = {
   release: UNTAGGED_RELEASES[1],
@@ -84,62 +72,6 @@ export async function benchController(report: (measured: Measured) => void): Pro
     await sleep(IDLE_SECONDS * 1_000);
     figure('idle_writes_per_minute', ((await writes(plane)) - before) * (60 / IDLE_SECONDS), '1/min');
     await controller.stop();
-  });
-}
-
-export async function benchStorm(report: (measured: Measured) => void): Promise<void> {
-  await withFleet(AGENTS, (fleet) => measureStorm(fleet, createReport('controller', report)));
-}
-
-/** A storm of violations at the default interval: the writes, the memory, and a scrape when it has ended. */
-export async function measureStorm(
-  { plane, children, start, settled }: Fleet,
-  figure: Report,
-): Promise<void> {
-  const controller = await start('30s');
-  await eventually('it has read all', () => (settled() ? true : undefined), BUDGET_MS);
-  // The statuses can be those of a previous controller.
-  await idle(controller.pid);
-  await awaitNoWrites(plane);
-  printProgress('a storm of violations');
-  const beforeStorm = await writes(plane);
-  const stormStart = performance.now();
-  await orderAll(children, {
-    kind: 'storm',
-    perSecond: STORM_PER_SECOND / PROCESSES,
-    seconds: STORM_SECONDS,
-  });
-  const perMinute = ((await writes(plane)) - beforeStorm) * (60 / seconds(stormStart));
-  figure('storm_writes_per_minute', Math.round(perMinute), '1/min');
-  const text = await scrape(plane, controller);
-  const samples = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
-  const samplesOf = (name: string) => samples.filter((line) => line.startsWith(`runtime_enforcer_${name}{`));
-  let omitted = 0;
-  for (const line of samplesOf('violation_series_omitted')) omitted += Number(line.split(' ').at(-1));
-  figure('storm_series', samples.length, 'series');
-  figure('storm_violation_series', samplesOf('violation_last_timestamp_seconds').length, 'series');
-  figure('storm_omitted_series', omitted, 'series');
-  figure('storm_scrape_kib', Math.round(Buffer.byteLength(text) / 1_024), 'KiB');
-  figure('storm_rss_mib', await peakMib(controller.pid), 'MiB');
-}
-
-async function scrape(plane: ControlPlane, controller: ControllerProcess): Promise<string> {
-  const { tokenFile } = await plane.serviceAccount('monitoring', 'prometheus');
-  await createObject(plane.admin.client, {
-    apiVersion: 'rbac.authorization.k8s.io/v1',
-    kind: 'ClusterRoleBinding',
-    metadata: { name: 'prometheus' },
-    roleRef: {
-      apiGroup: 'rbac.authorization.k8s.io',
-      kind: 'ClusterRole',
-      name: 'runtime-enforcer-metrics-reader',
-    },
-    subjects: [{ kind: 'ServiceAccount', name: 'prometheus', namespace: 'monitoring' }],
-  });
-  const token = await readFile(tokenFile, 'utf8');
-  return await eventually('the controller serves its metrics', async () => {
-    const { status, text } = await readMetrics(plane, controller, token);
-    return status === 200 ? text : undefined;
   });
 }
 
@@ -218,7 +150,7 @@ async function metricsText(plane: ControlPlane): Promise<string> {
   return Buffer.concat(chunks as Buffer[]).toString();
 }
 
-async function polled(holds: () => boolean): Promise<void> {
+export async function polled(holds: () => boolean): Promise<void> {
   const end = performance.now() + BUDGET_MS;
   while (!holds()) {
     if (performance.now() > end) throw new Error(`did not happen within ${BUDGET_MS} ms`);

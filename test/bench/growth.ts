@@ -1,6 +1,6 @@
 import { type Bench, withBench, withCharged, withContainers } from './charged-agent.ts';
 import { chosenAgents, measureModeChange, withFleet } from './controller-fleet.ts';
-import { measureStorm } from './controller.ts';
+import { measureStorms } from './controller-storm.ts';
 import { createReport, type Measured, type Report } from './figure.ts';
 
 const AGENTS = [100, 1_000, 5_000];
@@ -18,7 +18,7 @@ export async function benchControllerGrowth(report: (measured: Measured) => void
   for (const agents of chosen === undefined ? AGENTS : [chosen]) {
     await withFleet(agents, async (fleet) => {
       await measureModeChange(fleet, at(agents), { mode: 'protect' });
-      await measureStorm(fleet, at(agents));
+      await measureStorms(fleet, at(agents));
     });
   }
 }

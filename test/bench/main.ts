@@ -45,7 +45,11 @@ const BENCHES: readonly {
     load: async () => (await import('./controller.ts')).benchModeChange,
   },
   { name: 'controller', load: async () => (await import('./controller.ts')).benchController },
-  { name: 'storm', partOf: 'controller', load: async () => (await import('./controller.ts')).benchStorm },
+  {
+    name: 'storm',
+    partOf: 'controller',
+    load: async () => (await import('./controller-storm.ts')).benchStorm,
+  },
   { name: 'cluster', load: async () => (await import('./cluster.ts')).benchCluster },
   { name: 'cluster-baseline', load: async () => (await import('./cluster.ts')).benchClusterBaseline },
   { name: 'cluster-policy', load: async () => (await import('./cluster-policy.ts')).benchClusterPolicy },

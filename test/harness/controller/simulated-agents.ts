@@ -28,6 +28,8 @@ export interface SimulatedAgent {
   /** The violation log. `replace` starts a new one. */
   readonly violations: KeptLog<ReportedViolation>;
   readonly observations: KeptLog<NodeObservation>;
+  /** The connections that it has accepted since its start. */
+  connections(): number;
   /** Notifies watches of a changed node state. */
   changed(): void;
   start(): Promise<void>;
@@ -84,6 +86,7 @@ export async function createSimulatedAgent(options: SimulatedAgentOptions): Prom
       runtimeConnected: true,
       policiesLoaded: true,
     },
+    connections: () => server?.counters.accepted ?? 0,
     changed: () => server?.nodeChanged(),
     async start() {
       server = createObserverServer({
