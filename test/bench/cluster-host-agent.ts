@@ -26,6 +26,7 @@ const SELECTOR = JSON.stringify({ matchLabels: { 'kubernetes.io/metadata.name': 
 
 /** A cluster agent that learns the workload's namespace, and its runtime. */
 export interface ClusterHostAgent extends HostAgent {
+  readonly pid: number;
   /** From the process start until the agent is ready and has loaded the policies of its containers. */
   readonly readySeconds: number;
   /** Reads the agent's initial state. Resolves with the number of policies. */
@@ -124,6 +125,7 @@ export async function startClusterHostAgent(options: {
     };
     return {
       plugin,
+      pid: agent.pid,
       readyCpuSeconds: cpuSeconds(agent.pid),
       readySeconds,
       stop,
