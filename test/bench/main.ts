@@ -32,6 +32,8 @@ const BENCHES: readonly {
   { name: 'load', load: async () => (await import('./load.ts')).benchLoad },
   { name: 'memory', load: async () => (await import('./memory.ts')).benchMemory },
   { name: 'nri', load: async () => (await import('./nri.ts')).benchNri },
+  { name: 'hold', load: async () => (await import('./hold.ts')).benchHold },
+  { name: 'age', load: async () => (await import('./age/age.ts')).benchAge },
   { name: 'node', load: async () => (await import('./node.ts')).benchNode },
   { name: 'agent', load: async () => (await import('./agent.ts')).benchAgent },
   {

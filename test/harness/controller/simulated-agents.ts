@@ -48,6 +48,8 @@ export interface SimulatedAgentOptions {
   readonly index: number;
   readonly port: number;
   readonly nodeName?: string;
+  /** A certificate that all agents share; by default each gets its own. */
+  readonly pair?: KeyPair;
   /** Of a pod that exists already. */
   readonly pod?: { readonly name: string; readonly address: string };
   /** Sources for the container lists; empty by default. */
@@ -58,7 +60,7 @@ export interface SimulatedAgentOptions {
 export async function createSimulatedAgent(options: SimulatedAgentOptions): Promise<SimulatedAgent> {
   const { authority, index, port, nodeName = `node-${index}` } = options;
   const podName = options.pod?.name ?? `agent-${index}`;
-  const pair = await agentPair(authority, podName);
+  const pair = options.pair ?? (await agentPair(authority, podName));
   const address = options.pod?.address ?? agentAddress(index);
   const policies = new PolicyStateMap();
   const createLog = () => createCumulativeLog<ReportedViolation>({ incarnation: randomUUID() });

@@ -16,7 +16,7 @@ import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
 import { createGracePeriod } from '@runtime-enforcer/agent/kernel/grace-period';
 import { DEFAULT_CAPACITY, planLoad } from '@runtime-enforcer/agent/kernel/load/load-plan';
 import { createKernelMaps, createSharedMaps } from '@runtime-enforcer/agent/kernel/maps';
-import type { Native } from '@runtime-enforcer/agent/kernel/native';
+import type { Native, RecordBatch } from '@runtime-enforcer/agent/kernel/native';
 import { acquireOwnership } from '@runtime-enforcer/agent/kernel/owner-lock';
 import { createNodeSettings } from '@runtime-enforcer/agent/kernel/node-settings';
 import { pinDirectory } from '@runtime-enforcer/agent/kernel/load/pins';
@@ -24,11 +24,13 @@ import { createRunningEnforcer } from '@runtime-enforcer/agent/kernel/load/runni
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createPolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
 import type { SupportedNode, OpenKernelHandles } from '@runtime-enforcer/agent/node/kernel-side';
-import { replayRecords } from './record-replay.ts';
+import { replayRecords, replayStarts } from './record-replay.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 
 /** Replayed records per second; none by default. */
 export const EVENTS_VARIABLE = 'RUNTIME_ENFORCER_BENCH_EVENTS';
+/** `true`: the first execs of each container are replayed instead. */
+export const STARTS_VARIABLE = 'RUNTIME_ENFORCER_BENCH_STARTS';
 /** Where nothing is pinned. */
 const PIN_ROOT = '/run/runtime-enforcer-bench-no-pins';
 
@@ -124,18 +126,22 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
       selfTest: () => Promise.resolve(undefined),
       startEvents(lookup, handlers) {
         running.startEvents(lookup, handlers);
-        if (eventsPerSecond === 0) return;
         const clock = createBootClock();
-        stopReplay = replayRecords({
-          perSecond: eventsPerSecond,
+        const replay = {
           slots: () => [...binder.containers()].filter(({ slot }) => slot > 0),
-          kindsMax: maps.seen.maxEntries,
-          mark: ({ keys, values, count }) => void maps.seen.updateMany(keys, values, count),
-          deliver: (batch) =>
+          deliver: (batch: RecordBatch) =>
             deliverExecEvents(
               decodeExecEvents(batch, clock, lookup, () => countFailure('event_undecodable')),
               handlers,
             ),
+        };
+        if (process.env[STARTS_VARIABLE] === 'true') stopReplay = replayStarts(replay);
+        if (eventsPerSecond === 0) return;
+        stopReplay = replayRecords({
+          ...replay,
+          perSecond: eventsPerSecond,
+          kindsMax: maps.seen.maxEntries,
+          mark: ({ keys, values, count }) => void maps.seen.updateMany(keys, values, count),
         });
       },
     },

@@ -66,6 +66,33 @@ export function replayRecords(options: {
   return () => clearInterval(timer);
 }
 
+/** What each container runs under {@link replayStarts}. */
+export const STARTED_PATHS = ['/bin/sh', '/app/server', '/usr/bin/env'];
+const START_POLL_MS = 10;
+
+/**
+ * Replays the start of each new container, until the returned function is called. Its programs are learned, and the first
+ * one violates its policy.
+ */
+export function replayStarts(options: {
+  readonly slots: () => readonly BoundContainer[];
+  readonly deliver: (batch: RecordBatch) => void;
+}): () => void {
+  const { slots, deliver } = options;
+  const paths = STARTED_PATHS.map((path) => Buffer.from(path));
+  let startedIds = new Set<string>();
+  const timer = setInterval(() => {
+    const containers = slots();
+    for (const container of containers.filter(({ containerId }) => !startedIds.has(containerId))) {
+      if (container.isLearned)
+        deliver(batchOf([{ ...container, state: 'learning' }], paths, 0, paths.length));
+      if (container.state === 'enforced') deliver(batchOf([container], paths, 0, 1));
+    }
+    startedIds = new Set(containers.map(({ containerId }) => containerId));
+  }, START_POLL_MS);
+  return () => clearInterval(timer);
+}
+
 /** Encodes records from number `first`, round robin over the containers. */
 export function batchOf(
   containers: readonly BoundContainer[],
