@@ -45,6 +45,7 @@ it("the set-up of the workflows' containers provides its programs in a bare Debi
     HOME: '/root',
     PATH: '/usr/local/bin:/usr/sbin:/usr/bin',
     JAVA_HOME: '',
+    TMPDIR: '/tmp',
   };
   expect(await runHostCommand([...enter, 'sh', '-ec', script], { env })).toMatch(
     /^2\.9\.0\npip .*Apache Maven.*git version/s,

@@ -7,7 +7,7 @@ import { runHostCommand } from '../../../tools/host/host-command.ts';
 export async function runInRoot(root: string, script: string, ...args: readonly string[]): Promise<string> {
   const namespaces = ['--mount', '--pid', '--net', '--fork', '--mount-proc', `--root=${root}`];
   return await runHostCommand(['unshare', ...namespaces, '/bin/sh', '-ec', script, 'sh', ...args], {
-    env: { PATH: '/usr/sbin:/usr/bin', LC_ALL: 'C' },
+    env: { PATH: '/usr/sbin:/usr/bin', LC_ALL: 'C', TMPDIR: '/tmp' },
   });
 }
 
