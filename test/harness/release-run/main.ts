@@ -1,9 +1,10 @@
 /** `npm run test:release [-- SUITE...]`: runs the named suites, or else those that have not passed for this version. */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { cacheDirectory } from '../../../tools/host/cache.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { SCOPE_VARIABLE } from '../runner/scope.ts';
 import { SUITES } from '../runner/suites.ts';
 import { CheckoutError, ReleaseRun } from './release-run.ts';
 
@@ -14,7 +15,7 @@ const NARROWING_VARIABLES = [
   'RUNTIME_ENFORCER_SUITE',
   'RUNTIME_ENFORCER_BOOT',
   'RUNTIME_ENFORCER_TEST_NAME',
-  'RUNTIME_ENFORCER_SCOPE',
+  SCOPE_VARIABLE,
   'RUNTIME_ENFORCER_SEEDS',
   'RUNTIME_ENFORCER_STEPS',
   'SEED',
@@ -36,10 +37,7 @@ async function main(args: readonly string[]): Promise<number> {
     return USAGE_EXIT_CODE;
   }
 
-  const { version } = JSON.parse(await readFile(join(REPOSITORY, 'package.json'), 'utf8')) as {
-    version: string;
-  };
-  const directory = join(cacheDirectory(), 'release-run', version);
+  const directory = join(cacheDirectory(), 'release-run', PRODUCT_VERSION);
   const release = new ReleaseRun({ checkout: REPOSITORY, directory, suites, progress: printProgress });
   const isEnded =
     args.includes(TABLE_FLAG) || (await runAll(release, named.length > 0 ? named : await release.pending()));
@@ -47,7 +45,7 @@ async function main(args: readonly string[]): Promise<number> {
   for (const line of await release.table()) console.log(line);
   const passed = suites.length - (await release.pending()).length;
   console.log(
-    `\n${passed} of ${suites.length} suites have passed for ${version}. Their output is in ${directory}`,
+    `\n${passed} of ${suites.length} suites have passed for ${PRODUCT_VERSION}. Their output is in ${directory}`,
   );
   return isEnded && passed === suites.length ? 0 : 1;
 }
