@@ -13,6 +13,8 @@ import type { StepKind, World } from '../world.ts';
 
 /** The printed commands that restore what the command has changed. */
 const UNDOES = /To deny again|To close it now|To withdraw/;
+/** How a preview says that its commands work only once the user has agreed. */
+const NEEDS_POLICY = 'Those commands need the policy';
 const EXIT_FINDING = 3;
 
 /** `protect`, `unprotect`, `policy allow` or `policy deny`. A command that it prints, or one that takes it back, may follow. */
@@ -20,8 +22,10 @@ export const EVERYDAY_COMMAND: StepKind = {
   weight: 18,
   async run(world, random) {
     const words = drawCommand(random).split(' ').filter(Boolean);
-    const run = await runChecked(world, words, random.below(10) === 0 ? 'n' : 'y');
+    const answer = random.below(10) === 0 ? 'n' : 'y';
+    let run = await runChecked(world, words, answer);
     if (world.isDisturbed) return;
+    if (answer === 'n' && run.output.includes(NEEDS_POLICY)) run = await runChecked(world, words);
     const printed = findPrintedCommands(run);
     const sequel = random.pick(['none', 'printed', 'printed', 'takeBack']);
     if (sequel === 'printed' && printed.length > 0) await follow(world, run, random.pick(printed));
