@@ -4,6 +4,7 @@ import { checkIntent } from './checks/intent.ts';
 import { checkLogs } from './checks/logs.ts';
 import { checkLostPods } from './checks/lost-pods.ts';
 import { checkMaps } from './checks/maps.ts';
+import { checkProposals } from './checks/proposals.ts';
 import { checkStatuses } from './checks/statuses.ts';
 import { checkViolationCounts } from './checks/violation-counts.ts';
 import { checkWorkloads } from './checks/workloads.ts';
@@ -15,6 +16,7 @@ export const CHECKS: readonly Check[] = [
   checkMaps,
   checkStatuses,
   checkViolationCounts,
+  checkProposals,
   checkAlerts,
   checkWorkloads,
   checkExplain,

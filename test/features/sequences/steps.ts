@@ -5,6 +5,7 @@ import { EVERYDAY_COMMAND } from './steps/everyday-command.ts';
 import { FAIL_REQUESTS } from './steps/fail-requests.ts';
 import { HOLD_EVENTS } from './steps/hold-events.ts';
 import { HOLD_REQUESTS } from './steps/hold-requests.ts';
+import { LEARN_AGAIN } from './steps/learn-again.ts';
 import { LOSE_NODE } from './steps/lose-node.ts';
 import { NOISE } from './steps/noise.ts';
 import { PASS_TIME } from './steps/pass-time.ts';
@@ -26,6 +27,7 @@ export const STEP_KINDS: readonly StepKind[] = [
   FAIL_REQUESTS,
   HOLD_EVENTS,
   HOLD_REQUESTS,
+  LEARN_AGAIN,
   LOSE_NODE,
   NOISE,
   PASS_TIME,
