@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <csignal>
 
 #include <bpf/bpf.h>
 
@@ -77,6 +78,20 @@ static void reuse_maps(bpf_object *object, const LoadRequest &request)
 	}
 }
 
+/* The verifier gives up when a signal is pending, and V8's profiler sends one every millisecond. */
+static int load_uninterrupted(bpf_object *object)
+{
+	sigset_t profiling;
+	sigset_t previous;
+
+	sigemptyset(&profiling);
+	sigaddset(&profiling, SIGPROF);
+	pthread_sigmask(SIG_BLOCK, &profiling, &previous);
+	const int error = bpf_object__load(object);
+	pthread_sigmask(SIG_SETMASK, &previous, nullptr);
+	return error;
+}
+
 std::shared_ptr<Object> load_object(const LoadRequest &request)
 {
 	Messages messages;
@@ -91,7 +106,7 @@ std::shared_ptr<Object> load_object(const LoadRequest &request)
 	set_sizes(loaded->object, request);
 	set_constants(loaded->object, request.constants, request.path);
 	reuse_maps(loaded->object, request);
-	if (const int error = bpf_object__load(loaded->object))
+	if (const int error = load_uninterrupted(loaded->object))
 		throw Failure{-error, "load",
 			      "load " + request.path + ": " + error_text(-error) + messages.suffix(),
 			      messages.verifier_log()};
