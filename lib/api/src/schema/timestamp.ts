@@ -13,8 +13,7 @@ export function isTimestamp(input: string): boolean {
   if (date === undefined || day === undefined) return false;
   if (day <= SHORTEST_MONTH) return true;
   // Date.parse takes 30 February for 2 March.
-  const midnight = new Date(`${date}T00:00:00Z`);
-  return !Number.isNaN(midnight.getTime()) && midnight.toISOString().startsWith(date);
+  return new Date(date).getUTCDate() === Number(day);
 }
 
 /** Validates a time and keeps its original text. */

@@ -135,7 +135,7 @@ export function boundedRecords(
   nowMs: number,
   maxBytes = MAX_VIOLATION_RECORD_BYTES,
 ): { readonly kept: readonly ViolationRecord[]; readonly displaced: readonly ViolationRecord[] } {
-  return withinLimits(records.toSorted(byLastObserved), toCandidate, nowMs, maxBytes);
+  return withinLimits(latestFirst(records), toCandidate, nowMs, maxBytes);
 }
 
 /** Limits the acknowledged records of a status, and keeps their order. */
@@ -204,6 +204,9 @@ function bytesOf(value: unknown): number {
   return Buffer.byteLength(JSON.stringify(value)) + 1;
 }
 
-function byLastObserved(one: ViolationRecord, other: ViolationRecord): number {
-  return Date.parse(other.lastObservedTimestamp) - Date.parse(one.lastObservedTimestamp) || other.id - one.id;
+function latestFirst(records: readonly ViolationRecord[]): ViolationRecord[] {
+  return records
+    .map((record) => ({ record, lastMs: Date.parse(record.lastObservedTimestamp) }))
+    .sort((one, other) => other.lastMs - one.lastMs || other.record.id - one.record.id)
+    .map(({ record }) => record);
 }
