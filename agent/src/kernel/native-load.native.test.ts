@@ -1,9 +1,8 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { Session } from 'node:inspector/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 
 import { loadNative } from './addon.ts';
 import { isNativeError, type LoadOptions, type NativeError } from './native.ts';
@@ -13,7 +12,6 @@ import {
   hashMap,
   key,
   mapOf,
-  PROBE_OBJECT,
   RECORDS_OBJECT,
   thrownBy,
   trigger,
@@ -162,18 +160,6 @@ describe('maps that are reused', () => {
       new TypeError('expected a map that the addon created'),
     );
   });
-});
-
-test('a program loads while the profiler of V8 sends its signals', async () => {
-  const session = new Session();
-  session.connect();
-  onTestFinished(() => session.disconnect());
-  await session.post('Profiler.enable');
-  await session.post('Profiler.setSamplingInterval', { interval: 100 });
-  await session.post('Profiler.start');
-  const object = native.load(PROBE_OBJECT, { programs: ['read_state'] });
-  expect([...object.programs.keys()]).toEqual(['read_state']);
-  object.close();
 });
 
 describe('invalid load options', () => {

@@ -76,7 +76,7 @@ const BOOTS: readonly Boot[] = [
     title: `Linux ${STABLE}`,
     // Races need two CPUs, so this guest has them in the short form too.
     guest: { kernel: STABLE, cpus: 2 },
-    suites: [...ON_EACH, ...ON_STABLE, RESTRICT],
+    suites: [...ON_EACH, ...ON_STABLE, RESTRICT, 'profiler'],
     partly: [...ON_EACH, ...ON_STABLE, RESTRICT],
   },
   {
