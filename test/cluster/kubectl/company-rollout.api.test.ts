@@ -149,8 +149,10 @@ it(
     const first = await type(protect);
     expect(first.stdout, first.stderr).toContain(`${WORKLOADS - 1} workloads are in protect mode`);
     const listed = await type(printed(first.stdout, 'would deny /usr/bin/gzip +'));
-    await type(`${printed(listed.stderr, 'intended: kubectl runtime-enforcer ')} --wait`);
-    expect((await type(protect)).stdout).toContain('1 workload is in protect mode');
+    const allowed = await type(`${printed(listed.stderr, 'intended:\\s+kubectl runtime-enforcer ')} --wait`);
+    expect(allowed.code, listed.stderr + allowed.stderr).toBe(0);
+    const last = await type(protect);
+    expect(last.stdout, last.stdout + last.stderr).toContain('1 workload is in protect mode');
     expect(await countStates()).toEqual({ protected: WORKLOADS });
     expect(commands.length).toBeLessThan(10);
   },
