@@ -5,7 +5,7 @@ import { openProcessProbe } from '@runtime-enforcer/agent/kernel/load/process-pr
 import { OBJECTS } from '../../harness/kernel/guest-files.ts';
 import { native } from './kernel.ts';
 
-/** On a real processor, the verifier ends between two signals. */
+/** This needs a guest: without emulation, the program also loads if the signals are not blocked. */
 it('loads a program while the profiler of V8 sends its signals', async (test) => {
   const session = new Session();
   session.connect();
