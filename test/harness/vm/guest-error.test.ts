@@ -25,6 +25,17 @@ describe('explainEnd', () => {
     );
     expect(explainEnd(end, '', booted)).toBe('powered off while its command ran');
   });
+
+  it('names the fault that has caused a panic', () => {
+    const console = [
+      '[ 1.0] Oops: int3: 0000 [#1] SMP NOPTI',
+      '[ 1.1] Call Trace:',
+      '[ 1.2] Kernel panic - not syncing: Fatal exception',
+    ].join('\r\n');
+    expect(explainEnd(end, console, booted)).toBe(
+      'panicked while its command ran: Oops: int3: 0000 [#1] SMP NOPTI; Kernel panic - not syncing: Fatal exception',
+    );
+  });
 });
 
 describe('GuestError', () => {

@@ -25,8 +25,9 @@ export class GuestError extends Error {
 /** Explains why there is no exit code. */
 export function explainEnd(end: GuestEnd, consoleLog: string, output: GuestOutput): string {
   const where = output.readySeconds === undefined ? 'before it had booted' : 'while its command ran';
-  const panic = /Kernel panic[^\n]*/.exec(consoleLog);
-  if (panic !== null) return `panicked ${where}: ${panic[0].trim()}`;
+  // The registers and the stack push the cause of a panic out of the lines that are shown.
+  const causes = consoleLog.match(/(BUG: |Oops: |Kernel panic)[^\r\n]*/g) ?? [];
+  if (consoleLog.includes('Kernel panic')) return `panicked ${where}: ${causes.join('; ')}`;
   const setupError = /^guest: (.*)$/m.exec(consoleLog);
   if (setupError?.[1] !== undefined) return `could not start: ${setupError[1].trim()}`;
   if (end.timedOut) return `timed out after ${(end.durationMs / 1_000).toFixed(0)} s ${where}`;
