@@ -25,9 +25,11 @@ export class GuestError extends Error {
 /** Explains why there is no exit code. */
 export function explainEnd(end: GuestEnd, consoleLog: string, output: GuestOutput): string {
   const where = output.readySeconds === undefined ? 'before it had booted' : 'while its command ran';
-  // The registers and the stack push the cause of a panic out of the lines that are shown.
-  const causes = consoleLog.match(/(BUG: |Oops: |Kernel panic)[^\r\n]*/g) ?? [];
-  if (consoleLog.includes('Kernel panic')) return `panicked ${where}: ${causes.join('; ')}`;
+  if (consoleLog.includes('Kernel panic')) {
+    // The end of the console has only the registers and the stack, and not the line that names the fault.
+    const causes = consoleLog.match(/(BUG: |Oops: |Kernel panic)[^\r\n]*/g) ?? [];
+    return `panicked ${where}: ${causes.join('; ')}`;
+  }
   const setupError = /^guest: (.*)$/m.exec(consoleLog);
   if (setupError?.[1] !== undefined) return `could not start: ${setupError[1].trim()}`;
   if (end.timedOut) return `timed out after ${(end.durationMs / 1_000).toFixed(0)} s ${where}`;
