@@ -310,6 +310,7 @@ it.each([
   const preview = await cluster.run(`protect ${scope} --restrict --yes`);
   expect(preview).not.toContain('shellCallers');
   expect(preview).toMatch(/--allow-learned, \/app\/server may start every shell/);
+  expect(preview).toContain('No exception is written. To run a command above, wait');
   const commands = preview.match(/(?<=kubectl runtime-enforcer )policy set .*/g) ?? [];
   expect(commands).toEqual([expect.stringMatching(new RegExp(`violationArguments=Record .*--for ${time}$`))]);
   await cluster.run(`${commands[0] ?? ''} --wait`);

@@ -117,7 +117,7 @@ export async function offerShellExceptions(
       if (exceptions.length === 0 || isAccepted) return await makePlan(exceptions);
       if (mayAsk && (await confirm(terminal, 'Write these exceptions?'))) return await makePlan(exceptions);
       const plan = await makePlan([]);
-      const later = 'No exception is written. To accept one, run its command after this one has ended.';
+      const later = 'No exception is written. To run a command above, wait until this one has ended.';
       return { ...plan, notes: [later, ...(plan.notes ?? [])] };
     },
   };
