@@ -216,7 +216,7 @@ export function toConstant(equal: readonly SeenCommand[]): Answer {
   }
   const hasValue = structureOf(first).pieces.some((piece) => piece.kind === 'operand');
   const caveats =
-    hasValue && sumOf(equal) === 1 ? ['it was seen only once, and will be denied with other values'] : [];
+    hasValue && sumOf(equal) === 1 ? ['the values were seen only once, and others will be denied'] : [];
   return { kind: 'listed', settings: toConstantSettings(equal), text: showCommand(first), caveats };
 }
 
