@@ -51,6 +51,8 @@ describe('parseExecutablePath', () => {
     ['/a\\', '"\\\\" is not an escape; write a backslash as \\\\'],
     ['/a\\n', '"\\\\n" is not an escape'],
     [String.raw`/a\x4`, 'is not an escape'],
+    [String.raw`/é\xff😀\xgéé`, String.raw`"\\xgé" is not an escape`],
+    [String.raw`/a\Xff`, 'is not an escape'],
     [String.raw`/a\x00`, 'the path holds a NUL byte'],
     [String.raw`/a\x2fb`, 'stands for the printable character "/"; write "/" itself'],
     [String.raw`/a\x5cb`, String.raw`write \\ itself`],

@@ -31,8 +31,14 @@ const WELL_FORMED = /^(?:\/(?!\.{1,2}(?:\/|$))[^/]+)+$/;
 const ORDINARY = /^(?:\/[\w+-][\w.+-]*)+$/;
 const PLAIN_ASCII = /^[ -[\]-~]*$/;
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Zl}\p{Zp}]|(?! )\p{Zs}/u;
-const ESCAPE = /\\\\|\\x[0-9a-fA-F]{2}/y;
 const BACKSLASH = 0x5c;
+const LETTER_X = 0x78;
+const HEX_ESCAPE_LENGTH = 4;
+/** The value of each ASCII character that is a hexadecimal digit. */
+const HEX_DIGITS = Array.from({ length: 128 }, (_, byte) => {
+  const value = Number.parseInt(String.fromCharCode(byte), 16);
+  return Number.isNaN(value) ? undefined : value;
+});
 /** The text of each byte that is not part of a longer character. */
 const BYTE_TEXTS = Array.from({ length: 256 }, (_, byte) => {
   if (byte === BACKSLASH) return '\\\\';
@@ -225,40 +231,48 @@ function escapeByte(byte: number): string {
 
 function decode(text: string): Uint8Array | Refusal {
   const unprintable = UNPRINTABLE.exec(text);
-  const bytes = encoder.encode(text.slice(0, unprintable?.index));
+  const printable = text.slice(0, unprintable?.index);
+  const bytes = encoder.encode(printable);
   // An escape is longer than its byte, so the bytes are replaced in place.
   let length = 0;
-  let inText = -1;
   for (let at = 0; at < bytes.length; length++) {
     if (bytes[at] !== BACKSLASH) {
       bytes[length] = bytes[at++] ?? 0;
-      continue;
+    } else if (bytes[at + 1] === BACKSLASH) {
+      bytes[length] = BACKSLASH;
+      at += 2;
+    } else {
+      const byte = readHexEscape(bytes, at);
+      if (byte === undefined || isPrintableAscii(byte)) {
+        const start = printable.length - decoder.decode(bytes.subarray(at)).length;
+        return describeEscape(text.slice(start, start + HEX_ESCAPE_LENGTH), byte);
+      }
+      bytes[length] = byte;
+      at += HEX_ESCAPE_LENGTH;
     }
-    inText = text.indexOf('\\', inText);
-    const byte = readEscape(text, inText);
-    if (typeof byte !== 'number') return byte;
-    bytes[length] = byte;
-    at += ESCAPE.lastIndex - inText;
-    inText = ESCAPE.lastIndex;
   }
   return unprintable === null ? bytes.slice(0, length) : describeUnprintable(unprintable[0]);
 }
 
-/** The byte of the escape at `start`. It leaves `ESCAPE.lastIndex` at the end of the escape. */
-function readEscape(text: string, start: number): number | Refusal {
-  ESCAPE.lastIndex = start;
-  if (!ESCAPE.test(text)) {
+/** The byte of `\xHH` at `start`. A policy can have 400,000 escapes, which is too many for a regular expression. */
+function readHexEscape(bytes: Uint8Array, start: number): number | undefined {
+  const high = HEX_DIGITS[bytes[start + 2] ?? 0];
+  const low = HEX_DIGITS[bytes[start + 3] ?? 0];
+  if (bytes[start + 1] !== LETTER_X || high === undefined || low === undefined) return undefined;
+  return 16 * high + low;
+}
+
+/** @param byte what the refused escape stands for, if it is one */
+function describeEscape(escape: string, byte: number | undefined): Refusal {
+  if (byte === undefined) {
     return {
-      message: `${quote(text.slice(start, start + 4))} is not an escape`,
+      message: `${quote(escape)} is not an escape`,
       remedy: String.raw`write a backslash as \\ and an unprintable byte as \x and two hexadecimal digits`,
     };
   }
-  if (text[start + 1] === '\\') return BACKSLASH;
-  const byte = Number.parseInt(text.slice(start + 2, start + 4), 16);
-  if (!isPrintableAscii(byte)) return byte;
   const character = String.fromCharCode(byte);
   return {
-    message: `${text.slice(start, start + 4)} stands for the printable character ${quote(character)}`,
+    message: `${escape} stands for the printable character ${quote(character)}`,
     remedy: `write ${character === '\\' ? String.raw`\\` : quote(character)} itself`,
   };
 }

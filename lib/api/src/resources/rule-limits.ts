@@ -69,6 +69,7 @@ function* checkRules(
   at: readonly PathSegment[],
   findings: Findings,
 ): Steps {
+  yield;
   const problem = defaultRules && shapeProblem(defaultRules);
   if (problem !== undefined) return void report(findings, [...at, 'defaultRules', 'executables'], problem);
   let characters = 0;
