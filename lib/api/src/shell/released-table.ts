@@ -12,7 +12,7 @@ import {
   toShellTable,
   toStateRows,
   type ShellTable,
-  type StateRows,
+  type Transition,
 } from './shell-table.ts';
 
 /** Release 0.4.0 refuses a container with more. */
@@ -32,10 +32,10 @@ export interface PairTransition {
 
 /** Undefined if release 0.4.0 accepts no policy with this table. */
 export function toPairTransitions(table: ShellTable): PairTransition[] | undefined {
-  const rows = toStateRows(table);
-  if (hasWideHole(rows)) return undefined;
   const transitions: PairTransition[] = [];
-  for (const [state, row] of rows.entries()) {
+  let state = 0;
+  for (const row of toStateRows(table)) {
+    if (row.some(isOfWideHole)) return undefined;
     const byPair = new Map<number, number>();
     for (const { first, last, next } of row) {
       for (let byte = first; byte <= last; byte++)
@@ -43,14 +43,13 @@ export function toPairTransitions(table: ShellTable): PairTransition[] | undefin
     }
     for (const [pair, nextStates] of byPair) transitions.push({ state, pair, nextStates });
     if (transitions.length > MAX_PAIRS) return undefined;
+    state++;
   }
   return transitions;
 }
 
-function hasWideHole(rows: StateRows): boolean {
-  return rows.some((row) =>
-    row.some(({ first, last }) => first <= CONTROL_BYTES.first && last >= CONTROL_BYTES.last),
-  );
+function isOfWideHole({ first, last }: Transition): boolean {
+  return first <= CONTROL_BYTES.first && last >= CONTROL_BYTES.last;
 }
 
 /** Undefined if the table is too large. */

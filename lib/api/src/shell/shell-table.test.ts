@@ -44,7 +44,7 @@ it('accepts exactly the texts that fit one of its entries', () => {
 });
 
 it('has one transition for each byte of a constant text, and one for its end', () => {
-  expect(toStateRows(tableOf(['id']))).toEqual([
+  expect([...toStateRows(tableOf(['id']))]).toEqual([
     [],
     [{ first: 0x69, last: 0x69, next: 2 }],
     [{ first: 0x64, last: 0x64, next: 3 }],
@@ -65,7 +65,7 @@ it.each(['{}', `'{}'`, '{}{}'])('holds a hundred entries with two holes %s', (ho
   const table = tableOf(list);
   expect(countBlocks(table)).toBeGreaterThan(1);
   expect(list.filter((entry) => !fitsShellTable(table, entry.replaceAll(/(?:\{\})+/g, 'a')))).toEqual([]);
-  expect(toShellTable(toStateRows(table))?.transitions).toEqual(table.transitions);
+  expect(toShellTable([...toStateRows(table)])?.transitions).toEqual(table.transitions);
 });
 
 it('gives up where the states multiply, or the texts are too long together', () => {

@@ -82,22 +82,32 @@ export function toShellTable(rows: StateRows): ShellTable | undefined {
   return { transitions };
 }
 
-/** The reverse of {@link toShellTable}. */
-export function toStateRows({ transitions }: ShellTable): StateRows {
-  const rows: Transition[][] = [];
-  const statesByStart = new Map([[ACCEPTED, ACCEPTED]]);
+/** The reverse of {@link toShellTable}. It reads one row at a time, so a caller that stops early pays for no others. */
+export function* toStateRows(table: ShellTable): Generator<Transition[]> {
+  const statesByStart = numberStates(table);
   let row: Transition[] = [];
-  for (const [at, transition] of transitions.entries()) {
-    if (transition === UNUSED) continue;
-    if (row.length === 0) statesByStart.set(at, rows.length);
+  for (const transition of table.transitions) {
     if (transition === END_OF_ROW) {
-      rows.push(row);
+      yield row;
       row = [];
-    } else row.push(unpack(transition));
+    } else if (transition !== UNUSED) {
+      const { first, last, next } = unpack(transition);
+      row.push({ first, last, next: next === ACCEPTED ? ACCEPTED : (statesByStart[next] ?? REJECTED) });
+    }
   }
-  return rows.map((each) =>
-    each.map(({ first, last, next }) => ({ first, last, next: statesByStart.get(next) ?? REJECTED })),
-  );
+}
+
+/** The state of each row at the index of its first transition, and {@link REJECTED} at all other indexes. */
+function numberStates({ transitions }: ShellTable): Uint16Array {
+  const statesByStart = new Uint16Array(transitions.length);
+  let state = 0;
+  let isStart = true;
+  transitions.forEach((transition, at) => {
+    if (transition === UNUSED) return;
+    if (isStart) statesByStart[at] = state++;
+    isStart = transition === END_OF_ROW;
+  });
+  return statesByStart;
 }
 
 export function countBlocks({ transitions }: ShellTable): number {
