@@ -34,8 +34,11 @@ export const BUDGET_MS = 600_000;
 const HANGING = 20;
 const POLICIES = 1_000;
 const AT_ONCE = 32;
-/** A controller is idle if it uses less than this share of a processor for this long. */
-const IDLE = { share: 0.08, ms: 2_000 };
+/**
+ * A controller is idle if it uses less than `share` of a processor for this long. The pings and heartbeats of a large
+ * fleet take more than that, up to `agentShare` for each agent.
+ */
+const IDLE = { share: 0.08, agentShare: 0.000_05, ms: 2_000 };
 
 /** The fields of a policy that the benchmark watches. */
 export interface Seen {
@@ -133,7 +136,7 @@ export async function withFleet(agents: number, action: (fleet: Fleet) => Promis
  * @returns the seconds from the agents' change until every status shows it, and the controller's processor time in them
  */
 export async function measureModeChange(
-  { plane, children, policies, start, settled }: Fleet,
+  { plane, agents, children, policies, start, settled }: Fleet,
   figure: Report,
   { mode, command }: { readonly mode: PolicyMode; readonly command?: readonly string[] },
 ): Promise<{ readonly elapsedSeconds: number; readonly cpuSeconds: number }> {
@@ -147,14 +150,14 @@ export async function measureModeChange(
     await eventually(describe, () => (settled(nodes) ? true : undefined), BUDGET_MS);
   };
   await awaitStatuses('all statuses are written');
-  await idle(controller.pid);
+  await idle(controller.pid, agents);
   figure('start_cpu_s', cpuSeconds(controller.pid), 's');
 
   printProgress('the mode of all policies changes');
   const specClock = startCpuClock([controller.pid]);
   await eachAtOnce(POLICIES, async (index) => await setMode(plane.admin.client, index, mode));
   await awaitStatuses('no node has the new mode', 0);
-  await idle(controller.pid);
+  await idle(controller.pid, agents);
   figure('spec_cpu_s', specClock(), 's');
 
   const controllerClock = startCpuClock([controller.pid]);
@@ -172,11 +175,12 @@ export async function measureModeChange(
   return { elapsedSeconds, cpuSeconds: used };
 }
 
-export async function idle(pid: number): Promise<void> {
+export async function idle(pid: number, agents: number): Promise<void> {
+  const share = Math.max(IDLE.share, agents * IDLE.agentShare);
   const isIdle = async (): Promise<true | undefined> => {
     const clock = startCpuClock([pid]);
     await sleep(IDLE.ms);
-    return clock() * 1_000 < IDLE.share * IDLE.ms ? true : undefined;
+    return clock() * 1_000 < share * IDLE.ms ? true : undefined;
   };
   await eventually('the controller is idle', isIdle, BUDGET_MS);
 }

@@ -79,7 +79,7 @@ export async function measureStorms(fleet: Fleet, figure: Report): Promise<void>
   const controller = await start('30s', undefined, ['--leader-elect']);
   await eventually('it has read all', () => (settled() ? true : undefined), BUDGET_MS);
   // The statuses can be those of a previous controller.
-  await idle(controller.pid);
+  await idle(controller.pid, fleet.agents);
   await awaitNoWrites(plane);
   await measureStorm(fleet, controller, figure, { name: 'storm', quiet: OTHER_TENANT });
   await measureScrape(plane, controller, figure);

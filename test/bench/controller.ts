@@ -58,7 +58,7 @@ export async function benchController(report: (measured: Measured) => void): Pro
     const readStart = performance.now();
     await eventually('all statuses are written', () => (settled() ? true : undefined), BUDGET_MS);
     figure('first_settle_s', seconds(readStart), 's');
-    await idle(controller.pid);
+    await idle(controller.pid, AGENTS);
 
     printProgress('violations one by one');
     figure('violation_to_status_p99_ms', await violationDelay(children, policies), 'ms');
