@@ -2,6 +2,11 @@ import { PAUSE_IMAGE } from '../images/names.ts';
 
 /** An emulated guest on a busy host exceeds containerd's defaults of 2 s per request and 5 s for registration. */
 const NRI_TIMEOUT_SECONDS = 30;
+/** After a restart, containerd leaves a container out of NRI's list if its shim does not report the state within 2 s. */
+const TIMEOUTS = `
+[timeouts]
+  'io.containerd.timeout.task.state' = '30s'
+`;
 
 export interface ContainerdOptions {
   /**
@@ -62,5 +67,5 @@ export function createContainerdConfig(options: ContainerdOptions): string {
   plugin_registration_timeout = '${NRI_TIMEOUT_SECONDS}s'
   plugin_request_timeout = '${NRI_TIMEOUT_SECONDS}s'
 `;
-  return header + selinux + handlers + (options.containerd === true ? nri : '');
+  return header + TIMEOUTS + selinux + handlers + (options.containerd === true ? nri : '');
 }
