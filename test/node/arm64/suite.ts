@@ -67,11 +67,8 @@ const BOOTS: readonly Boot[] = [
     directory: 'runtime',
     files: ['pods', 'binding', 'lists', 'policy-changes', 'attacks', 'learning', 'config-map'],
   },
-  {
-    title: 'agent lifecycle',
-    directory: 'runtime',
-    files: ['agent-lifecycle', 'late-binding'],
-  },
+  { title: 'agent lifecycle', directory: 'runtime', files: ['agent-lifecycle'] },
+  { title: 'late binding', directory: 'runtime', files: ['late-binding'] },
 ];
 
 /** Runs the kernel tests, the runtime tests and the container images on emulated arm64, cross-built on amd64. */
