@@ -84,6 +84,7 @@ function createWorld() {
     return watchAgent(
       {
         agent: 'agent',
+        decode: (report: NodeReport) => report,
         renew: () => undefined,
         open: (cursors) => open(cursors) as unknown as ClientReadableStream<NodeReport>,
       },

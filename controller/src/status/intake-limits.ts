@@ -11,8 +11,8 @@ const FAIR_SHARE = 16;
 /** What the credit of all agents and their urgent violations can add to `CREDIT_LIMIT`. */
 const OVERDRAFT = { ofAll: 20_000, perAgent: 128 };
 /**
- * The event loop polls 1,024 sockets at a time, and runs no timer while more stay ready. The lease would then expire. So
- * larger clusters spread their reports, to about a thousand each second.
+ * Reports take turns, but their sockets are read at once, and no timer runs while 1,024 of them stay ready. So larger
+ * clusters spread their reports, to about a thousand each second.
  */
 const SPREAD = { fromAgents: 1_000, msPerAgent: 1.25 };
 

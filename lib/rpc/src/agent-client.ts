@@ -2,6 +2,7 @@
 
 import { isIPv6 } from 'node:net';
 import { Client, type ClientReadableStream, type MethodDefinition } from '@grpc/grpc-js';
+import { toError } from '@runtime-enforcer/api/base/errors';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import { AgentCallError, toAgentCallError } from './agent-call-error.ts';
 import { AgentCredentials } from './agent-credentials.ts';
@@ -16,6 +17,7 @@ import {
 } from './observer-service.ts';
 import { type PolicyEntryPool, createPolicyEntryPool } from './policy-entry-pool.ts';
 import { readReport } from './report-codec.ts';
+import { takeReportTurn } from './report-turns.ts';
 import type { NodeReport, ReportedBinding, ReportedPod, ReportedPolicy, WatchRequest } from './reported.ts';
 
 const CALL_MS = 10_000;
@@ -140,13 +142,21 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
     });
   }
 
-  function openWatch(request: WatchRequest): ClientReadableStream<NodeReport> {
+  function openWatch(request: WatchRequest): ClientReadableStream<Buffer> {
     if (connection !== undefined && performance.now() - connection.createdMs > MAX_AGE_FOR_WATCH_MS) {
       retireConnection();
     }
     const { path, requestSerialize } = observerMethods.watch;
-    const deserialize = (bytes: Buffer): NodeReport => readReport(bytes, policyPool);
-    return channel().makeServerStreamRequest(path, requestSerialize, deserialize, request);
+    return channel().makeServerStreamRequest(path, requestSerialize, (bytes) => bytes, request);
+  }
+
+  async function decode(bytes: Buffer): Promise<NodeReport> {
+    await takeReportTurn();
+    try {
+      return readReport(bytes, policyPool);
+    } catch (cause) {
+      throw new AgentCallError('incompatible', `agent ${agent}: ${toError(cause).message}`, { cause });
+    }
   }
 
   async function* pages<P extends { readonly nextPageToken: string }>(
@@ -163,8 +173,12 @@ export function createAgentClient(options: AgentClientOptions): AgentClient {
   }
 
   return {
-    watch: (watchOptions) => watchAgent({ agent, open: openWatch, renew: disconnect }, watchOptions),
-    acknowledge: (acknowledgement) => call(observerMethods.acknowledge, acknowledgement),
+    watch: (watchOptions) => watchAgent({ agent, open: openWatch, decode, renew: disconnect }, watchOptions),
+    async acknowledge(acknowledgement) {
+      // Its credit brings further reports, so it waits behind those that have arrived.
+      await takeReportTurn();
+      return await call(observerMethods.acknowledge, acknowledgement);
+    },
     async listPoliciesStatus() {
       const policies = new Map<string, ReportedPolicy>();
       for await (const page of pages((pageToken) => call(observerMethods.listPoliciesStatus, { pageToken })))

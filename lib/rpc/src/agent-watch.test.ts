@@ -15,6 +15,7 @@ function watch(attempts: readonly Attempt[], options: Partial<WatchOptions> = {}
   const events = watchAgent(
     {
       agent: 'agent-1',
+      decode: (report: NodeReport) => report,
       renew: () => renewals++,
       open(cursors) {
         const stream = new PassThrough({ objectMode: true });

@@ -56,10 +56,12 @@ export type WatchEvent =
     };
 
 /** The connection of a watch. */
-export interface WatchSource {
+export interface WatchSource<Message> {
   /** Name of the agent for messages. */
   readonly agent: string;
-  open(request: WatchRequest): ClientReadableStream<NodeReport>;
+  open(request: WatchRequest): ClientReadableStream<Message>;
+  /** The time that it takes does not count as silence of the agent. */
+  decode(message: Message): NodeReport | Promise<NodeReport>;
   /** The next `open` uses a new connection. */
   renew(): void;
 }
@@ -68,8 +70,8 @@ export interface WatchSource {
  * Yields the reports of one agent in order, each exactly once, until the signal is aborted. After an error, the next call
  * continues after the last report that the reader has processed. A slow reader slows down the agent.
  */
-export async function* watchAgent(
-  source: WatchSource,
+export async function* watchAgent<Message>(
+  source: WatchSource<Message>,
   options: WatchOptions,
 ): AsyncGenerator<WatchEvent, void> {
   const { signal, summaries, limits, silenceMs = SILENCE_MS, turns = TURNS } = options;
@@ -92,7 +94,7 @@ export async function* watchAgent(
       endTurn?.();
       return;
     }
-    let call: ClientReadableStream<NodeReport> | undefined;
+    let call: ClientReadableStream<Message> | undefined;
     const cancel = (): void => call?.cancel();
     signal.addEventListener('abort', cancel);
     try {
@@ -100,7 +102,8 @@ export async function* watchAgent(
       if (summaries !== undefined) request.summaries = { salt: summaries.salt, pagesFirst };
       call = source.open(request);
       let waitMs = delayMs(1);
-      for await (const report of reports(call, source.agent, silenceMs)) {
+      for await (const message of messages(call, source.agent, silenceMs)) {
+        const report = await source.decode(message);
         endTurn?.();
         if (report.summary !== undefined && (await summaries?.accept(report.summary)) !== true) {
           if (pagesFirst)
@@ -164,14 +167,14 @@ export function advance(cursors: WatchCursors, report: NodeReport): WatchCursors
   };
 }
 
-async function* reports(
-  call: ClientReadableStream<NodeReport>,
+async function* messages<Message>(
+  call: ClientReadableStream<Message>,
   agent: string,
   silenceMs: number,
-): AsyncGenerator<NodeReport, void> {
+): AsyncGenerator<Message, void> {
   // The iterator passes on errors. This handler ignores an error that is emitted after the iteration has ended.
   call.on('error', () => undefined);
-  const iterator = (call as AsyncIterable<NodeReport>)[Symbol.asyncIterator]();
+  const iterator = (call as AsyncIterable<Message>)[Symbol.asyncIterator]();
   for (let limitMs = Math.min(FIRST_REPORT_MS, silenceMs); ; limitMs = silenceMs) {
     const next = await within(limitMs, iterator.next(), () => {
       call.cancel();

@@ -14,6 +14,7 @@ function startWatches() {
   const calls: PassThrough[] = [];
   const source = {
     agent: 'agent',
+    decode: (report: NodeReport) => report,
     renew: () => undefined,
     open() {
       const stream = new PassThrough({ objectMode: true });

@@ -41,6 +41,7 @@ export class AgentEndpoint {
     const source = {
       agent: this.#name,
       open: (request: WatchRequest) => this.#openWatch(request),
+      decode: (report: NodeReport) => report,
       renew: () => undefined,
     };
     return {
