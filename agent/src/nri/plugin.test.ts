@@ -254,6 +254,28 @@ describe('the connection', () => {
     expect(unsynchronized).toBe(1);
   });
 
+  it.each([
+    { outcome: 'fails', isSynchronized: false, expected: [100, 200, 400] },
+    { outcome: 'succeeds', isSynchronized: true, expected: [100, 100, 100] },
+  ])('backs off by $expected ms if a slow synchronization $outcome', async ({ isSynchronized, expected }) => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    const runtime = await startRuntime();
+    const { plugin, backoffs } = createPlugin();
+    plugin.start().catch(() => undefined);
+    for (let attempt = 0; attempt < expected.length; attempt++) {
+      const seen = await runtime.accept();
+      await seen.configure();
+      vi.advanceTimersByTime(20_000);
+      if (isSynchronized) {
+        await seen.synchronize([], []);
+        await expect.poll(() => plugin.connected).toBe(true);
+        vi.advanceTimersByTime(20_000);
+      }
+      seen.hangUp();
+    }
+    await expect.poll(() => backoffs).toEqual(expected);
+  });
+
   // https://github.com/containerd/containerd/issues/8523
   it('is reopened and synchronized after a runtime restart', async () => {
     const states: number[] = [];

@@ -20,7 +20,10 @@ const RECONNECT_MAX_MS = 5_000;
  */
 const RECONNECT_UNREACHABLE_MAX_MS = 500;
 
-/** A connection that lasts this long resets the backoff. */
+/**
+ * A connection that stays synchronized this long resets the backoff. A slow attempt does not: the runtime starts no
+ * container while it synchronizes a plugin.
+ */
 const BACKOFF_RESET_MS = 10_000;
 
 /** A replaced connection keeps serving until the runtime has activated the new one. */
@@ -69,6 +72,8 @@ export function createNriPlugin(options: {
   let session: NriSession | undefined;
   let running: Promise<void> | undefined;
   let connected = false;
+  let backoffMs = RECONNECT_FIRST_MS;
+  let synchronizedAt = 0;
   const isStopped = (): boolean => stopping.signal.aborted;
 
   const startSession = (socket: Socket, onSynchronized: () => void): NriSession => {
@@ -88,6 +93,7 @@ export function createNriPlugin(options: {
 
   const onSynchronized = (): void => {
     connected = true;
+    synchronizedAt = performance.now();
     log.info({ socketPath }, 'connected to the container runtime');
     notify(() => handlers.connected?.());
     first.resolve(undefined);
@@ -105,6 +111,7 @@ export function createNriPlugin(options: {
     } while (session !== served);
     if (connected) {
       connected = false;
+      if (performance.now() - synchronizedAt >= BACKOFF_RESET_MS) backoffMs = RECONNECT_FIRST_MS;
       notify(() => handlers.disconnected?.(reason));
     } else if (!isStopped()) {
       notify(() => handlers.unsynchronized?.());
@@ -115,10 +122,8 @@ export function createNriPlugin(options: {
   const run = async (): Promise<void> => {
     const startedAt = performance.now();
     let reachedOnce = false;
-    let backoffMs = RECONNECT_FIRST_MS;
     let lastReason = '';
     while (!isStopped()) {
-      const attemptedAt = performance.now();
       const socket = await connectNriSocket(socketPath).catch(toError);
       const reached = !(socket instanceof Error);
       reachedOnce ||= reached;
@@ -128,7 +133,6 @@ export function createNriPlugin(options: {
         first.reject(reason);
         return;
       }
-      if (performance.now() - attemptedAt >= BACKOFF_RESET_MS) backoffMs = RECONNECT_FIRST_MS;
       const level = reached || reason.message !== lastReason ? 'warn' : 'debug';
       lastReason = reason.message;
       log[level](
