@@ -9,7 +9,7 @@ import { spawnAgent, startAgent, type AgentProcess } from '../../harness/runtime
 import { openCri } from '../../harness/runtime/cri.ts';
 import { mustBeDenied } from '../../harness/runtime/expectations.ts';
 import { linkContainerLog } from '../../harness/runtime/kubelet-link.ts';
-import { LARGE_ENVIRONMENT, runSparePods } from '../../harness/runtime/large-environment.ts';
+import { LARGE_CONTAINERS, runSparePods } from '../../harness/runtime/large-environment.ts';
 import { containerOf, removePod, runPod } from '../../harness/runtime/pod.ts';
 import { forwardHostPorts, type HostPorts } from './host-network.ts';
 import {
@@ -65,13 +65,8 @@ describe('an agent that restarts on a node whose runtime cannot send its contain
   }
 
   it('names the oversized pods, binds containers through the API server, and keeps them after reconnecting', async () => {
-    const containers = Array.from({ length: 9 }, (_, index) => ({
-      name: `c${index}`,
-      command: [PAUSE],
-      env: LARGE_ENVIRONMENT,
-    }));
     const spares = await runSparePods(cri);
-    const large = await runPod(cri, { name: 'large', namespace: NAMESPACE, containers });
+    const large = await runPod(cri, { name: 'large', namespace: NAMESPACE, containers: LARGE_CONTAINERS });
     for (const [name, { id }] of large.containers) await linkContainerLog(large, name, id);
     await agent.signal('SIGKILL');
     agent = spawnAgent(ARGS, ENVIRONMENT);

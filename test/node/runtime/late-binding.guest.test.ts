@@ -12,7 +12,7 @@ import { enforcedSuite } from '../../harness/runtime/enforced-suite.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { mustBeDenied } from '../../harness/runtime/expectations.ts';
 import { linkContainerLog } from '../../harness/runtime/kubelet-link.ts';
-import { LARGE_ENVIRONMENT, runSparePods } from '../../harness/runtime/large-environment.ts';
+import { LARGE_CONTAINERS, runSparePods } from '../../harness/runtime/large-environment.ts';
 import {
   containerLog,
   containerOf,
@@ -166,13 +166,8 @@ enforcedSuite('registration and late binding', (suite) => {
       allowed: { main: [PAUSE], second: [PAUSE] },
     });
     const pod = await runPod(cri, { name: 'known', labels: { [POLICY_LABEL]: 'known' }, containers: [MAIN] });
-    const containers = Array.from({ length: 9 }, (_, index) => ({
-      name: `c${index}`,
-      command: [PAUSE],
-      env: LARGE_ENVIRONMENT,
-    }));
     const spares = await runSparePods(cri);
-    const large = await runPod(cri, { name: 'large', containers });
+    const large = await runPod(cri, { name: 'large', containers: LARGE_CONTAINERS });
     const { agent } = suite.enforcer;
     const from = agent.log.length;
     let unlink = (): Promise<void> => Promise.resolve();
