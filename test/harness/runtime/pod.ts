@@ -225,6 +225,10 @@ export async function removePod(cri: Cri, pod: Pod): Promise<void> {
     `pod ${pod.spec.name} is stopped`,
     async () => await cri.call('StopPodSandbox', { podSandboxId: pod.sandboxId }),
   );
+  // As the kubelet does. containerd deadlocks if a plugin registers while it removes a sandbox that has containers.
+  const { containers } = await cri.call('ListContainers', {});
+  for (const { id, podSandboxId } of containers)
+    if (podSandboxId === pod.sandboxId) await cri.call('RemoveContainer', { containerId: id });
   await cri.call('RemovePodSandbox', { podSandboxId: pod.sandboxId });
   pod.containers.clear();
   await rm(pod.config.logDirectory, { recursive: true, force: true });
