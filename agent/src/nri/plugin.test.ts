@@ -262,7 +262,7 @@ describe('the connection', () => {
     const runtime = await startRuntime();
     const { plugin, backoffs } = createPlugin();
     plugin.start().catch(() => undefined);
-    for (let attempt = 0; attempt < expected.length; attempt++) {
+    for (let attempt = 0; attempt < 3; attempt++) {
       const seen = await runtime.accept();
       await seen.configure();
       vi.advanceTimersByTime(20_000);
