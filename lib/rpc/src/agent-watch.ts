@@ -60,7 +60,7 @@ export interface WatchSource<Message> {
   /** Name of the agent for messages. */
   readonly agent: string;
   open(request: WatchRequest): ClientReadableStream<Message>;
-  /** The time that it takes does not count as silence of the agent. */
+  /** The time spent decoding does not count as silence of the agent. */
   decode(message: Message): NodeReport | Promise<NodeReport>;
   /** The next `open` uses a new connection. */
   renew(): void;

@@ -5,7 +5,7 @@
 
 import { setImmediate as nextLoopTurn } from 'node:timers/promises';
 
-/** A status of a large cluster takes as long. With shorter slices, a new violation would wait for the writes of a storm. */
+/** About the time to compute one status of a large cluster, so that reports and statuses share the event loop. */
 const SLICE_MS = 50;
 
 let lastTurn = Promise.resolve();

@@ -225,7 +225,8 @@ export async function removePod(cri: Cri, pod: Pod): Promise<void> {
     `pod ${pod.spec.name} is stopped`,
     async () => await cri.call('StopPodSandbox', { podSandboxId: pod.sandboxId }),
   );
-  // As the kubelet does. containerd deadlocks if a plugin registers while it removes a sandbox that has containers.
+  // Containers first, as the kubelet does. containerd deadlocks if a plugin registers during the removal of a sandbox
+  // that still has containers.
   const { containers } = await cri.call('ListContainers', {});
   for (const { id, podSandboxId } of containers)
     if (podSandboxId === pod.sandboxId) await cri.call('RemoveContainer', { containerId: id });
