@@ -181,9 +181,11 @@ describe('kernel binder', () => {
     expect(inKernel(example)).toBeUndefined();
     const stray = Buffer.alloc(8);
     stray.writeBigUInt64LE(999_999_999n);
-    number.writeUInt32LE(3);
+    // A slot that is not in use: the container's follows from its cgroup id, and the repair takes 1 or 2.
+    number.writeUInt32LE(slot === 3 ? 4 : 3);
     opened.maps.cgroups.update(stray, number);
     const report = await reconcile(agent, example);
+    expect(failures).toEqual([]);
     expect(report.repaired.map(({ state }) => state)).toEqual(['enforced']);
     expect(report.strays).toBe(1);
     expect(inKernel(example)?.policy).toBe(policy);
