@@ -112,10 +112,10 @@ describe('the kernel', () => {
   });
 
   test('waits for running programs on a worker thread', async () => {
-    let turns = 0;
-    const counting = setInterval(() => turns++, 1);
-    for (let round = 0; round < 5; round++) await native.waitForReaders();
-    clearInterval(counting);
-    expect(turns).toBeGreaterThan(0);
+    // A grace period can end before any timer fires, but a worker's result always arrives after the next tick.
+    const waiting = native.waitForReaders();
+    const nextTick = new Promise((resolve) => process.nextTick(resolve, 'pending'));
+    expect(await Promise.race([waiting, nextTick])).toBe('pending');
+    await expect(waiting).resolves.toBeUndefined();
   });
 });
