@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { violation, violationStatus } from '../../harness/plugin/cluster-contents.ts';
 import { addClusterPolicy, useExample } from './example-cluster.ts';
 import { visit } from './visitor.ts';
 
@@ -126,5 +127,19 @@ describe('the views', () => {
     await see('The cluster policy cannot be read');
     await see('1 active', row('shop'));
     await inspect('managed');
+  });
+
+  it('wrap a long path before its file name', async () => {
+    const caller = '/usr/local/bin/python3.13';
+    const status = violationStatus([violation(0, '/bin/report', { caller })]);
+    await example().shop.policy('reports', { app: [] }, { status });
+    const { page, press } = await open();
+    await press('Violations');
+    await page
+      .getByRole('cell', { name: caller })
+      .getByText(caller)
+      .click({ position: { x: 1, y: 1 } });
+    await page.evaluate(`getSelection().modify('extend', 'forward', 'lineboundary')`);
+    expect(await page.evaluate('String(getSelection())')).toBe('/usr/local/bin/');
   });
 });

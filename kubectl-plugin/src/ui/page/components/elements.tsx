@@ -89,6 +89,18 @@ export function Ago({ time }: { time: string }) {
   );
 }
 
+/** A long path wraps before its file name: cut at the end of a line, `python3.13` would read as `python3.1`. */
+export function Path({ path }: { path: string }) {
+  const nameStart = path.lastIndexOf('/') + 1;
+  return (
+    <code>
+      {path.slice(0, nameStart)}
+      <wbr />
+      {path.slice(nameStart)}
+    </code>
+  );
+}
+
 /** An item of a list with the class `rows`. Its children stand at its end. */
 export function Item(props: { title: ComponentChildren; note?: string; children?: ComponentChildren }) {
   return (

@@ -3,7 +3,7 @@ import type { ListName } from '@runtime-enforcer/api/resources/rule-settings';
 import { posixWord } from '../../../output/shell-word.ts';
 import type { ContainerRulesView, PolicyRow } from '../../server/policy-view.ts';
 import { ActionButton } from './action-button.tsx';
-import { Badge, Badges, capitalize, Card, Item } from './elements.tsx';
+import { Badge, Badges, capitalize, Card, Item, Path } from './elements.tsx';
 
 const NARROWS = 'From the next exec on, it is a violation unless another rule allows it. No pod restarts.';
 
@@ -42,7 +42,7 @@ export function RulesCard({ policy, rules }: { policy: PolicyRow; rules: Contain
             <h3 class="band">{heading}</h3>
             <ul class="rows dense">
               {entries.map((executable) => (
-                <Item key={executable} title={<code>{executable}</code>}>
+                <Item key={executable} title={<Path path={executable} />}>
                   {removal !== undefined && managedBy === undefined && (
                     <ActionButton
                       look="quiet"

@@ -8,7 +8,7 @@ import type { Paged } from '../../server/paging.ts';
 import type { ViolationGroup } from '../../server/violation-groups.ts';
 import type { Route } from '../../server/route.ts';
 import { ActionButton } from './action-button.tsx';
-import { Ago, Badge, Badges, capitalize, Facts, Names, PolicyLink, WorkloadLink } from './elements.tsx';
+import { Ago, Badge, Badges, capitalize, Facts, Names, Path, PolicyLink, WorkloadLink } from './elements.tsx';
 import { type Disclosure, Table } from './lists.tsx';
 import { SelectionBar, useSelection } from './selection.tsx';
 import { groupsOf } from '../../../base/groups.ts';
@@ -65,7 +65,7 @@ export function ViolationTable({ paged, reporting, isOfOneWorkload = false }: Vi
           Executable: (group, disclosure) => <Executable group={group} disclosure={disclosure} />,
           ...place,
           Origin: ({ record }) => record.origin,
-          Caller: ({ record: { caller } }) => caller && <code>{caller}</code>,
+          Caller: ({ record: { caller } }) => caller && <Path path={caller} />,
           'Likely user': hasUsers ? LikelyUser : undefined,
           'Last seen': ({ record }) => <Ago time={record.lastObservedTimestamp} />,
         }}
@@ -119,7 +119,7 @@ function Details({ group }: { group: ViolationGroup }) {
     <div role="group" aria-label={`Details of ${executable}`}>
       <div>
         <p class="subject">
-          <code>{executable}</code> {danger && <span class="muted">{danger}</span>}
+          <Path path={executable} /> {danger && <span class="muted">{danger}</span>}
         </p>
         {users.length > 0 && (
           <p>
@@ -215,7 +215,7 @@ function Acknowledge(props: { groups: readonly ViolationGroup[]; subject: string
           <ul class="chosen">
             {groups.map(({ key, executable, workload, namespace, record }) => (
               <li key={key}>
-                <Verdict action={record.action} count={record.occurrences} /> <code>{executable}</code>{' '}
+                <Verdict action={record.action} count={record.occurrences} /> <Path path={executable} />{' '}
                 <span class="muted">
                   {workload} in {namespace}
                 </span>

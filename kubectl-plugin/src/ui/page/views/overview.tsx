@@ -1,6 +1,6 @@
 import { ALLOW_LIST_STAGES } from '../../../output/words.ts';
 import { CommonPolicy, NodeProblems, Offer } from '../components/policy-status.tsx';
-import { capitalize, Card, Heading, NamespaceLink } from '../components/elements.tsx';
+import { capitalize, Card, Heading, NamespaceLink, Path } from '../components/elements.tsx';
 import { Filters, More } from '../components/lists.tsx';
 import { describeCounts, StateBar, StateTiles, totalOf } from '../components/states.tsx';
 import { NoViolations, Signs, Verdict } from '../components/violation-table.tsx';
@@ -101,7 +101,7 @@ function Timeline({ groups }: { groups: readonly ViolationGroup[] }) {
             <div>
               <p class="subject">
                 <a href={toHref({ view: 'violations', namespace, search })}>
-                  <code>{executable}</code>
+                  <Path path={executable} />
                 </a>
                 <Signs group={group} />
               </p>

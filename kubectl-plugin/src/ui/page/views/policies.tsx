@@ -17,6 +17,7 @@ import {
   Heading,
   Item,
   NamespaceLink,
+  Path,
   PolicyLink,
   Warnings,
 } from '../components/elements.tsx';
@@ -129,7 +130,7 @@ function DeniedPrograms({ view: { policy, denied } }: { view: ViewOf<'policy'> }
       <ul class="rows">
         {denied.map(({ executable, container, occurrences, wasRunning }) => (
           <Item
-            title={<code>{executable}</code>}
+            title={<Path path={executable} />}
             note={`Container ${container} · seen ${counted(occurrences, 'time')}`}
           >
             {wasRunning && <Badge tone="amber">Found running</Badge>}
@@ -145,7 +146,7 @@ function AcknowledgedViolations({ view: { acknowledged } }: { view: ViewOf<'poli
     <Card title="Acknowledged violations">
       <ul class="rows">
         {acknowledged.map(({ violation, reason, acknowledgedAt, acknowledgedBy }) => (
-          <Item title={<code>{violation.executablePath}</code>} note={reason}>
+          <Item title={<Path path={violation.executablePath} />} note={reason}>
             <span class="muted">
               {acknowledgedBy && `By ${acknowledgedBy}, `}
               <Ago time={acknowledgedAt} />

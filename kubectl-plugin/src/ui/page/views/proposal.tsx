@@ -12,6 +12,7 @@ import {
   Heading,
   Names,
   NamespaceLink,
+  Path,
   toSentence,
   Warnings,
   WorkloadLink,
@@ -117,7 +118,7 @@ function Container({ proposal, container }: { proposal: Place; container: Learne
               <strong>
                 {similar.length === 1 ? 'A path that may change' : `${similar.length} similar paths`}
               </strong>{' '}
-              <code>{pattern}</code>
+              <Path path={pattern} />
               <Badges tone="amber" texts={risks} />
             </p>
             <ActionButton label="Use pattern" {...patternIntent(edit, pattern)} />
@@ -136,7 +137,7 @@ function Entries({ entries, edit }: { entries: readonly LearnedEntry[]; edit: Ed
         <li key={`${isPattern} ${executable}`}>
           <div>
             <p class="subject">
-              <code>{executable}</code>
+              <Path path={executable} />
               <Badges tone="amber" texts={warnings} />
               <Badges tone="gray" texts={remarks} />
             </p>
@@ -208,7 +209,7 @@ function Programs(props: { programs: readonly ProgramNode[]; showsRestricted: bo
       {programs.map(({ executablePath, restricted, interpreter, keepsRunning, commands, children }) => (
         <li>
           <p class="subject">
-            <code>{executablePath}</code>
+            <Path path={executablePath} />
             {restricted && showsRestricted && <Badge tone="violet">restricted</Badge>}
             {interpreter && <Badge tone="gray">interpreter</Badge>}
             {keepsRunning && <Badge tone="gray">keeps running</Badge>}
