@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { type Narration, narration } from '../../harness/runner/narration.ts';
 import { noteState } from '../../harness/whole-cluster/diagnosis.ts';
-import { pageSections, playSection } from '../../harness/whole-cluster/page-player.ts';
+import { pageSections, playSection, withMergedOutput } from '../../harness/whole-cluster/page-player.ts';
 import type { PlayedSection } from '../../harness/whole-cluster/played-document.ts';
 import { startWholeCluster, type WholeCluster } from '../../harness/whole-cluster/whole-cluster.ts';
 
@@ -52,5 +52,5 @@ it('has sections with commands', () => {
 });
 
 it.each(PLAYED)('$title', async (section) => {
-  await playSection(cluster, section, narrator);
+  await playSection(withMergedOutput(cluster), section, narrator);
 });

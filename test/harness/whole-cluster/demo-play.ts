@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { delimiter } from 'node:path';
 import { narration } from '../runner/narration.ts';
-import { pageSections, playSection } from './page-player.ts';
+import { pageSections, playSection, withMergedOutput } from './page-player.ts';
 import { startWholeCluster } from './whole-cluster.ts';
 
 const SHELL = '/bin/bash';
@@ -18,16 +18,17 @@ async function main(withShell: boolean): Promise<void> {
     'A cluster: the control plane on this machine, a node with kubelet and containerd in a guest',
   );
   const cluster = await startWholeCluster('shop');
+  const terminal = withMergedOutput(cluster);
   const interrupted = (): void => void cluster.stop().finally(() => process.exit(INTERRUPTED_EXIT_CODE));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, interrupted);
   try {
-    for (const section of sections.slice(0, -1)) await playSection(cluster, section, narrator);
+    for (const section of sections.slice(0, -1)) await playSection(terminal, section, narrator);
     if (withShell) {
       narrator.print('Opening a shell with kubectl, the plugin and helm. Type `exit` to delete the cluster.');
       await shell(await cluster.user.environment());
     }
     for (const section of sections.slice(-1)) {
-      await playSection(cluster, section, narrator).catch((error: unknown) => {
+      await playSection(terminal, section, narrator).catch((error: unknown) => {
         // The user may already have cleaned up in the shell.
         if (!withShell) throw error;
         const [command = ''] = String(error).split('\n');

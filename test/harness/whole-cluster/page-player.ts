@@ -25,6 +25,13 @@ export async function pageSections(file: string): Promise<readonly PlayedSection
   return parseSections(await readFile(join(REPOSITORY, 'docs', file), 'utf8'));
 }
 
+/** Sends each command's standard error to its standard output, so that the lines keep the order of a terminal. */
+export function withMergedOutput({ user }: Pick<WholeCluster, 'user'>): Pick<WholeCluster, 'user'> {
+  return {
+    user: { ...user, command: async (line, options) => await user.command(`exec 2>&1; ${line}`, options) },
+  };
+}
+
 /**
  * Runs the commands of a section as the cluster administrator, and prints them.
  *
