@@ -8,10 +8,11 @@ import { createBoundPod, SHELL, SLEEP } from '../../harness/whole-cluster/worklo
 import { readStartRelease } from './start-release.ts';
 import { expectRollbackTo, expectUpgradeFrom } from './upgrade.ts';
 
-/** For each release, an entry that it has added, and a setting that it cannot read. */
-const CASES: Readonly<Record<string, { readonly entry: string; readonly later: object }>> = {
+/** For each release, an entry in its newest form, and a setting that it cannot read, if there is one. */
+const CASES: Readonly<Record<string, { readonly entry: string; readonly later?: object }>> = {
   '0.4.0': { entry: 'true {}', later: { allowedShellCommands: ['ping -c1 {}{}'] } },
   '0.5.0': { entry: 'true {}{}', later: { initFiles: 'Allow' } },
+  '0.6.0': { entry: 'true {}{}' },
 };
 const RELEASE = readStartRelease();
 const { entry, later } = CASES[RELEASE.name] ?? expect.fail(`no case for ${RELEASE.name}`);
@@ -67,14 +68,16 @@ it(`upgrades from ${RELEASE.name}, with no forbidden start, and keeps an opening
 
 it(`rolls back to ${RELEASE.name} as the manual says, and keeps both`, async () => {
   const { cluster, tenant } = started();
-  const exceptions = [{ container: 'main', executables: later }];
-  await tenant.kubectl(
-    'apply -f -',
-    JSON.stringify(createPolicyObject('texts', {}, { ...RULES, exceptions })),
-  );
-  const doctor = `kubectl runtime-enforcer doctor --rollback-to ${RELEASE.name}`;
-  expect((await cluster.user.command(doctor, { limitMs: STARTS_MS })).code).toBe(3);
-  await tenant.plugin(`policy prune --rollback-to ${RELEASE.name} --yes`);
+  if (later !== undefined) {
+    const exceptions = [{ container: 'main', executables: later }];
+    await tenant.kubectl(
+      'apply -f -',
+      JSON.stringify(createPolicyObject('texts', {}, { ...RULES, exceptions })),
+    );
+    const doctor = `kubectl runtime-enforcer doctor --rollback-to ${RELEASE.name}`;
+    expect((await cluster.user.command(doctor, { limitMs: STARTS_MS })).code).toBe(3);
+    await tenant.plugin(`policy prune --rollback-to ${RELEASE.name} --yes`);
+  }
   await tenant.plugin(`doctor --rollback-to ${RELEASE.name}`);
 
   await expectRollbackTo(RELEASE, started(), loop);

@@ -24,6 +24,7 @@ const UPGRADES: Readonly<Record<UntaggedRelease['version'], 'upgrade' | 'rollbac
   '0.3.0': 'upgrade',
   '0.4.0': 'rollback',
   '0.5.0': 'rollback',
+  '0.6.0': 'rollback',
 };
 
 /** The README's installation, `npm run release`, upgrades from each release, and the build of the images in a container. */

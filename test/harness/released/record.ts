@@ -64,6 +64,7 @@ const VALUE_CASES = {
   '0.3.0': 'test/cluster/chart/value-cases.ts',
   '0.4.0': 'test/cluster/chart/value-cases.ts',
   '0.5.0': 'test/cluster/chart/value-cases.ts',
+  '0.6.0': 'test/cluster/chart/value-cases.ts',
 } as const;
 
 /**

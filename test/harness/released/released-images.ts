@@ -14,6 +14,7 @@ const BUILDERS = {
   '0.3.0': 'tools/release/images/main.ts',
   '0.4.0': 'tools/release/images/main.ts',
   '0.5.0': 'tools/release/images/main.ts',
+  '0.6.0': 'tools/release/images/main.ts',
 } as const;
 
 export interface BuiltRelease {

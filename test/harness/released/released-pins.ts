@@ -16,6 +16,7 @@ const MODULES = {
   '0.3.0': SINCE_0_2_0,
   '0.4.0': SINCE_0_2_0,
   '0.5.0': SINCE_0_2_0,
+  '0.6.0': SINCE_0_2_0,
 } as const;
 
 /**

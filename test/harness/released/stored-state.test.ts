@@ -3,6 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readIdentityFile } from '@runtime-enforcer/agent/cluster/identity-file';
 import { createImplicitPolicyStore } from '@runtime-enforcer/agent/cluster/implicit-policy-store';
+import { readInitRunFile } from '@runtime-enforcer/agent/cluster/init-run-file';
+import { InitHistory } from '@runtime-enforcer/agent/pods/init-history';
 import { createImplicitPolicies } from '@runtime-enforcer/agent/containers/policy-choice';
 import { PreviousContainers } from '@runtime-enforcer/agent/node/previous-containers';
 import { createKnownPods } from '@runtime-enforcer/agent/standalone/known-pods';
@@ -218,7 +220,7 @@ describe.each(UNTAGGED_RELEASES.slice(1))('the state files of $name', ({ name })
   it('policies that apply without being named (--journal-dir): each is read whole', async () => {
     const folder = 'namespace-defaults';
     const files = await readdir(join(directory, folder));
-    const counts = { '0.1.0': 0, '0.1.0+2': 1, '0.2.0': 3, '0.3.0': 4, '0.4.0': 4, '0.5.0': 4 };
+    const counts = { '0.1.0': 0, '0.1.0+2': 1, '0.2.0': 3, '0.3.0': 4, '0.4.0': 4, '0.5.0': 4, '0.6.0': 4 };
     expect(files).toHaveLength(counts[name]);
     const store = createImplicitPolicyStore({
       directory: join(directory, folder),
@@ -331,8 +333,8 @@ describe.each(UNTAGGED_RELEASES.slice(4))('what 0.4.0 added, as $name stored it'
   });
 });
 
-describe('what 0.5.0 added', () => {
-  useStoredFiles('0.5.0');
+describe.each(UNTAGGED_RELEASES.slice(5))('what 0.5.0 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
 
   it.each([
     ['ping -c1 host.example', 'allowed'],
@@ -381,6 +383,22 @@ describe('what 0.5.0 added', () => {
     expect([...(await readViolationFile(join(directory, 'displaced-violations.jsonl')))]).toMatchObject([
       { executablePath: '/usr/bin/curl', displacedCount: 1 },
     ]);
+  });
+});
+
+describe.each(UNTAGGED_RELEASES.slice(6))('what 0.6.0 added, as $name stored it', ({ name }) => {
+  useStoredFiles(name);
+
+  it('runs of init containers (--journal-dir): both runs keep their spans', async () => {
+    const [pod] = await readInitRunFile(directory);
+    expect(pod?.podUid).toBe('u1');
+    const history = new InitHistory(pod?.layout, pod?.runs);
+    history.addStart('main', 's2', () => 200_000);
+    const spans = [
+      { fromMs: 10_000, untilMs: 12_500 },
+      { fromMs: 100_000, untilMs: 103_000 },
+    ];
+    expect(history.times).toEqual({ spans: new Map([['tools', spans]]), isCurrent: true });
   });
 });
 

@@ -34,6 +34,7 @@ export async function writeStoredData(sources, version, directory) {
   const hasExceptions = !['0.1.0', '0.2.0'].includes(version);
   const hasShellCommands = hasExceptions && version !== '0.3.0';
   const hasWideHoles = hasShellCommands && version !== '0.4.0';
+  const hasInitFiles = hasWideHoles && version !== '0.5.0';
   const { fakeContainer, fakeEvent, fakeKey, fakeReporting } = await load('fake-kernel');
   const { log, counters } = fakeReporting();
   const failures = (place) => {
@@ -291,6 +292,30 @@ export async function writeStoredData(sources, version, directory) {
       (violation) => `${toViolationLine(violation, '2026-01-31T12:00:00Z')}\n`,
     );
     writeFileSync(join(directory, 'displaced-violations.jsonl'), lines.join(''));
+  }
+
+  if (hasInitFiles) {
+    // The agent watches the first run, and takes the run after a reboot from the pod's status.
+    const { readInitLayout, readStatusRun } = await import(join(sources, 'lib/api/src/policy/init-runs.ts'));
+    const initLayout = readInitLayout({
+      initContainers: [
+        { name: 'proxy', restartPolicy: 'Always' },
+        { name: 'copy', volumeMounts: [{ name: 'tools' }] },
+      ],
+      volumes: [{ name: 'tools', emptyDir: {} }],
+    });
+    const history = new (await load('init-history')).InitHistory(initLayout);
+    history.watch('s1');
+    for (const [name, atMs] of Object.entries({ proxy: 9_000, copy: 10_000, main: 12_500 }))
+      history.addStart(name, 's1', () => atMs);
+    history.addCreation('main', 's2');
+    const terminated = { startedAt: '1970-01-01T00:01:40Z', finishedAt: '1970-01-01T00:01:42Z', exitCode: 0 };
+    const initRun = readStatusRun(initLayout, {
+      initContainerStatuses: [{ name: 'copy', state: { terminated } }],
+    });
+    history.addPod({ initLayout, initRun }, 50_000);
+    const { writeInitRunFile } = await load('init-run-file');
+    await writeInitRunFile(directory, [{ podUid: 'u1', layout: initLayout, runs: history.runs }]);
   }
 
   if (hasConditions) {

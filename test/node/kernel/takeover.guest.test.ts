@@ -46,6 +46,21 @@ const conditions = {
 };
 const onlyImage = { allowed: [LONG_PATH], imageFiles: 'All', drift: 'Deny', denied: [ONLY_OWN] };
 const onlyImageWithDrift = { ...onlyImage, allowed: [LONG_PATH, CREATED], allowedDrift: [CREATED] };
+const widePlaceholders: Usage = {
+  policies: [
+    { ...conditions, allowedDrift: [CREATED], allowedShellCommands: ['0 host {}', '0 file {}{}'] },
+    onlyImageWithDrift,
+  ],
+  forbidden: [UNLISTED, DENIED, SHELL, ONLY_OWN],
+  allowed: [
+    [LONG_PATH],
+    [MATCHED],
+    PROBE,
+    [CREATED],
+    [APPLICATION, SHELL, '-c', '0 host a.example'],
+    [APPLICATION, SHELL, '-c', "0 file 'a b'"],
+  ],
+};
 /** The features of each release, with an exec that each of them decides. */
 const USAGES = {
   '0.1.0': { policies: [listed], forbidden: [UNLISTED], allowed: [[LONG_PATH]] },
@@ -68,20 +83,10 @@ const USAGES = {
     forbidden: [UNLISTED, DENIED, SHELL, ONLY_OWN],
     allowed: [[LONG_PATH], [MATCHED], PROBE, [CREATED], [APPLICATION, SHELL, '-c', '0 host a.example']],
   },
-  '0.5.0': {
-    policies: [
-      { ...conditions, allowedDrift: [CREATED], allowedShellCommands: ['0 host {}', '0 file {}{}'] },
-      onlyImageWithDrift,
-    ],
-    forbidden: [UNLISTED, DENIED, SHELL, ONLY_OWN],
-    allowed: [
-      [LONG_PATH],
-      [MATCHED],
-      PROBE,
-      [CREATED],
-      [APPLICATION, SHELL, '-c', '0 host a.example'],
-      [APPLICATION, SHELL, '-c', "0 file 'a b'"],
-    ],
+  '0.5.0': widePlaceholders,
+  '0.6.0': {
+    ...widePlaceholders,
+    policies: widePlaceholders.policies.map((executables) => ({ ...executables, initFiles: 'Allow' })),
   },
 } satisfies Record<string, Usage>;
 
