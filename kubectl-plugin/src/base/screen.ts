@@ -10,7 +10,7 @@ import type { Line } from './line.ts';
 
 /** A command, unlike the sentence "kubectl exec may start it". */
 const COMMAND =
-  /^(?:kubectl (?:runtime-enforcer|annotate|apply|auth|cluster-info|config|create|delete|describe|edit|get|label|logs|patch|rollout)(?: |$)|kubectl (?:(?:exec|debug) )?-|helm (?:install|upgrade) )/;
+  /^(?:kubectl (?:runtime-enforcer|annotate|apply|auth|cluster-info|config|create|delete|describe|edit|get|label|logs|patch|rollout)(?: |$)|kubectl (?:(?:exec|debug) )?-|helm (?:install |upgrade |--kube))/;
 const PROGRAM = /^(?:kubectl|helm)\b/;
 const PATH = /(?:^|[^\w.-])\//;
 /** The fields of resources that hold shell texts. */

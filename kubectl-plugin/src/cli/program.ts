@@ -7,6 +7,8 @@ import { KUBE_FLAGS, type KubeFlags } from '../cluster/kube-flags.ts';
 import { type CommandContext, createCommandOptions } from '../cluster/command-context.ts';
 import { EXIT_OK, type ExitCode } from '../base/exit-code.ts';
 import { UsageError } from '../base/plugin-error.ts';
+import { setClusterOptions } from '../base/programs.ts';
+import { toClusterOptions } from '../cluster/cluster-options.ts';
 import { formatLine, type Terminal } from '../base/terminal.ts';
 import { normalizeArguments } from './arguments.ts';
 import type { CommandSpec } from './command-spec.ts';
@@ -57,7 +59,9 @@ export async function runProgram(
     const { load } = spec;
     if (load === undefined) return;
     command.action(async () => {
-      const context = withUserTexts(openContext(kubeFlags(program.opts())), terminal, command.args);
+      const flags = kubeFlags(program.opts());
+      setClusterOptions(toClusterOptions(flags));
+      const context = withUserTexts(openContext(flags), terminal, command.args);
       // If the parent command has the same option, commander stores the value there.
       const options = createCommandOptions(command.optsWithGlobals());
       const run = await load();

@@ -14,6 +14,7 @@ import { checkRollouts } from './rollout-checks.ts';
 import { checkResources } from './resource-checks.ts';
 import { checkStartupTaints } from './startup-checks.ts';
 import { checkUncheckedContainers } from './unchecked-containers.ts';
+import { HELM, KUBECTL, PLUGIN } from '../base/programs.ts';
 
 const INSTALLATION_CHECKS = [
   checkCustomResources,
@@ -44,13 +45,15 @@ const RESTRICTED_FACTS = [
   'workloads',
 ] as const satisfies readonly (keyof ClusterFacts)[];
 
-const NOT_INSTALLED: Finding = {
-  check: 'installation',
-  severity: 'error',
-  subject: 'Runtime Enforcer',
-  message: `it is not installed (if a node still denies, see docs/operate/upgrade.md#clear-a-node-that-still-denies); push its images with "${PUSH_COMMAND}", and then install the chart`,
-  repair: `helm install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace -f ${PUSHED_VALUES} --set certificates.mode=generated`,
-};
+function reportNotInstalled(): Finding {
+  return {
+    check: 'installation',
+    severity: 'error',
+    subject: 'Runtime Enforcer',
+    message: `it is not installed (if a node still denies, see docs/operate/upgrade.md#clear-a-node-that-still-denies); push its images with "${PUSH_COMMAND}", and then install the chart`,
+    repair: `${HELM} install runtime-enforcer charts/runtime-enforcer -n runtime-enforcer --create-namespace -f ${PUSHED_VALUES} --set certificates.mode=generated`,
+  };
+}
 
 const RANK: Readonly<Record<Severity, number>> = { error: 0, warning: 1, note: 2 };
 
@@ -61,7 +64,7 @@ const RANK: Readonly<Record<Severity, number>> = { error: 0, warning: 1, note: 2
 export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly Finding[] {
   const blind = checkPermissions(facts, namespace);
   const installation = isAbsent(facts)
-    ? [NOT_INSTALLED]
+    ? [reportNotInstalled()]
     : INSTALLATION_CHECKS.flatMap((check) => check(facts));
   const others = [...checkRuntimes(facts), ...checkResources(facts), ...checkUncheckedContainers(facts)];
   return [...installation, ...checkRollouts(facts, installation), ...others, ...blind].toSorted(bySeverity);
@@ -69,7 +72,7 @@ export function diagnose(facts: ClusterFacts, namespace = 'default'): readonly F
 
 /** All facts that RBAC hides are reported in one finding, because they have one cause. */
 function checkPermissions(facts: ClusterFacts, namespace: string): readonly Finding[] {
-  const base = { check: 'permissions', severity: 'warning', repair: 'kubectl auth can-i --list' } as const;
+  const base = { check: 'permissions', severity: 'warning', repair: `${KUBECTL} auth can-i --list` } as const;
   const forbidden: Finding[] = [];
   const failed: Finding[] = [];
   for (const name of RESTRICTED_FACTS) {
@@ -82,7 +85,7 @@ function checkPermissions(facts: ClusterFacts, namespace: string): readonly Find
   if (forbidden.length <= 1) return [...forbidden, ...failed];
   const hidden = forbidden.map(({ subject }) => subject).join(', ');
   const message = `cannot be checked: doctor reads all namespaces, also with -n, and you may not list ${hidden}; ask an administrator to run it, or check your namespace`;
-  const repair = `kubectl runtime-enforcer workloads -n ${namespace}`;
+  const repair = `${PLUGIN} workloads -n ${namespace}`;
   return [{ ...base, subject: 'cluster', message, repair }, ...failed];
 }
 

@@ -16,6 +16,7 @@ import { findCovered, listCheckedContainers } from '../views/exception-coverage.
 import { isParsed, orError } from '../views/protection-facts.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { type ClusterFacts, type Finding, itemsOf, targetOf } from './facts.ts';
+import { KUBECTL, PLUGIN } from '../base/programs.ts';
 
 type Policy = ClusterWorkloadPolicy | WorkloadPolicy;
 
@@ -68,7 +69,7 @@ function describeOpening(policy: Policy, opening: ListedException, nowMs: number
   let repair = listCommand(namespace);
   if (namespace !== undefined && (container ?? image) === undefined) {
     const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
-    repair = `kubectl runtime-enforcer unprotect ${operand} --for 0`;
+    repair = `${PLUGIN} unprotect ${operand} --for 0`;
   }
   return {
     check: 'openings',
@@ -106,7 +107,7 @@ function checkStored(policy: Policy): Finding[] {
     : `clusterworkloadpolicy ${policy.metadata.name}`;
   const removal = { [TEMPORARY_EXCEPTIONS_KEY]: null };
   const patch = JSON.stringify({ metadata: { labels: removal, annotations: removal } });
-  const repair = `kubectl patch ${target} --type merge -p ${shellWord(patch)}`;
+  const repair = `${KUBECTL} patch ${target} --type merge -p ${shellWord(patch)}`;
   return [{ check: 'invalid-exceptions', severity: 'error', subject: subjectOf(policy), message, repair }];
 }
 
@@ -118,5 +119,5 @@ function subjectOf(policy: Policy): string {
 }
 
 function listCommand(namespace: string | undefined): string {
-  return `kubectl runtime-enforcer policy exceptions ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+  return `${PLUGIN} policy exceptions ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
 }

@@ -11,6 +11,7 @@ import { templatePolicy } from '../cluster/workloads.ts';
 import { toExportCommand } from '../views/binding-step.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
 import { type ClusterFacts, type Finding, itemsOf, type Problem } from './facts.ts';
+import { KUBECTL, PLUGIN } from '../base/programs.ts';
 
 /** If more workloads than this have the same cause, they are reported in one finding. */
 const MAX_LISTED_WORKLOADS = 5;
@@ -38,7 +39,7 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
       const which = pod.policies.length > 1 ? 'a policy' : `policy "${pod.policyName}"`;
       const message = `${which} is not enforced: ${pod.why}`;
       const repair = pod.policy
-        ? `kubectl describe pod ${pod.podName} -n ${pod.namespace}`
+        ? `${KUBECTL} describe pod ${pod.podName} -n ${pod.namespace}`
         : repairWithoutPolicy(pod, facts);
       return { check: 'unbound-pods', severity: 'error', subject, message, repair };
     });
@@ -68,14 +69,14 @@ function repairWithoutPolicy(pod: JudgedPod, { proposals, workloads }: ClusterFa
       object.metadata.namespace === namespace,
   );
   if (isProposed && owner !== undefined && findTool(owner.object) !== undefined)
-    return `kubectl runtime-enforcer ${toExportCommand(policyName, namespace).join(' ')}`;
-  if (isProposed) return `kubectl runtime-enforcer promote ${policyName} -n ${namespace}`;
+    return `${PLUGIN} ${toExportCommand(policyName, namespace).join(' ')}`;
+  if (isProposed) return `${PLUGIN} promote ${policyName} -n ${namespace}`;
   if (owner === undefined || templatePolicy(owner.object, owner.resource) === undefined)
-    return `kubectl delete pod ${podName} -n ${namespace}`;
+    return `${KUBECTL} delete pod ${podName} -n ${namespace}`;
   // The template of a Job cannot be changed.
   return owner.resource.kind === 'Job'
-    ? `kubectl delete job ${workloadName} -n ${namespace}`
-    : `kubectl runtime-enforcer unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
+    ? `${KUBECTL} delete job ${workloadName} -n ${namespace}`
+    : `${PLUGIN} unbind ${owner.resource.singular}/${workloadName} -n ${namespace}`;
 }
 
 /** Finds pods whose required-plugins annotations are invalid or cover only some containers. */
@@ -91,7 +92,7 @@ export function checkRequiredPlugins({ podObjects, owners }: ClusterFacts): read
   );
   return alike.map((group): Finding => {
     const [{ place, problem }] = group;
-    const repair = `kubectl get pod ${place.podName} -n ${place.namespace} -o jsonpath='{.metadata.annotations}'`;
+    const repair = `${KUBECTL} get pod ${place.podName} -n ${place.namespace} -o jsonpath='{.metadata.annotations}'`;
     return { check: 'required-plugins', ...problem, subject: podsSubject(place, group.length), repair };
   });
 }

@@ -16,6 +16,7 @@ import { type ClusterFacts, type Finding, itemsOf } from './facts.ts';
 import { logsOf } from './installation-checks.ts';
 import { CHANGE_GRACE_MS, isJoining, isLeaving, isRecent, servedNodes } from './progress.ts';
 import { groupsOf } from '../base/groups.ts';
+import { KUBECTL, PLUGIN } from '../base/programs.ts';
 
 const SHOWN_NAMESPACES = 3;
 const SHOWN_NODES = 3;
@@ -120,7 +121,7 @@ function isOverdue({ metadata }: WorkloadPolicy, { nowMs }: ClusterFacts): boole
 }
 
 export function aboutPolicy({ metadata: { namespace, name } }: WorkloadPolicy, message: string): Finding {
-  const repair = `kubectl runtime-enforcer policy show ${name} -n ${namespace}`;
+  const repair = `${PLUGIN} policy show ${name} -n ${namespace}`;
   const subject = `WorkloadPolicy ${namespace}/${name}`;
   return { check: 'policies', severity: 'error', subject, message, repair };
 }
@@ -133,9 +134,11 @@ export function checkClusterPolicies(facts: ClusterFacts): readonly Finding[] {
     const parsed = parseClusterWorkloadPolicy(object);
     if (!parsed.ok) {
       const message = parsed.errors.slice(0, 1).map(formatFieldError).join('');
-      return [{ ...base, severity: 'error', message, repair: `kubectl edit clusterworkloadpolicy ${name}` }];
+      return [
+        { ...base, severity: 'error', message, repair: `${KUBECTL} edit clusterworkloadpolicy ${name}` },
+      ];
     }
-    const repair = `kubectl describe clusterworkloadpolicy ${name}`;
+    const repair = `${KUBECTL} describe clusterworkloadpolicy ${name}`;
     const { status } = parsed.value;
     if (status?.observedGeneration === undefined) {
       const isNew = isRecent(object.metadata['creationTimestamp'], CHANGE_GRACE_MS, facts);

@@ -9,10 +9,11 @@ import { findTool } from '../cluster/git-managers.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { templatePolicy } from '../cluster/workloads.ts';
 import { counted } from '../output/named.ts';
-import { shellWord } from '../output/shell-word.ts';
+import { formatClusterCommand } from '../output/shell-word.ts';
 import { findReplacement } from '../views/binding-step.ts';
 import { toWorkloadObject } from '../views/workload-pods.ts';
 import { type Cause, type ClusterFacts, type Finding, itemsOf, type KnownWorkload } from './facts.ts';
+import { PLUGIN } from '../base/programs.ts';
 
 /** The chart installs this admission policy where it cannot bind pods. */
 const NO_AUTO_BIND = '-no-auto-bind';
@@ -50,7 +51,7 @@ function adviseOnMissing({ resource, object }: KnownWorkload, policy: string): C
     };
   // The template of a Job cannot be changed.
   if (resource.kind === 'Job') return { message: `${problem}; create the policy` };
-  const repair = `kubectl runtime-enforcer unbind ${resource.singular}/${name} -n ${namespace}`;
+  const repair = `${PLUGIN} unbind ${resource.singular}/${name} -n ${namespace}`;
   return { message: `${problem}; create the policy, or else remove the label`, repair };
 }
 
@@ -94,7 +95,7 @@ export function checkAutoBinding(facts: ClusterFacts): readonly Finding[] {
       {
         ...base,
         message: `${problem}; only new pods get the label`,
-        repair: command.map(shellWord).join(' '),
+        repair: formatClusterCommand(command),
       },
     ];
   });

@@ -131,7 +131,7 @@ function findOwnPolicy({ objects, policies }: NamespaceState): KubeObject | unde
   if (spec.binding.allPods === true) {
     throw new PluginError(
       `${named('WorkloadPolicy', metadata)} was converted, and applies to all pods`,
-      `change it with: kubectl runtime-enforcer protect namespace ${metadata.namespace}`,
+      `change it with: ${PLUGIN} protect namespace ${metadata.namespace}`,
     );
   }
   if (hasImageFiles(spec.defaultRules)) return own;

@@ -10,7 +10,7 @@ import { getObject, type NamespacedName, objectAt, POLICIES, policyStatusOf } fr
 import { describePolicy } from '../cluster/policy-lookup.ts';
 import { describeAcknowledgementEffect } from '../views/acknowledgement-effect.ts';
 import { type Plan, PLUGIN, saying, type PlanStep } from './plan.ts';
-import { CHECK_CONTROLLER } from './waits.ts';
+import { createControllerTimeout } from './waits.ts';
 
 /** The violations of one policy that are to be acknowledged. */
 export interface Acknowledgement {
@@ -49,7 +49,7 @@ export function planAcknowledgements(
       const { violations } = policyStatusOf(await getObject(connection.client, POLICIES, place));
       if (!violations.some(({ id }) => records.some((each) => each.id === id))) return { done: [] };
       const pending = `the controller has not acknowledged the violations of ${describePolicy(policy)} yet`;
-      return { pending, timeout: new PluginError(pending, CHECK_CONTROLLER) };
+      return { pending, timeout: createControllerTimeout(pending) };
     },
   }));
   const writes = targets.map((target) => annotate(connection, target, reason));

@@ -5,7 +5,6 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { listOf, textOf, unchecked } from '../base/kube-types.ts';
-import { PluginError } from '../base/plugin-error.ts';
 import type { Attempt } from '../base/poll.ts';
 import type { Connection } from '../cluster/connection.ts';
 import {
@@ -33,10 +32,11 @@ import {
 } from './plan.ts';
 import { reportMode } from './policy-mode.ts';
 import { clusterScope } from './namespace-policy.ts';
-import { awaitClusterPolicy, CHECK_CONTROLLER } from './waits.ts';
+import { awaitClusterPolicy, createControllerTimeout } from './waits.ts';
 import type { Note } from '../base/terminal.ts';
 import { describeDenying } from './unprotection.ts';
 import { listPolicies, listCopies } from '../views/protection-facts.ts';
+import { KUBECTL } from '../base/programs.ts';
 
 /** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
 const CONFIRMATION_MS = 30_000;
@@ -87,7 +87,7 @@ async function planClusterMonitoring({ target, existing, outage }: ClusterReleas
   if (denying.length > 0) {
     const namespaces = new Set(denying.map(({ namespace }) => textOf(namespace) || 'all namespaces'));
     warnings.push(
-      `exceptions keep protect mode in ${shortList([...namespaces])}; change them with: kubectl edit clusterworkloadpolicy ${name}`,
+      `exceptions keep protect mode in ${shortList([...namespaces])}; change them with: ${KUBECTL} edit clusterworkloadpolicy ${name}`,
     );
   }
   if (spec.trial !== undefined) warnings.push('this drops its trial, with its exceptions and violations');
@@ -117,7 +117,7 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
   async function check(): Promise<Progress> {
     const left = await listCoveredNamespaces(target);
     if (left.length === 0) return { done: ['It no longer applies to any namespace.'] };
-    const timeout = new PluginError(`it is still in force in: ${shortList(left)}`, CHECK_CONTROLLER);
+    const timeout = createControllerTimeout(`it is still in force in: ${shortList(left)}`);
     // Without a controller, nothing removes the managed policies, so waiting cannot help.
     if (outage !== undefined) throw timeout;
     return { pending: `it is still in force in ${counted(left.length, 'namespace')}`, timeout };

@@ -7,7 +7,7 @@ import {
 } from '../cluster/objects.ts';
 import { isCopyOf } from './managed-copies.ts';
 import type { Wait } from './plan.ts';
-import { type AwaitedChange, awaitPolicy, CHECK_CONTROLLER } from './waits.ts';
+import { type AwaitedChange, awaitPolicy, createControllerTimeout } from './waits.ts';
 
 export interface AwaitedEdit extends AwaitedChange {
   /** The policy that nodes load. */
@@ -36,7 +36,7 @@ export function awaitEdit({ policy, source, change, ...others }: AwaitedEdit): W
       )
         return await loaded.check(attempt);
       const pending = `the controller has not copied the exception to ${policy.title} yet`;
-      return { pending, timeout: new PluginError(pending, CHECK_CONTROLLER) };
+      return { pending, timeout: createControllerTimeout(pending) };
     },
   };
 }

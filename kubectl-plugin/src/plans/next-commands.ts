@@ -4,7 +4,7 @@ import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { statusErrorOf } from '../cluster/objects.ts';
-import { shellWord } from '../output/shell-word.ts';
+import { formatClusterCommand } from '../output/shell-word.ts';
 import type { ListedWorkload } from '../output/workload-row.ts';
 import { describeCommit, findReplacement } from '../views/binding-step.ts';
 import {
@@ -40,7 +40,7 @@ export function listWorkloadSteps(facts: WorkloadFacts, selector?: LabelSelector
       const command = findNextCommand(workload, violations);
       const inGit = command[0] === 'export' ? describeNextCommit(workload) : undefined;
       const note = [row.note, inGit ?? ''].filter((each) => each !== '').join('; ');
-      return { ...row, note, violations, nextStep: command.map(shellWord).join(' ') };
+      return { ...row, note, violations, nextStep: formatClusterCommand(command) };
     });
 }
 

@@ -54,6 +54,7 @@ import { findBindingStep } from '../views/binding-step.ts';
 import { type Amendments, coverageNotes, hasVaried } from '../views/proposal-findings.ts';
 import { type Plan, PLUGIN, saying, toWarnings, type Wait } from './plan.ts';
 import type { Note } from '../base/terminal.ts';
+import { KUBECTL } from '../base/programs.ts';
 
 /** How long the controller may take to replace the failure of a previous attempt. */
 const RETRY_MS = 2_000;
@@ -276,7 +277,7 @@ function awaitPromotion(connection: Connection, promotion: Promotion, before: st
       if (failure !== undefined && (failure !== before || isLast || waitedMs >= RETRY_MS)) {
         throw new PluginError(
           `policy promotion failed: ${failure}`,
-          `see the events: kubectl describe wpp ${name} -n ${namespace}`,
+          `see the events: ${KUBECTL} describe wpp ${name} -n ${namespace}`,
         );
       }
       const timeout = new PluginError(

@@ -37,6 +37,7 @@ import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.
 import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { listCopies } from '../views/protection-facts.ts';
+import { KUBECTL } from '../base/programs.ts';
 
 const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
   ['allow', 'add'],
@@ -223,7 +224,7 @@ function onlyAdds({ handle, target }: RuleSource): PluginError {
   if (handle === target) return new PluginError('an exception can only add to the rules');
   return new PluginError(
     `an exception can only add to the rules of ${handle.title}`,
-    `kubectl edit clusterworkloadpolicy ${handle.name}`,
+    `${KUBECTL} edit clusterworkloadpolicy ${handle.name}`,
   );
 }
 

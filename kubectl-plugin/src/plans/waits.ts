@@ -34,8 +34,12 @@ import { groupByWorkload } from '../views/workload-pods.ts';
 import { areCopiesInForce, type Coverage, isInForce, listLateNodes } from './late-nodes.ts';
 import { findCurrentCopies } from './managed-copies.ts';
 import { PLUGIN, type Wait, type Progress } from './plan.ts';
+import { KUBECTL } from '../base/programs.ts';
 
-export const CHECK_CONTROLLER = `check the controller: ${PLUGIN} doctor`;
+/** The error for a wait that only the controller can end. */
+export function createControllerTimeout(message: string): PluginError {
+  return new PluginError(message, `check the controller: ${PLUGIN} doctor`);
+}
 const CHANGE_SOURCE =
   'an operator or a tool that applies it from git may have done that; make the change there';
 /** A rollout can end sooner than the owner of a workload restores its template. */
@@ -68,7 +72,7 @@ export function awaitPolicy(
         if (storedManagerOf(object) === undefined)
           throw new PluginError(`the change of ${title} was undone`, CHANGE_SOURCE);
         const pending = `the controller has not copied the exception to ${title} yet`;
-        return { pending, timeout: new PluginError(pending, CHECK_CONTROLLER) };
+        return { pending, timeout: createControllerTimeout(pending) };
       }
       const policy = withReadStatus(policyOrOutlineOf(object));
       const { status } = policy;
@@ -111,7 +115,7 @@ export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, c
       const policy = withReadStatus(clusterPolicyOrOutlineOf(object));
       const { metadata, status } = policy;
       if (status === undefined || status.observedGeneration !== metadata.generation) {
-        const timeout = new PluginError(message, CHECK_CONTROLLER);
+        const timeout = createControllerTimeout(message);
         return { pending: 'the controller has not reported the change', timeout };
       }
       const { readyNamespaces, selectedNamespaces, overriddenNamespaces, namespacesWithIssues } = status;
@@ -130,7 +134,10 @@ export function awaitClusterPolicy({ client, name, title, get }: ObjectHandle, c
       return {
         notes: namespacesWithIssues.map(warnOfIssue),
         pending: `${readyNamespaces} of ${counted(total, 'namespace')} ready`,
-        timeout: new PluginError(message, `see its status: kubectl describe clusterworkloadpolicy ${name}`),
+        timeout: new PluginError(
+          message,
+          `see its status: ${KUBECTL} describe clusterworkloadpolicy ${name}`,
+        ),
       };
     },
   };
@@ -184,7 +191,7 @@ export function awaitPods(
   policy: string | undefined,
 ): Wait {
   const { namespace, title, get } = objectAt(connection, resource, name);
-  const remedy = `the pod template is changed; see: kubectl rollout status ${resource.singular}/${name} -n ${namespace}`;
+  const remedy = `the pod template is changed; see: ${KUBECTL} rollout status ${resource.singular}/${name} -n ${namespace}`;
   const timeout = new PluginError(`${title}: timed out waiting for the rollout`, remedy);
   let hadFailed = false;
   let isRecent = false;

@@ -22,7 +22,7 @@ import {
 } from '../cluster/objects.ts';
 import { containerNames, parseWorkload, templatePolicy } from '../cluster/workloads.ts';
 import { counted, shortList } from '../output/named.ts';
-import { shellWord } from '../output/shell-word.ts';
+import { formatClusterCommand } from '../output/shell-word.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
 import { describeWorkloads, type WorkloadDetails } from '../views/workload-rows.ts';
@@ -172,7 +172,7 @@ const PLAN_COLUMNS: readonly Column<Entry>[] = [
 const LEFT_OUT_COLUMNS: readonly Column<Entry<ManualStep>>[] = [
   ...NAME_COLUMNS,
   { title: 'LEFT OUT BECAUSE', overflow: 'note', cell: ({ step }) => step.reason },
-  { title: 'NEXT STEP', overflow: 'verbatim', cell: ({ step }) => step.command.map(shellWord).join(' ') },
+  { title: 'NEXT STEP', overflow: 'verbatim', cell: ({ step }) => formatClusterCommand(step.command) },
 ];
 
 function remarksOn(entry: Entry): readonly string[] {

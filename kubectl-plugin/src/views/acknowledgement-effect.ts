@@ -15,6 +15,7 @@ import { shellWord } from '../output/shell-word.ts';
 import { formatAdvice } from '../output/advice.ts';
 import { adviseOnRecording } from './next-steps.ts';
 import { guide } from './violation-remedies.ts';
+import { PLUGIN } from '../base/programs.ts';
 
 const UNSEEN: Readonly<Record<UnseenPart, string>> = {
   program: 'the programs are unknown',
@@ -51,7 +52,7 @@ export function describeAcknowledgementEffect(
     const words = ['violations', '--policy', name, '-n', namespace, '-o', 'wide'];
     notes.push(
       `The alert on ${listPrograms(remaining)} continues for ${counted(remaining.length, 'other violation')}: ${ids}. To list them:`,
-      `  kubectl runtime-enforcer ${words.map(shellWord).join(' ')}`,
+      `  ${PLUGIN} ${words.map(shellWord).join(' ')}`,
     );
   }
   return notes;

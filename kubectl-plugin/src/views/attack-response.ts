@@ -8,6 +8,7 @@ import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation'
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 import type { Advice } from '../output/advice.ts';
 import { shellWord } from '../output/shell-word.ts';
+import { KUBECTL } from '../base/programs.ts';
 
 /** By name. Undefined if the user may not list them. */
 export type NamespacePods = ReadonlyMap<string, Pod> | undefined;
@@ -81,5 +82,5 @@ function adviseOnCopy({ policy, policies, nowMs }: Guidance, record: ViolationRe
 }
 
 function toCommand(namespace: string, words: readonly string[]): string {
-  return `kubectl ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
+  return `${KUBECTL} ${[...words, '-n', namespace].map(shellWord).join(' ')}`;
 }
