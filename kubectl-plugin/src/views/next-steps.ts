@@ -1,10 +1,9 @@
 // The two branches that follow the evidence of a violation: "if this is an attack" and "if the workload needs it".
 // The adviser chooses; this module writes the sentences and the commands.
 import { type Guidance, RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
-import { findApplied, listPrinted, type Place } from '@runtime-enforcer/api/advice/places';
+import { findApplied, listPrinted, type Place, withoutDoubted } from '@runtime-enforcer/api/advice/places';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { isChanged } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationEvidence } from '@runtime-enforcer/api/status/violation-evidence';
@@ -137,7 +136,7 @@ export function adviseOnViolations(
   advice.push(...adviseOnRecording(steps, place));
   const { writtenFile = [], suspectProgram = [] } = Object.groupBy(
     offered,
-    ({ options }) => options[0]?.kind ?? '',
+    ({ options }) => withoutDoubted(options, place)[0]?.kind ?? '',
   );
   if (writtenFile.length > 0)
     advice.push({
@@ -178,27 +177,11 @@ export function adviseOnViolations(
 export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): readonly Line[] {
   const records = policy.status?.violations ?? [];
   const steps = guide(policy, policies, records);
-  const unblocked = withoutBlocked(records, records.filter(isIntendedDenial));
-  const offered = steps.filter(({ exec }) => unblocked.includes(exec));
-  return formatAdvice(adviseOnViolations(steps, offered, 'policy show')).map(escapeLine);
+  return formatAdvice(adviseOnViolations(steps, steps, 'policy show')).map(escapeLine);
 }
 
 function listPaths(steps: readonly Guidance[]): string {
   return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))]);
-}
-
-/**
- * Whether a denial is probably wanted: the program is not from the image, is on the denied list, or has the wrong
- * caller.
- */
-export function isIntendedDenial({
-  action,
-  reason,
-  fileState,
-  loadedAs = 'Program',
-}: ViolationRecord): boolean {
-  const isDropped = loadedAs === 'Program' && (isChanged(fileState) || reason === 'Changed');
-  return action === 'protect' && (isDropped || reason === 'Caller' || reason === 'Denied');
 }
 
 /** The violations whose exec is none of the blocking ones. */
@@ -211,3 +194,5 @@ export function withoutBlocked(
   const intended = new Set(blocking.map(keyOf));
   return violations.filter((each) => !intended.has(keyOf(each)));
 }
+
+export { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';

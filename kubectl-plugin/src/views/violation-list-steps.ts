@@ -1,5 +1,6 @@
 // What `violations` prints below its table.
 import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
+import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
@@ -21,13 +22,7 @@ import { withImageReasons } from './lasting-scope.ts';
 import { listPodsByName } from './protection-facts.ts';
 import { workloadOfViolation } from './workload-rows.ts';
 import type { ViolationRow } from './violation-table.ts';
-import {
-  adviseOnViolations,
-  findGravest,
-  isIntendedDenial,
-  type StoredGuidance,
-  withoutBlocked,
-} from './next-steps.ts';
+import { adviseOnViolations, findGravest, type StoredGuidance, withoutBlocked } from './next-steps.ts';
 import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
 import { guide } from './violation-remedies.ts';
 

@@ -1,50 +1,30 @@
 // The one function that says what can be done about violations: their facts, and their options, narrowest first. Commands
 // and the browser page only format its answer, and places.ts says which options each of them may use.
 import { type ShellStart, toReportedStart } from '../learning/shell-starts.ts';
-import { isImplicit, isTrial, managerOf } from '../policy/applied-policies.ts';
-import { type EffectiveRules, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
+import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { recordsOf } from '../policy/links.ts';
-import { isInScope, type NarrowScope, type PlacedContainer, scopeFor } from '../policy/narrow-scope.ts';
-import { asViolation, decideRecorded, mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
+import { isInScope, type NarrowScope } from '../policy/narrow-scope.ts';
+import { mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
 import { describeChange, describeCosts } from '../policy/setting-texts.ts';
 import { isReadable } from '../resources/policy-outline.ts';
-import { isEnabled, joinSettings, type Settings, toMarked } from '../resources/rule-settings.ts';
+import { isEnabled, joinSettings, type Settings } from '../resources/rule-settings.ts';
 import { isConditionReason, type ViolationRecord } from '../resources/violation.ts';
-import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
-import { causeOf } from '../status/violation-alerts.ts';
+import { type AdvisedExec, type Case, isSameExec, type Question, toCase } from './case.ts';
 import { describeCondition } from './condition-remedy.ts';
+import { findDoubtsOnCommand, findDoubtsOnFile, isDeniedToday } from './doubts.ts';
 import type { Option, OptionKind } from './places.ts';
-import {
-  describeRemedy,
-  describeWritable,
-  findAdvice,
-  findDirectoryRemedy,
-  findRemedy,
-  isOfSameContainer,
-} from './remedy.ts';
-import { findShellOffer, type OfferedEntry, passes } from './start-offer.ts';
+import { describeRemedy, describeWritable, findAdvice, findDirectoryRemedy, findRemedy } from './remedy.ts';
+import { findShellOffer, isAllowedBy, type OfferedEntry, passes } from './start-offer.ts';
 import {
   findInjectedTexts,
   findInjection,
   findSuspicion,
   isStartedByApplicationShell,
-  type SuspectedExec,
   type Suspicion,
 } from './suspicion.ts';
 
-/** A violation, a start that learning has seen, or an exec that a user asks about. */
-export type AdvisedExec = SuspectedExec &
-  PlacedContainer &
-  Partial<Pick<ViolationRecord, 'id'>> & { readonly isLearned?: true };
-
-export interface Question {
-  /** The policy that would be changed. Its active violations show which texts and directories vary. */
-  readonly policy: WorkloadPolicy;
-  /** All policies of the namespace. Their violations show what has started an exec. */
-  readonly policies: readonly WorkloadPolicy[];
-  readonly nowMs: number;
-}
+export type { AdvisedExec };
 
 /** What can be done about one exec under one policy. Its texts are clauses, and can quote a tenant's paths and texts. */
 export interface Guidance<Exec extends AdvisedExec = AdvisedExec> extends Question {
@@ -73,21 +53,6 @@ export const RECORDING_COST = 'they can hold secrets, and everybody who can read
 const ANY_CODE = 'a process that can write there can run any native code';
 const LISTS_ANY_TEXT = 'it is on no list, and listing a shell would allow every text';
 
-/** An exec, and what the policy has for its container. */
-interface Case<Exec extends AdvisedExec = AdvisedExec> extends Question {
-  readonly exec: Exec;
-  readonly scope: NarrowScope | undefined;
-  readonly rules: EffectiveRules;
-  /** For a shell that the allow-list lacks. Listing its path would allow every text, so it is restricted. */
-  readonly restriction: Settings | undefined;
-  readonly restricted: EffectiveRules;
-  /** That listing, if it is the plain remedy. */
-  readonly listing: Settings | undefined;
-  /** The active violations of the policy, and all violations of the namespace. */
-  readonly own: readonly ViolationRecord[];
-  readonly all: readonly ViolationRecord[];
-}
-
 type Answer = Pick<Guidance, 'cause' | 'options'>;
 
 /** One answer for each exec, in their order. */
@@ -100,35 +65,14 @@ export function advise<Exec extends AdvisedExec>(
   const entries = findEntries(cases);
   return cases.map((each) => {
     const { policy, exec, scope, rules } = each;
-    const isAllowed = isReadable(policy) && decideRecorded(rules, asViolation(exec)).outcome !== 'violation';
+    const isAllowed = isReadable(policy) && isAllowedBy(rules, exec);
     const suspicion = isAllowed ? undefined : findSuspicion(exec, all, rules.executables);
     const entry = entries.get(exec);
-    let answer: Answer = { cause: isAllowed ? undefined : 'this version cannot read its rules', options: [] };
-    if (!isAllowed && isReadable(policy)) answer = findAnswer(each, entry, suspicion);
+    const answer = isAllowed ? { cause: undefined, options: [] } : findAnswer(each, entry, suspicion);
     const hint = findAdvice(exec) ?? describeWritable(exec, answer.options[0]?.settings ?? {});
     const isFromApplicationShell = isStartedByApplicationShell(exec, all);
     return { ...question, exec, scope, isAllowed, suspicion, isFromApplicationShell, hint, entry, ...answer };
   });
-}
-
-function toCase<Exec extends AdvisedExec>(question: Question, exec: Exec, all: Case['all']): Case<Exec> {
-  const { policy, nowMs } = question;
-  const rules = rulesForRecord(policy.spec, exec, nowMs);
-  const own = policy.status?.violations ?? [];
-  const plain = { ...question, exec, scope: scopeFor(policy, exec), rules, restricted: rules, own, all };
-  const unrestricted = { ...plain, restriction: undefined, listing: undefined };
-  const isShellStart = isShell(exec.executablePath) && exec.loadedAs !== 'Library';
-  if (!isShellStart || isEnabled(rules.executables, 'imageFiles')) return unrestricted;
-
-  const remedy = findRemedy(rules, exec, own);
-  const settings = remedy.kind === 'change' ? remedy.settings : {};
-  const [listed] = settings.allowed ?? settings.allowedPatterns ?? [];
-  const listing = listed === undefined || isEnabled(rules.executables, 'shells') ? undefined : settings;
-  const decision = decideRecorded(rules, asViolation(exec));
-  const isUnlisted = decision.outcome === 'violation' && decision.reason === 'Unlisted';
-  if (listing === undefined && !(isUnlisted && causeOf(exec) === 'applicationShell')) return unrestricted;
-  const restriction = { allowedInScripts: toMarked(listed ?? exec.executablePath) };
-  return { ...plain, restriction, restricted: withSettings(rules, restriction), listing };
 }
 
 /** An entry serves all the starts that its exception would cover, so it is the same whichever of them is asked about. */
@@ -167,7 +111,8 @@ function toStart(exec: AdvisedExec, own: readonly ViolationRecord[]): ShellStart
 }
 
 function findAnswer(each: Case, entry: OfferedEntry | undefined, suspicion: Suspicion | undefined): Answer {
-  const { exec, rules, listing, all } = each;
+  const { policy, exec, rules, listing, all } = each;
+  if (!isReadable(policy)) return { cause: 'this version cannot read its rules', options: [] };
   const isInjection = suspicion?.kind === 'injection' || entry?.kind === 'leftOut';
   const answer =
     entry === undefined || isInjection ? answerForFile(each, suspicion) : answerForText(each, entry);
@@ -197,7 +142,7 @@ function answerForText(each: Case, entry: OfferedEntry): Answer {
   const toAnswer = (kind: OptionKind, added: Settings, costs: readonly string[], why: string): Answer => {
     const settings = joinSettings(restriction, added);
     const cause = [`${condition}; ${why}${describeChange(settings, [])}`, ...costs].join('; ');
-    return { cause, options: [{ kind, settings, costs }] };
+    return { cause, options: [{ kind, settings, costs, doubts: findDoubtsOnCommand(each, settings) }] };
   };
   const ofText = isBesideInjection ? 'textBesideInjection' : 'text';
   if (entry.kind === 'listed') return toAnswer(ofText, entry.settings, entry.caveats, 'if intended, ');
@@ -223,23 +168,6 @@ function answerForText(each: Case, entry: OfferedEntry): Answer {
   return { ...answer, options };
 }
 
-/** The workload has lived without such a text, so a preview has no reason to open a shell for it. */
-function isDeniedToday({ exec, policies, all, nowMs }: Case): boolean {
-  const denies = ({ spec }: WorkloadPolicy) => {
-    const decision = decideRecorded(rulesForRecord(spec, exec, nowMs), asViolation(exec));
-    return decision.outcome === 'violation' && decision.action === 'protect';
-  };
-  return (
-    all.some((each) => each.action === 'protect' && isSameExec(each, exec)) ||
-    policies.some((policy) => isImplicit(policy) && !isTrial(policy) && denies(policy))
-  );
-}
-
-function isSameExec(one: AdvisedExec, other: AdvisedExec): boolean {
-  const callOf = (each: AdvisedExec) => JSON.stringify([each.executablePath, each.caller, each.arguments]);
-  return isOfSameContainer(one, other) && callOf(one) === callOf(other);
-}
-
 function answerForRecording({ policy, exec, rules }: Case): Answer | undefined {
   if (exec.arguments !== undefined || isEnabled(rules.executables, 'violationArguments')) return undefined;
   const cause =
@@ -254,7 +182,7 @@ function answerForRecording({ policy, exec, rules }: Case): Answer | undefined {
 }
 
 function answerForFile(each: Case, suspicion: Suspicion | undefined): Answer {
-  const { exec, rules, restriction, restricted, own, all } = each;
+  const { exec, restriction, restricted, own } = each;
   const remedy = findRemedy(restricted, exec, own);
   const cause = describeRemedy(exec, restricted, own);
   if (remedy.kind === 'none') {
@@ -271,14 +199,24 @@ function answerForFile(each: Case, suspicion: Suspicion | undefined): Answer {
     return { cause: `${why}; ${LAST_RESORT_PAGE}`, options: [] };
   }
 
-  let kind: OptionKind = suspicion === undefined ? 'program' : 'suspectProgram';
+  const option = toOption(kindOfFile(each, settings, suspicion), settings);
+  const options = [{ ...option, doubts: findDoubtsOnFile(each, settings, suspicion) }];
+  if (restriction === undefined) return { cause, options };
+  return { cause: `${LISTS_ANY_TEXT}; ${describeChange(settings, [])}`, options };
+}
+
+/** The gravest kind that applies. */
+function kindOfFile(
+  { exec, rules, all }: Case,
+  settings: Settings,
+  suspicion: Suspicion | undefined,
+): OptionKind {
+  if (settings.otherMountNamespaces !== undefined || settings.libraries === 'Allow') return 'unchecked';
+  if (flagFor(settings) !== undefined) return 'flagged';
+  if (mayBeDropped(exec)) return 'writtenFile';
   if (isShell(exec.executablePath) && findInjectedTexts(exec, all, rules.executables).size > 0)
-    kind = 'textBesideInjection';
-  if (mayBeDropped(exec)) kind = 'writtenFile';
-  if (flagFor(settings) !== undefined) kind = 'flagged';
-  if (settings.otherMountNamespaces !== undefined || settings.libraries === 'Allow') kind = 'unchecked';
-  const ofRestriction = `${LISTS_ANY_TEXT}; ${describeChange(settings, [])}`;
-  return { cause: restriction === undefined ? cause : ofRestriction, options: [toOption(kind, settings)] };
+    return 'textBesideInjection';
+  return suspicion === undefined ? 'program' : 'suspectProgram';
 }
 
 function toOption(kind: OptionKind, settings: Settings): Option {

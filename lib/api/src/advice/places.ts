@@ -24,8 +24,18 @@ const OF_FILES = ['program', 'suspectProgram', 'writtenFile', 'flagged'] as cons
 const OF_TEXTS = ['text', 'textBesideInjection', 'wideText'] as const;
 const EXPLAINED = ['record', ...OF_FILES, ...OF_TEXTS, 'unchecked', 'directory'] as const;
 
+/**
+ * What speaks against an option of any kind.
+ * - `intrusion`: it allows a shell command in a workload that has a dropped program or an addition.
+ * - `denied`: it allows a shell command or a written file that protect mode has denied.
+ * - `intendedDenial`: protect mode has denied the program as a changed file, for its caller, or by `denied`.
+ * - `suspectFile`: the file has a suspicion, and is neither a library nor a plugin that learning has seen.
+ */
+export type Doubt = 'intrusion' | 'denied' | 'intendedDenial' | 'suspectFile';
+
 export interface Option {
   readonly kind: OptionKind;
+  readonly doubts?: readonly Doubt[];
   /** They are added to the rules of the container. */
   readonly settings: Settings;
   /** What they allow beyond single files and texts, as clauses. */
@@ -36,11 +46,18 @@ export interface Option {
   readonly extent?: '24h' | '7d' | 'cluster';
 }
 
+interface Row {
+  readonly prints: readonly OptionKind[];
+  readonly applies: readonly OptionKind[];
+  /** The place neither prints nor applies an option that has one of these. */
+  readonly withholds?: readonly Doubt[];
+}
+
 /** Each list is in the order of preference. `--from-violations` and `--allow-learned` have always opened a shell. */
 const PLACES = {
   explain: { prints: EXPLAINED, applies: [] },
-  violations: { prints: ['record', 'program', ...OF_TEXTS], applies: [] },
-  'policy show': { prints: ['record', 'program'], applies: [] },
+  violations: { prints: ['record', 'program', ...OF_TEXTS], applies: [], withholds: ['intendedDenial'] },
+  'policy show': { prints: ['record', 'program'], applies: [], withholds: ['intendedDenial'] },
   'policy ack': { prints: ['record'], applies: [] },
   page: { prints: EXPLAINED, applies: ['program', 'suspectProgram', 'text', 'textBesideInjection'] },
   '--from-violations': { prints: EXPLAINED, applies: ['shellPath', ...OF_FILES, 'text'] },
@@ -48,23 +65,36 @@ const PLACES = {
     prints: EXPLAINED,
     applies: ['shellPath', ...OF_FILES, 'text', 'textBesideInjection', 'injection'],
   },
-  preview: { prints: EXPLAINED, applies: [] },
+  '--from-violations -A': { prints: ['record'], applies: ['text'], withholds: ['intrusion', 'denied'] },
+  /** A team may paste the whole list. */
+  preview: {
+    prints: ['record', 'program', 'writtenFile', 'flagged', 'text', 'unchecked'],
+    applies: [],
+    withholds: ['intrusion', 'denied', 'intendedDenial'],
+  },
   /** A yes to its question applies the same as `--allow-learned`. */
   'preview of --restrict': {
     prints: ['record', ...OF_TEXTS, 'lastResort'],
     applies: ['text', 'learnedShell'],
   },
-} as const satisfies Record<string, Record<'prints' | 'applies', readonly OptionKind[]>>;
+} as const satisfies Record<string, Row>;
 
 export type Place = keyof typeof PLACES;
 
 /** The options that a place may print, narrowest first. */
 export function listPrinted(options: readonly Option[], place: Place): Option[] {
   const kinds: readonly OptionKind[] = PLACES[place].prints;
-  return options.filter(({ kind }) => kinds.includes(kind));
+  return withoutDoubted(options, place).filter(({ kind }) => kinds.includes(kind));
 }
 
 /** The one option that a place applies. */
 export function findApplied(options: readonly Option[], place: Place): Option | undefined {
-  return PLACES[place].applies.flatMap((wanted) => options.filter(({ kind }) => kind === wanted))[0];
+  const usable = withoutDoubted(options, place);
+  return PLACES[place].applies.flatMap((wanted) => usable.filter(({ kind }) => kind === wanted))[0];
+}
+
+/** The options, of any kind, that a place does not withhold for a doubt. */
+export function withoutDoubted(options: readonly Option[], place: Place): Option[] {
+  const { withholds = [] }: Row = PLACES[place];
+  return options.filter(({ doubts = [] }) => !doubts.some((doubt) => withholds.includes(doubt)));
 }

@@ -113,7 +113,11 @@ function findLastResort(rules: EffectiveRules, exec: RecordedExec): Settings | u
 }
 
 export function passes(rules: EffectiveRules, added: Settings, exec: RecordedExec): boolean {
-  return decideRecorded(withSettings(rules, added), asViolation(exec)).outcome !== 'violation';
+  return isAllowedBy(withSettings(rules, added), exec);
+}
+
+export function isAllowedBy(rules: EffectiveRules, exec: RecordedExec): boolean {
+  return decideRecorded(rules, asViolation(exec)).outcome !== 'violation';
 }
 
 function toEntry(

@@ -83,8 +83,16 @@ export function findInjectedTexts(
   all: readonly ViolationRecord[],
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
+  return findAdditionsAmong(findShellStarts(exec, all), rules);
+}
+
+/** {@link findInjectedTexts} for the shells that one caller has started. */
+export function findAdditionsAmong(
+  starts: readonly WorkloadExec[],
+  rules: Settings | undefined,
+): ReadonlyMap<string, string> {
   const commands = new Map<string, SeenCommand>();
-  for (const start of findShellStarts(exec, all)) {
+  for (const start of starts) {
     const command = toShellCommand(start);
     if (command !== undefined) commands.set(JSON.stringify(command), { ...command, count: 1 });
   }
@@ -150,7 +158,7 @@ function findAncestors(exec: SuspectedExec, all: readonly ViolationRecord[]): Vi
   return running.filter(({ executablePath }) => callers.has(executablePath));
 }
 
-function textOf(exec: WorkloadExec): string | undefined {
+export function textOf(exec: WorkloadExec): string | undefined {
   const command = toShellCommand(exec);
   return command && showCommand(command);
 }

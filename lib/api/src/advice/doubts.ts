@@ -1,0 +1,94 @@
+// What speaks against an option, whatever its kind. places.ts says which places then withhold the option.
+import { isWorldWritable } from '../paths/world-writable.ts';
+import { isImplicit, isTrial } from '../policy/applied-policies.ts';
+import { rulesForRecord } from '../policy/effective-rules.ts';
+import { isInScope } from '../policy/narrow-scope.ts';
+import { asViolation, decideRecorded, mayBeDropped } from '../policy/recorded-exec.ts';
+import { isChanged } from '../resources/file-state.ts';
+import type { Settings } from '../resources/rule-settings.ts';
+import type { ViolationRecord } from '../resources/violation.ts';
+import type { WorkloadPolicy } from '../resources/workload-policy.ts';
+import { outcomeOf, workloadKey } from '../status/violation-alerts.ts';
+import { type AdvisedExec, type Case, isSameExec } from './case.ts';
+import { findIntrusions } from './intrusions.ts';
+import type { Doubt } from './places.ts';
+import { isAllowedBy, passes } from './start-offer.ts';
+import type { Suspicion } from './suspicion.ts';
+
+/** @param settings those that allow the shell command of the exec */
+export function findDoubtsOnCommand(each: Case, settings: Settings): Doubt[] {
+  const doubts: Doubt[] = [];
+  if (coversIntruder(each)) doubts.push('intrusion');
+  if (isDeniedToday(each) || allowsDenied(each, settings)) doubts.push('denied');
+  return doubts;
+}
+
+/** @param settings those that allow the file of the exec */
+export function findDoubtsOnFile(each: Case, settings: Settings, suspicion: Suspicion | undefined): Doubt[] {
+  const { exec, policies } = each;
+  if (exec.isInSpec === true) return [];
+  const doubts: Doubt[] = [];
+  const isOfFile = ({ podName, containerName, executablePath }: ViolationRecord): boolean =>
+    executablePath === exec.executablePath &&
+    podName === exec.podName &&
+    containerName === exec.containerName;
+  if (policies.some(({ status }) => status?.violations.filter(isOfFile).some(isIntendedDenial)))
+    doubts.push('intendedDenial');
+  if (mayBeDropped(exec) && allowsDenied(each, settings)) doubts.push('denied');
+  const isUsual = suspicion === undefined || (suspicion.kind === 'droppedProgram' && isUsualFile(exec));
+  if (!isUsual) doubts.push('suspectFile');
+  return doubts;
+}
+
+/** Whether protect mode has denied the exec, or would deny it now. The workload lives without it. */
+export function isDeniedToday({ exec, policies, all, nowMs }: Case): boolean {
+  const denies = ({ spec }: WorkloadPolicy): boolean => {
+    const decision = decideRecorded(rulesForRecord(spec, exec, nowMs), asViolation(exec));
+    return decision.outcome === 'violation' && decision.action === 'protect';
+  };
+  return (
+    all.some((each) => each.action === 'protect' && isSameExec(each, exec)) ||
+    policies.some((policy) => isImplicit(policy) && !isTrial(policy) && denies(policy))
+  );
+}
+
+/**
+ * Whether a denial is probably wanted: the program is not from the image, is on the denied list, or has the wrong
+ * caller.
+ */
+export function isIntendedDenial({
+  action,
+  reason,
+  fileState,
+  loadedAs = 'Program',
+}: ViolationRecord): boolean {
+  const isDropped = loadedAs === 'Program' && (isChanged(fileState) || reason === 'Changed');
+  return action === 'protect' && (isDropped || reason === 'Caller' || reason === 'Denied');
+}
+
+/** A pattern or a placeholder can also allow a denied exec that the user did not ask about. */
+function allowsDenied(each: Case, settings: Settings): boolean {
+  const { exec, rules, all } = each;
+  const denied = all.filter((record) => outcomeOf(record) === 'denied' && isCovered(each, record));
+  if (denied.some((record) => isSameExec(record, exec))) return true;
+  return denied.some((record) => !isAllowedBy(rules, record) && passes(rules, settings, record));
+}
+
+/** An exception for an image covers several workloads, and its entries come from the violations of all of them. */
+function coversIntruder(each: Case): boolean {
+  const intruded = new Set(each.policies.flatMap(findIntrusions).map(({ record }) => workloadKey(record)));
+  if (intruded.size === 0) return false;
+  return each.all.some((record) => isCovered(each, record) && intruded.has(workloadKey(record)));
+}
+
+function isCovered({ exec, scope }: Case, record: ViolationRecord): boolean {
+  return record.containerName === exec.containerName && isInScope(record, scope);
+}
+
+/** Applications unpack libraries, and keep plugins on a volume of their own. No record distinguishes these from a payload. */
+function isUsualFile({ isLearned, loadedAs, fileState, initFile, executablePath }: AdvisedExec): boolean {
+  if (loadedAs === 'Library') return true;
+  return (
+    isLearned === true && fileState === 'Volume' && initFile !== 'Changed' && !isWorldWritable(executablePath)
+  );
+}
