@@ -47,7 +47,6 @@ const ADDITIONS: readonly OptionSpec[] = [
   { flags: '--workload <kind/name>', help: 'write an exception that covers only this workload' },
   { flags: '--for <time>', help: 'write an exception that ends after this time; 0 withdraws it' },
   { flags: '--reason <text>', help: 'the reason of the exception' },
-  EVERYWHERE,
 ];
 
 export const POLICY_COMMANDS: CommandSpec = {
@@ -132,7 +131,7 @@ export const POLICY_COMMANDS: CommandSpec = {
       name: 'allow',
       summary: 'Add executables to the allow-list of a container',
       details:
-        'Paths must be absolute, with all symbolic links resolved. Existing entries are kept. The container "*" stands for defaultRules. For a cluster policy, the command adds an exception. With --from-violations, that exception covers the workload of the violation, or the image of an injected sidecar or a generated Deployment. A later --for replaces the end of an exception.',
+        'Paths must be absolute, with all symbolic links resolved. Existing entries are kept. The container "*" stands for defaultRules. For a cluster policy, the command adds an exception. With --from-violations, that exception covers the workload of the violation, or the image of an injected sidecar or a generated Deployment. A later --for replaces the end of an exception. With --from-violations -A alone, it shows the shell commands that monitor mode has recorded, asks, and grants each workload its own.',
       operands: [POLICY, CONTAINER, { ...EXECUTABLE, completes: 'allowablePaths' }],
       options: [
         {
@@ -152,6 +151,11 @@ export const POLICY_COMMANDS: CommandSpec = {
         LIBRARY,
         { flags: '--foreign-root', help: 'allow all host files (dangerous)' },
         ...ADDITIONS,
+        {
+          ...EVERYWHERE,
+          help: `${EVERYWHERE.help}; with --from-violations alone: the shell commands of all workloads`,
+        },
+        { ...YES, help: 'with --from-violations -A: skip the confirmation prompt' },
         DRY_RUN,
         ...WAIT,
       ],
@@ -159,6 +163,10 @@ export const POLICY_COMMANDS: CommandSpec = {
       examples: [
         ['policy allow deploy-web nginx /usr/bin/ps', 'Allow one executable in the container nginx'],
         ['policy allow deploy-web --from-violations', 'Allow what the active violations report'],
+        [
+          'policy allow only-images --from-violations -A',
+          'Grant all workloads their recorded shell commands',
+        ],
         [
           'policy allow only-images app /data/tool --workload deploy/web --for 2h --reason "migration"',
           'Make an exception for one workload, for two hours',
@@ -199,7 +207,7 @@ export const POLICY_COMMANDS: CommandSpec = {
         { name: 'CONTAINER', completes: 'policyContainers' },
         { name: 'SETTING', repeated: true },
       ],
-      options: [IMAGE, ...ADDITIONS, DRY_RUN, ...WAIT],
+      options: [IMAGE, ...ADDITIONS, EVERYWHERE, DRY_RUN, ...WAIT],
       examples: [
         [
           'policy set deploy-web app drift=Deny memoryFiles=Allow',

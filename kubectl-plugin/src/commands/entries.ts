@@ -14,13 +14,42 @@ import { requestAddition, requestChanges, requestRemedies } from '../plans/polic
 import { parseEntries, planProposalEdit, planPruning } from '../plans/proposal-entries.ts';
 import { planClusterRecording } from '../plans/recording.ts';
 import { planRuleUpdate, type RuleUpdate } from '../plans/rule-update.ts';
+import { planShellGrants } from '../plans/shell-grants.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
 import { parseChange, parseSetting } from '../rules/setting-text.ts';
 import { parseEnd, toTimestamp } from '../base/duration.ts';
 import { resolveWorkloadOption } from '../views/workload-names.ts';
 
+/** Options that choose single violations or other changes than shell commands. */
+const SINGLE_FLAGS = ['allow-drift', 'foreign-root', 'pattern', 'library', 'add-container'];
+
 /** `policy allow`: appends entries to the allow-list of a container, or applies the remedies of violations. */
-export const allow = createRuleCommand('allow', ([container, ...paths], options, named) => {
+export const allow: RunCommand = async (context, operands, options) => {
+  const hasScope = (options.text('workload') ?? options.text('image')) !== undefined;
+  const isForAll = options.flag('from-violations') && options.flag('all-namespaces') && !hasScope;
+  return await (isForAll ? allowForAllWorkloads : allowInScope)(context, operands, options);
+};
+
+const allowForAllWorkloads = createWriteCommand(
+  { ...EDITING, asks: 'always' },
+  async ({ connect }, [operand = '', ...others], options) => {
+    const extras = [
+      ...others,
+      ...SINGLE_FLAGS.filter((name) => options.flag(name)).map((name) => `--${name}`),
+    ];
+    if (options.texts('id').length > 0) extras.push('--id');
+    if (options.text('for') !== undefined) extras.push('--for');
+    if (extras[0] !== undefined)
+      throw new UsageError(
+        `with ${quote(extras[0])}, --all-namespaces requires --image or --workload`,
+        'without them, --from-violations -A grants only shell commands, to all workloads and for good',
+      );
+    const name = policyName(operand);
+    return await planShellGrants(await connect(), name, options.text('reason'));
+  },
+);
+
+const allowInScope = createRuleCommand('allow', ([container, ...paths], options, named) => {
   if (!options.flag('from-violations'))
     return requestAddition({ ...readEntries('allow', container, paths, options), scope: named });
   if (options.flag('pattern') || options.flag('library'))

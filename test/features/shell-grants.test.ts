@@ -1,0 +1,143 @@
+// One command grants all workloads their shell commands. Each cause for leaving one out has a case in which only it applies.
+import { expect, it } from 'vitest';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
+
+const SHELL = '/usr/bin/dash';
+const GRANT = 'policy allow only-images --from-violations -A';
+const INTRUSION = 'the workload has a dropped program, or a shell command that adds to another';
+
+const shell = (workload: MemoryWorkload, text: string, caller = '/app/server') =>
+  workload.exec(SHELL, { command: ['sh', '-c', text], caller });
+const specOf = (cluster: MemoryCluster) => cluster.clusterPolicy('only-images')?.['spec'];
+
+async function startMonitoring() {
+  const cluster = await startCluster();
+  const [api, web] = [await cluster.deploy('api'), await cluster.deploy('web')];
+  await cluster.run('protect cluster --restrict --yes');
+  await cluster.run("policy set only-images '*' violationArguments=Record -A --wait");
+  return { cluster, api, web };
+}
+
+it('shows the rare entries first, asks, and grants each workload only its own', async () => {
+  const { cluster, api, web } = await startMonitoring();
+  const blog = await cluster.deploy('blog', { namespace: 'blog' });
+  await cluster.untilQuiet();
+  for (const each of [blog, api]) for (const host of ['a', 'b']) shell(each, `ping -c1 ${host}`);
+  shell(web, 'uptime');
+  await cluster.untilQuiet();
+  expect((await cluster.tryRun(GRANT)).stderr).toContain('pass --yes');
+  expect((await cluster.tryRun(GRANT, { answer: 'n' })).stderr).toContain('nothing was changed');
+  expect(await cluster.run(`${GRANT} --dry-run`)).toContain('Would allow 3 shell commands');
+  expect(specOf(cluster)).not.toHaveProperty('exceptions');
+
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toMatchInlineSnapshot(`
+    "entry: uptime
+      seen once in container app of Deployment web in namespace shop
+    entry: ping -c1 {}{}?
+      seen 2 times in container app of Deployment blog in namespace blog
+      seen 2 times in container app of Deployment api in namespace shop
+    Successfully allowed 3 shell commands in ClusterWorkloadPolicy "only-images", by 3 exceptions.
+    ClusterWorkloadPolicy "only-images" is in force in 4 namespaces.
+    warning: an intruder's shell command can look like an honest one. Read each entry above; those seen once come first
+    "
+  `);
+  shell(web, 'date');
+  await cluster.untilQuiet();
+  await cluster.run(GRANT, { answer: 'y' });
+  const exception = { container: 'app', reason: 'shell commands that monitor mode recorded' };
+  expect(specOf(cluster)).toMatchObject({ exceptions: [exception, exception, exception] });
+  await cluster.run('protect cluster --mode protect --yes');
+  expect([api, blog, web].map((each) => shell(each, 'ping -c1 c'))).toEqual(['allowed', 'allowed', 'denied']);
+  expect([api, web].map((each) => shell(each, 'uptime'))).toEqual(['denied', 'allowed']);
+  expect(shell(api, 'ping -c1 c;id')).toBe('denied');
+});
+
+it.each<[string, (web: MemoryWorkload, cluster: MemoryCluster) => unknown, string]>([
+  ['a dropped program', (web) => web.exec('/tmp/miner', { fileState: 'Created' }), INTRUSION],
+  [
+    'an acknowledged dropped program',
+    async (web, cluster) => {
+      web.exec('/tmp/miner', { fileState: 'Created' });
+      await cluster.untilQuiet();
+      await cluster.run('policy ack cluster-policy 0 --reason seen --yes');
+    },
+    INTRUSION,
+  ],
+  [
+    'an addition of another caller',
+    (web) => ['date', 'date;id'].map((text) => shell(web, text, '/app/worker')),
+    INTRUSION,
+  ],
+  [
+    'an acknowledged denial that its entry would allow',
+    async (web, cluster) => {
+      await cluster.run('protect cluster --mode protect --yes');
+      shell(web, 'cat /etc/passwd');
+      await cluster.untilQuiet();
+      await cluster.run('policy ack cluster-policy 0 --reason seen --yes');
+      await cluster.run('unprotect cluster --mode monitor --yes');
+    },
+    'protect mode denies the shell command',
+  ],
+  [
+    'more entries than a container can have',
+    async (_, cluster) => {
+      const entries = Array.from({ length: 100 }, (_each, index) => `allowedShellCommands+=task${index}`);
+      await cluster.run(`policy set only-images app ${entries.join(' ')} --workload deploy/web --wait`);
+    },
+    'together, the entries exceed the limits of a policy',
+  ],
+])('leaves out a workload with %s, and serves its neighbour', async (_, prepare, cause) => {
+  const { cluster, api, web } = await startMonitoring();
+  await prepare(web, cluster);
+  for (const each of [api, web]) for (const file of ['a', 'b']) shell(each, `cat ${file}`);
+  await cluster.untilQuiet();
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain(
+    `Left out, because ${cause}:\n  container app of Deployment web in namespace shop\n`,
+  );
+  expect([api, web].map((each) => shell(each, 'cat a'))).toEqual(['allowed', 'reported']);
+  expect(web.exec('/tmp/miner', { fileState: 'Created' })).toBe('reported');
+});
+
+it('grants nothing to a workload that has been protected since', async () => {
+  const { cluster, web } = await startMonitoring();
+  shell(web, 'id');
+  await cluster.untilQuiet();
+  await cluster.run('protect cluster --mode protect --yes');
+  expect(await cluster.run(GRANT)).toMatch(/No shell command to grant.*protect mode denies/s);
+  expect(shell(web, 'id')).toBe('denied');
+});
+
+it('grants the plain entries of a workload, and none whose value can be a command', async () => {
+  const { cluster, web } = await startMonitoring();
+  const texts = ['uptime', "git -C '/repos/ann' log -1", "git -C '/repos/bob' log -1"];
+  for (const text of texts) shell(web, text);
+  await cluster.untilQuiet();
+  expect(await cluster.run(`${GRANT} --yes --wait --reason SEC-7`)).toContain('no plain entry lists');
+  expect(texts.map((text) => shell(web, text))).toEqual(['allowed', 'reported', 'reported']);
+  expect(specOf(cluster)).toMatchObject({ exceptions: [{ reason: 'SEC-7' }] });
+});
+
+it('writes the shell commands of a trial into the trial', async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run('protect cluster --mode protect --yes');
+  await cluster.run('protect cluster --restrict --yes');
+  await cluster.run(
+    'policy set cluster-policy-trial app violationArguments=Record --workload deploy/web --for 7d --wait',
+  );
+  shell(web, 'uptime');
+  await cluster.untilQuiet();
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain('in namespace shop (trial)');
+  expect(specOf(cluster)).not.toHaveProperty('exceptions');
+  expect(shell(web, 'uptime')).toBe('allowed');
+});
+
+it.each(['app', '--id 1', '--for 1h', '--allow-drift'])(
+  'refuses %s, which it would ignore',
+  async (extra) => {
+    const cluster = await startCluster();
+    expect((await cluster.tryRun(`${GRANT} ${extra}`)).stderr).toContain('requires --image or --workload');
+  },
+);
