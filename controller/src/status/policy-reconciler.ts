@@ -8,6 +8,7 @@ import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/pol
 import type { NodeVerdict } from '@runtime-enforcer/api/status/node-status';
 import { authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
 import { matchUsers } from '@runtime-enforcer/api/status/exec-sessions';
+import { addLosses, toLoss } from '@runtime-enforcer/api/status/lost-evidence';
 import { toPodNodes } from '@runtime-enforcer/api/status/pod-nodes';
 import { readCursors } from '@runtime-enforcer/api/status/violation-cursors';
 import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violation-status';
@@ -18,7 +19,10 @@ import {
 } from '@runtime-enforcer/api/status/merge-status';
 import { readStoredStatus, toStatusObject } from '@runtime-enforcer/api/status/stored-status';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
-import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
+import type {
+  LostEvidence,
+  WorkloadPolicyStatus,
+} from '@runtime-enforcer/api/resources/workload-policy-status';
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';
@@ -85,6 +89,8 @@ export class PolicyReconciler {
   readonly #context: ReconcilerContext;
   /** By policy, until when nodes may not have received it yet. On the monotonic clock. */
   readonly #newUntilMs = new Map<string, number>();
+  /** By policy, whose violations were rejected because its status could not be written. The next write stores that. */
+  readonly #rejected = new Map<string, readonly LostEvidence[]>();
   #isSynced = false;
 
   constructor(context: ReconcilerContext) {
@@ -98,7 +104,10 @@ export class PolicyReconciler {
       keyOf: policyKeyOf,
       reconcile: (key, policy, signal) => this.#reconcile(key, policy, signal),
       onChange: (type, key) => this.#onPolicyChange(type, key),
-      onPermanentFailure: ({ object }, error) => recordNotStored(events, object, error),
+      onPermanentFailure: ({ object }, error, rejected) => {
+        recordNotStored(events, object, error);
+        this.#rememberRejected(objectKey(object), rejected);
+      },
     });
     void this.writer.watch.synced.then(() => (this.#isSynced = true));
     this.podCountQueue = createPodCountQueue({
@@ -158,10 +167,17 @@ export class PolicyReconciler {
     return judgeNode(this.#context, { key, known, roles: this.cache.rolesOf(known), isNew: false }, nodeName);
   }
 
+  #rememberRejected(key: string, violations: readonly ReportedViolation[]): void {
+    const now = new Date().toISOString();
+    const losses = violations.map((each) => toLoss(withPodFacts(this.#context.pods, each), now));
+    this.#rejected.set(key, addLosses(this.#rejected.get(key) ?? [], losses));
+  }
+
   #onPolicyChange(type: 'added' | 'updated' | 'deleted', key: string): void {
     if (type === 'added' && this.#isSynced) this.#newUntilMs.set(key, performance.now() + NEW_POLICY_MS);
     if (type === 'deleted') {
       this.#newUntilMs.delete(key);
+      this.#rejected.delete(key);
       this.earlyWrites.forget(key);
     }
     const known = this.cache.store.get(key);
@@ -250,6 +266,7 @@ export class PolicyReconciler {
     });
     if (result === undefined) return undefined;
 
+    this.#rejected.delete(key);
     this.#context.onPolicyChange(namespace);
     this.#report(object, result);
     await removeRequests(this.#context.client, policy, signal);
@@ -311,6 +328,7 @@ export class PolicyReconciler {
       pods: using.length,
       podNodes: namesPodNodes ? podNodes : undefined,
       batches,
+      rejected: this.#rejected.get(key) ?? [],
       nodeNames: fleet().nodes().byName.keys(),
       recentNodes: pods.recentNodes(),
       requests: known.requests,

@@ -328,11 +328,16 @@ describe("a backlog above an agent's limit", () => {
       if (moment === 'before' && method === 'PUT' && path.includes('/large/')) throw tooLarge(path);
     };
     const denied = violation('n1', { policyName: 'large', podName: 'large-n1' });
+    agent('n1').violate({ ...denied, workloadKind: 'Deployment', workloadName: 'rejected' }, 1);
     for (let at = 0; at < MANY; at++) agent('n1').violate({ ...denied, executablePath: `/bin/${at}` }, 1);
     agent('n1').violate(violation('n1'), 1);
     cluster.start();
     await eventually('the other is stored', () => status().violationCount === 1);
     expect(events.notes.map(({ reason }) => reason)).toContain('StatusNotStored');
+
+    api.intercept = () => undefined;
+    await eventually('the status is written', () => status('large').phase !== undefined);
+    expect(status('large').lostEvidence?.map(({ workload }) => workload?.name)).toContain('rejected');
   });
 
   it('for an invalid proposal does not block policies', async () => {

@@ -90,7 +90,7 @@ interface StatusWriterOptions<Cached, Value> {
   /** @returns milliseconds after which to reconcile again, or undefined */
   readonly reconcile: (key: string, cached: Cached, signal: AbortSignal) => Promise<number | undefined>;
   readonly onChange?: (type: 'added' | 'updated' | 'deleted', key: string) => void;
-  readonly onPermanentFailure?: (cached: Cached, error: unknown) => void;
+  readonly onPermanentFailure?: (cached: Cached, error: unknown, rejected: readonly Value[]) => void;
 }
 
 export function createStatusWriter<Cached extends { readonly object: KubeObject }, Value>(
@@ -149,8 +149,9 @@ export function createStatusWriter<Cached extends { readonly object: KubeObject 
       log.warn({ err, [kind]: key }, `updating the status of the ${kind} failed; will retry`);
       const cached = store.get(key);
       if (cached !== undefined && failures.add(key, err, fleet().hasHeldBack())) {
+        const rejected = pending.values(key);
         pending.rejectAll(key, 'NotStored');
-        onPermanentFailure?.(cached, err);
+        onPermanentFailure?.(cached, err, rejected);
       }
       // The minimum interval takes the place of a backoff.
       if (needsReconcile(key)) queue.add(key);

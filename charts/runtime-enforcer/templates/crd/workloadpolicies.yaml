@@ -429,6 +429,43 @@ spec:
                         type: string
                         format: date-time
                         description: The last occurrence of any of them.
+                lostEvidence:
+                  type: array
+                  description: The workloads of which the status lost a violation that the rules do not allow. An entry without workload and image concerns the whole namespace.
+                  maxItems: 500
+                  x-kubernetes-list-type: atomic
+                  items:
+                    type: object
+                    required:
+                      - lostAt
+                    properties:
+                      workload:
+                        type: object
+                        description: The workload of the violation.
+                        required:
+                          - kind
+                          - name
+                        properties:
+                          kind:
+                            type: string
+                            maxLength: 63
+                            description: The kind of the workload.
+                          name:
+                            type: string
+                            maxLength: 253
+                            description: The name of the workload.
+                      image:
+                        type: string
+                        maxLength: 1024
+                        description: For a Job or a bare pod, the repository of its image, in place of workload.
+                      container:
+                        type: string
+                        maxLength: 253
+                        description: With image, the name of the container.
+                      lostAt:
+                        type: string
+                        format: date-time
+                        description: The time of the latest loss.
                 acknowledgedViolations:
                   type: array
                   description: Acknowledged violations, most recently acknowledged first.

@@ -30,6 +30,7 @@ export type NodeIssue = ValueOf<typeof nodeIssue>;
 export type TransitioningNode = ValueOf<typeof transitioningNode>;
 export type AcknowledgedViolation = ValueOf<typeof acknowledgedViolation>;
 export type DisplacedViolations = ValueOf<typeof displacedViolations>;
+export type LostEvidence = ValueOf<typeof lostEvidence>;
 
 export const POLICY_PHASES = ['Ready', 'Failed', 'Transitioning'] as const;
 export const NODE_CODES = ['', 'Ready', 'Missing', 'Failed', 'Transitioning'] as const;
@@ -74,10 +75,11 @@ const exclusion = object(
 
 export const MAX_OBSERVED_EXCEPTIONS = 100;
 const digest = text({ max: 63 });
+const workload = object({ kind: text({ max: 63 }), name: text({ max: 253 }) }, {});
 const observedException = object(
   { digest },
   {
-    workload: object({ kind: text({ max: 63 }), name: text({ max: 253 }) }, {}),
+    workload,
     image: text({ max: 255 }),
     container: text({ max: 63 }),
   },
@@ -107,6 +109,13 @@ const acknowledgedViolation = object(
 const displacedViolations = object(
   { severity: oneOf(['critical', 'warning']), count, lastObservedTimestamp: timestamp },
   {},
+);
+
+export const MAX_LOST_EVIDENCE = 500;
+/** Without a workload and an image, it concerns the whole namespace. The limits are those of a violation record. */
+const lostEvidence = object(
+  { lostAt: timestamp },
+  { workload, image: text({ max: 1024 }), container: text({ max: 253 }) },
 );
 
 const DEFAULTS = {
@@ -155,6 +164,8 @@ export const workloadPolicyStatus = withDefaults(
       violations: list(violationRecord, { max: MAX_VIOLATION_RECORDS, key: ({ id }) => String(id) }),
       /** See status/displaced-violations.ts. */
       displacedViolations: list(displacedViolations, { max: 2 }),
+      /** See status/lost-evidence.ts. */
+      lostEvidence: list(lostEvidence, { max: MAX_LOST_EVIDENCE }),
       /** Newest acknowledgement first. */
       acknowledgedViolations: list(acknowledgedViolation, { max: MAX_VIOLATION_RECORDS }),
       conditions,

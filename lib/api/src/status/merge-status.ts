@@ -5,6 +5,7 @@ import { setCondition, type Condition } from '../resources/condition.ts';
 import { withDisplaced } from './displaced-violations.ts';
 import type { ExclusionReason } from './agent-placement.ts';
 import { withExcludedNodes } from './excluded-nodes.ts';
+import { withLostEvidence } from './lost-evidence.ts';
 import { nodeStatus, type NamedVerdict, type NodeStatus } from './node-status.ts';
 import { toObservedRules } from './observed-rules.ts';
 import { toPodNodes } from './pod-nodes.ts';
@@ -21,6 +22,7 @@ import {
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import {
   type AcknowledgedViolation,
+  type LostEvidence,
   toUsage,
   type WorkloadPolicyStatus,
 } from '../resources/workload-policy-status.ts';
@@ -53,6 +55,8 @@ export interface StatusInput {
   /** The name of an older policy that applies to all pods in this one's place. */
   readonly allPodsSupersededBy?: string | undefined;
   readonly batches: readonly ViolationLogBatch[];
+  /** The losses of violations that were rejected because the status could not be written. */
+  readonly rejected?: readonly LostEvidence[];
   /** The nodes that have an agent. Their cursors are the last to be dropped. */
   readonly nodeNames?: Iterable<string>;
   /** If they are known, the cursors of all other nodes are dropped with the next violation. */
@@ -106,8 +110,13 @@ export function policyStatus(input: StatusInput): StatusOutcome {
   const { kept, displaced } = boundedRecords(active, nowMs, roomForRecords(unbounded));
   const bounded = { ...unbounded, violations: kept, activeViolationCount: kept.length };
   const remaining = new Set(kept.map(({ id }) => id));
+  const counted = withDisplaced(bounded, { previous: before.violations, resumed, displaced }, nowMs);
+  const removed = merged.violations.filter(({ id }) => !remaining.has(id));
+  for (const entry of [...acknowledged.taken, ...before.acknowledgedViolations])
+    if (!acknowledged.acknowledgedViolations.includes(entry)) removed.push(entry.violation);
+  const spec = reading.ok ? reading.spec : undefined;
   return {
-    status: withDisplaced(bounded, { previous: before.violations, resumed, displaced }, nowMs),
+    status: withLostEvidence(counted, { before, removed, rejected: input.rejected ?? [], spec, now }),
     added: added.filter(({ id }) => remaining.has(id)),
     acknowledged: acknowledged.taken,
     unknownRequests: acknowledged.unknown,

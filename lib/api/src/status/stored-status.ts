@@ -15,6 +15,7 @@ const RECORD_LISTS = ['violations', 'acknowledgedViolations'] as const;
 const HISTORY_FIELDS: ReadonlySet<string> = new Set([
   ...RECORD_LISTS,
   'violationCount',
+  'lostEvidence',
   'mergedFrom',
   'mergedFromPacked',
 ]);

@@ -24,6 +24,9 @@ const MAX_COUNT = 2 ** 52;
 const MAX_PACKED_STATUS_BYTES = 99_000;
 /** The size of a record with the longest path, caller and arguments. */
 const LARGE_RECORD_BYTES = 12_000;
+export const MAX_LOST_EVIDENCE_BYTES = 48 * 1024;
+/** Beside packed cursors, the records get this much room. They share the rest equally with `lostEvidence`. */
+const RECORDS_FIRST_BYTES = 36_000;
 
 const RULE_REASONS: ReadonlySet<string> = new Set([
   'Unlisted',
@@ -180,8 +183,18 @@ function toCandidate(violation: ViolationRecord): Candidate {
 /** The bytes that the active records of a status may take. With packed cursors, they share a limit with its other fields. */
 export function roomForRecords(status: WorkloadPolicyStatus): number {
   if (status.mergedFromPacked === undefined) return MAX_VIOLATION_RECORD_BYTES;
-  const others = workloadPolicyStatusObject({ ...status, violations: [], acknowledgedViolations: [] });
-  return Math.max(MAX_PACKED_STATUS_BYTES - bytesOf(others), LARGE_RECORD_BYTES);
+  return Math.max(roomBesideCursors(status) - roomForLostEvidence(status), LARGE_RECORD_BYTES);
+}
+
+/** The bytes for the entries of `lostEvidence` that name a workload. Tenants choose the length of the names. */
+export function roomForLostEvidence(status: WorkloadPolicyStatus): number {
+  if (status.mergedFromPacked === undefined) return MAX_LOST_EVIDENCE_BYTES;
+  return Math.max(0, roomBesideCursors(status) - RECORDS_FIRST_BYTES) / 2;
+}
+
+function roomBesideCursors(status: WorkloadPolicyStatus): number {
+  const others = { ...status, violations: [], acknowledgedViolations: [], lostEvidence: [] };
+  return MAX_PACKED_STATUS_BYTES - bytesOf(workloadPolicyStatusObject(others));
 }
 
 /** Whether the status may have had no room for further records. */
@@ -193,10 +206,18 @@ export function isFull(status: WorkloadPolicyStatus): boolean {
   );
 }
 
+/** Whether the status may have had no room for further acknowledged records. */
+export function hasFullAcknowledgements({ acknowledgedViolations }: WorkloadPolicyStatus): boolean {
+  return (
+    acknowledgedViolations.length >= MAX_VIOLATION_RECORDS ||
+    bytesOf(acknowledgedViolations) > MAX_VIOLATION_RECORD_BYTES - LARGE_RECORD_BYTES
+  );
+}
+
 /** The longest prefix of a list that fits in a status. */
-export function withinBytes<T>(entries: readonly T[]): readonly T[] {
+export function withinBytes<T>(entries: readonly T[], maxBytes = MAX_VIOLATION_RECORD_BYTES): readonly T[] {
   let bytes = 0;
-  const end = entries.findIndex((entry) => (bytes += bytesOf(entry)) > MAX_VIOLATION_RECORD_BYTES);
+  const end = entries.findIndex((entry) => (bytes += bytesOf(entry)) > maxBytes);
   return end < 0 ? entries : entries.slice(0, end);
 }
 
