@@ -1,9 +1,10 @@
-// Makes the requests of the Kubernetes client library share their connections.
+// Makes the requests of the Kubernetes client library share their connections, and trust what kubectl trusts.
 
 import type { AgentOptions } from 'node:https';
+import { type ConnectionOptions, createSecureContext, getCACertificates } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import { type Cluster, KubeConfig } from '@kubernetes/client-node';
-import { Agent, type buildConnector, type Dispatcher } from 'undici';
+import { Agent, type buildConnector, type Dispatcher, ProxyAgent } from 'undici';
 import { type TokenFile, createTokenFile, createTokenFileUser, tokenPathOf } from './token-file.ts';
 
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -74,13 +75,27 @@ function poolKey(cluster: Cluster | null, options: AgentOptions): readonly unkno
 
 function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOptions: AgentOptions): Dispatcher {
   const options = config.createDispatcherOptions(cluster, agentOptions);
-  if (options.type === 'proxy' || options.type === 'socks') {
+  if (options.type === 'proxy') {
+    const { uri, requestTls, connect } = options;
+    // kubectl verifies a proxy with the cluster's authority. A public proxy is accepted too: it only carries the tunnel.
+    const proxyTls = uri.startsWith('https:')
+      ? withTrust({ ca: [requestTls.ca ?? [], readSystemAuthorities()].flat() })
+      : {};
+    return new ProxyAgent({
+      uri,
+      connect,
+      requestTls: withTrust(requestTls),
+      proxyTls,
+    } as ProxyAgent.Options);
+  }
+  if (options.type === 'socks') {
     const create = Reflect.get(KubeConfig.prototype, 'createDispatcher') as (
-      this: KubeConfig,
+      this: Pick<KubeConfig, 'createDispatcherOptions'>,
       cluster: Cluster | null,
       options: AgentOptions,
     ) => Dispatcher;
-    return create.call(config, cluster, agentOptions);
+    const trusting = { ...options, requestTls: withTrust(options.requestTls) };
+    return create.call({ createDispatcherOptions: () => trusting }, cluster, agentOptions);
   }
   return new Agent({
     // On one HTTP/2 connection, a watch that is not read can block other requests.
@@ -92,8 +107,21 @@ function openDispatcher(config: KubeConfig, cluster: Cluster | null, agentOption
     headersTimeout: 0,
     bodyTimeout: 0,
     connect: {
-      ...(options.type === 'agent' ? (options.connect as buildConnector.BuildOptions) : {}),
+      ...(withTrust(options.type === 'agent' ? options.connect : {}) as buildConnector.BuildOptions),
       timeout: CONNECT_TIMEOUT_MS,
     },
   });
+}
+
+/** As in Go, a named authority need not be a root, and the system's authorities count only if none is named. */
+function withTrust(tls: ConnectionOptions): ConnectionOptions {
+  const anchored = { ...tls, allowPartialTrustChain: true };
+  if (tls.ca !== undefined || tls.rejectUnauthorized === false) return anchored;
+  // All connections share the context, so that its hundreds of certificates are parsed once.
+  return { ...tls, secureContext: createSecureContext({ ...anchored, ca: readSystemAuthorities() }) };
+}
+
+/** Those of the operating system or of SSL_CERT_FILE and SSL_CERT_DIR, and Node's own with NODE_EXTRA_CA_CERTS. */
+function readSystemAuthorities(): string[] {
+  return [...getCACertificates('system'), ...getCACertificates('default')];
 }

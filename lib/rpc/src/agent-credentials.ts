@@ -70,6 +70,7 @@ function secureContextOf(pair: KeyPair): SecureContext {
     cert: pair.certificate,
     key: pair.key,
     ca: pair.authorities,
+    allowPartialTrustChain: true,
     minVersion: 'TLSv1.3',
     secureOptions: constants.SSL_OP_NO_TICKET,
   });

@@ -1,7 +1,9 @@
 import { afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { CertifiedKey } from '@runtime-enforcer/certs/authority';
 import type { KeyPair } from '@runtime-enforcer/certs/key-pair';
+import { createCompanyAuthorities } from '@runtime-enforcer/certs/testing/company-authorities';
 import {
+  AGENT_NAME,
   SILENT_HANDLERS,
   startTestServer,
   testAuthority,
@@ -33,6 +35,35 @@ async function start(options: Parameters<typeof startTestServer>[1] = {}): Promi
   running = await startTestServer(authority, options);
   return running;
 }
+
+describe('an intermediate authority in ca.crt', () => {
+  it('is trusted by both sides, at the start and after a rotation', async () => {
+    const { cluster, sibling } = await createCompanyAuthorities();
+    running = await startTestServer(cluster);
+    await expect(running.client(await testPair(cluster, 'controller')).isServing()).resolves.toBe(true);
+
+    running.store.replace(await testPair(sibling, AGENT_NAME));
+    await expect(running.client(await testPair(sibling, 'controller')).isServing()).resolves.toBe(true);
+    const previous = running.client(await testPair(cluster, 'controller', { trusts: sibling }));
+    await expect(previous.listPoliciesStatus()).rejects.toMatchObject({ name: 'AgentCallError' });
+  });
+
+  it.each(['root', 'sibling'] as const)('makes neither side trust its %s', async (issuer) => {
+    const company = await createCompanyAuthorities();
+    const chain = company.sibling.certificate + company.root.certificate;
+    const foreignPair = async (name: string): Promise<KeyPair> => {
+      const pair = await testPair(company[issuer], name, { trusts: company.cluster });
+      return { ...pair, certificate: pair.certificate + chain };
+    };
+    running = await startTestServer(company.cluster);
+    const foreign = running.client(await foreignPair('controller'));
+    await expect(foreign.listPoliciesStatus()).rejects.toMatchObject({ name: 'AgentCallError' });
+
+    running.store.replace(await foreignPair(AGENT_NAME));
+    const own = running.client(await testPair(company.cluster, 'controller'));
+    await expect(own.listPoliciesStatus()).rejects.toThrow(/certificate/);
+  });
+});
 
 describe('authentication and authorization', () => {
   it('allows the controller only its own methods', async () => {

@@ -3,7 +3,12 @@
 
 import { constants } from 'node:crypto';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
+import {
+  createSecureContext,
+  createServer as createTlsServer,
+  type SecureContext,
+  type TLSSocket,
+} from 'node:tls';
 import type { CertificateStore } from '@runtime-enforcer/certs/certificate-store';
 import type { KeyPair } from '@runtime-enforcer/certs/key-pair';
 import { clientIdentity, type ClientIdentity, type ClientNames } from './client-identity.ts';
@@ -66,6 +71,8 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
   const refusals = createRefusalLog(options.log);
   let stopFollowing = (): void => undefined;
   let tls: ReturnType<typeof createTlsServer> | undefined;
+  /** Node's server ignores `allowPartialTrustChain`, except in the context for a server name, which our clients send. */
+  let namedContext: SecureContext | undefined;
   const tcp = createServer({ noDelay: true }, accept);
 
   function accept(raw: Socket): void {
@@ -128,6 +135,7 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
   function replacePair(pair: KeyPair, before: KeyPair): void {
     try {
       tls?.setSecureContext(secureContext(pair));
+      namedContext = createSecureContext(secureContext(pair));
     } catch (error) {
       options.log.error(
         { error: String(error) },
@@ -145,8 +153,10 @@ export function createTlsListener(options: TlsListenerOptions): TlsListener {
     counters,
     async start() {
       let current = certificates.current();
+      namedContext = createSecureContext(secureContext(current));
       tls = createTlsServer({
         ...secureContext(current),
+        SNICallback: (_name, use) => use(null, namedContext),
         ALPNProtocols: ['h2'],
         requestCert: true,
         rejectUnauthorized: true,
@@ -195,6 +205,8 @@ function secureContext(pair: KeyPair) {
     cert: pair.certificate,
     key: pair.key,
     ca: pair.authorities,
+    // The authority may be an intermediate one. Its parent is then not trusted.
+    allowPartialTrustChain: true,
     minVersion: 'TLSv1.3',
     // The certificate of a resumed session is not verified again.
     secureOptions: constants.SSL_OP_NO_TICKET,

@@ -4,7 +4,8 @@ import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAuthority, issueCertificate } from '@runtime-enforcer/certs/authority';
+import { issueCertificate } from '@runtime-enforcer/certs/authority';
+import { createCompanyAuthorities } from '@runtime-enforcer/certs/testing/company-authorities';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openCollectorExport } from './collector-export.ts';
 import { OTLP_PROTOCOLS, readOtlpOptions } from './otlp-options.ts';
@@ -14,7 +15,8 @@ const POLL = { timeout: 60_000 };
 /** Only the proxy of a test resolves this name. */
 const HOST = 'collector.invalid';
 const validity = { now: new Date(), validForMs: 3_600_000 };
-const authority = await createAuthority({ commonName: 'ca', ...validity });
+/** An intermediate authority, which Node by itself does not accept as an anchor. */
+const { cluster: authority } = await createCompanyAuthorities();
 const pair = await issueCertificate(authority, {
   commonName: HOST,
   dnsNames: [HOST],

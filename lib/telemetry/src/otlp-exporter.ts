@@ -117,7 +117,11 @@ function contextOptions({ authorities, certificate, key }: TlsMaterial): SecureC
   const options: Writable<SecureContextOptions> = {
     minVersion: MIN_VERSION,
   };
-  if (authorities !== undefined) options.ca = authorities;
+  if (authorities !== undefined) {
+    options.ca = authorities;
+    // The authority may be an intermediate one.
+    options.allowPartialTrustChain = true;
+  }
   if (certificate !== undefined) options.cert = certificate;
   if (key !== undefined) options.key = key;
   return options;
