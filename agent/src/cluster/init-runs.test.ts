@@ -1,11 +1,17 @@
+import { statSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { dateFile } from '@runtime-enforcer/api/policy/init-runs';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { describeContainer } from '../containers/container-locator.ts';
 import { PodCache } from '../pods/pod-cache.ts';
+import { parseMount, readMounts } from '../kernel/mount-info.ts';
 import { InitRuns } from './init-runs.ts';
 import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
+
+vi.mock('node:fs', { spy: true });
+vi.mock('../kernel/mount-info.ts', { spy: true });
 
 const SPEC = {
   volumes: [{ name: 'shared', emptyDir: {} }],
@@ -143,3 +149,125 @@ it.each(['{"pods": [', '{"pods": [{"podUid": 1}]}'])(
     expect([timesOf(sandbox('a'))?.isCurrent, failures]).toEqual([true, ['init_runs']]);
   },
 );
+
+describe('the files of a volume, by the second of their last change', () => {
+  const POD = sandbox('a');
+  const ZERO_MS = Date.parse('2026-01-31T12:00:00Z');
+  const timeOf = (seconds: number): Date => new Date(ZERO_MS + seconds * 1_000);
+  const isoOf = (seconds: number): string => timeOf(seconds).toISOString();
+  let agent: Awaited<ReturnType<typeof startAgent>>;
+
+  beforeEach(async () => {
+    vi.useFakeTimers({ toFake: ['Date'], now: ZERO_MS });
+    agent = await startAgent();
+  });
+  afterEach(() => {
+    vi.useRealTimers();
+    vi.mocked(statSync).mockReset();
+    vi.mocked(readMounts).mockReset();
+  });
+
+  /** Starts containers at these seconds. Each ends at once, unless it is `staying`. */
+  async function start(starts: Record<string, number>, staying?: string): Promise<void> {
+    for (const [name, seconds] of Object.entries(starts)) {
+      vi.setSystemTime(timeOf(seconds));
+      agent.runs.onCreated(POD, container(name, 'a'));
+      await agent.runs.awaitPods([{ podUid: 'uid' }], Infinity);
+      agent.runs.onStarted(POD, container(name, 'a'));
+      if (name === staying) agent.runs.onStarted(POD, { ...container(name, 'a'), pid: process.pid });
+    }
+  }
+
+  function showRun(from: number, until: number): void {
+    const terminated = { startedAt: isoOf(from), finishedAt: isoOf(until), exitCode: 0 };
+    status = {
+      initContainerStatuses: [{ name: 'copy', restartCount: 0, state: { terminated } }],
+      containerStatuses: [{ name: 'app', state: { running: { startedAt: isoOf(until) } } }],
+    };
+  }
+
+  async function findPassing(...seconds: readonly number[]): Promise<number[]> {
+    await agent.runs.awaitPods([{ podUid: 'uid' }], Infinity);
+    const times = agent.timesOf(POD) ?? expect.fail('no run is known');
+    return seconds.filter(
+      (each) => dateFile(times.spans.get('shared') ?? [], times, timeOf(each).getTime()) === 'Left',
+    );
+  }
+
+  it('pass from before the startedAt of a run that the agent missed', async () => {
+    showRun(10, 11);
+    await start({ app: 11.5 });
+    expect(await findPassing(7, 9.9, 11.2, 11.6)).toEqual([9.9, 11.2]);
+  });
+
+  it.each([
+    ['its own root', '/ / rw - overlay', 10.5, [10.2]],
+    ['a root that it chose', '/made / rw - overlay', 10.5, []],
+    ['a volume as its root', '/ / rw - tmpfs', 10.5, []],
+    ['a root from the future', '/ / rw - overlay', 99, []],
+  ])('after the clock was set back, go by an application with %s', async (_, mount, created, passing) => {
+    showRun(10, 10);
+    // By the present clock, the process started at 7.5, which is before the run.
+    vi.setSystemTime(timeOf(7.5));
+    vi.mocked(readMounts).mockImplementation(() => {
+      vi.setSystemTime(timeOf(20));
+      return [parseMount(`7 1 0:1 ${mount} none rw`)];
+    });
+    vi.mocked(statSync).mockReturnValue(
+      Object.assign(statSync(directory), { birthtimeMs: timeOf(created).getTime() }),
+    );
+    agent.runs.onConnected([POD], [container('app', 'a')]);
+    expect(await findPassing(10.2, 10.6)).toEqual(passing);
+  });
+
+  it('do not pass until a restart of the application, if the runtime reconnects during the run', async () => {
+    agent.runs.onSandbox(POD);
+    await start({ copy: 10 });
+    showRun(10, 11);
+    // The application has started and ended in the meantime.
+    agent.runs.onConnected([POD], [{ ...container('app', 'a'), state: 'stopped' }]);
+    await start({ app: 20 });
+    expect(await findPassing(10.5, 15)).toEqual([10.5]);
+  });
+
+  describe('if kubelet repeats the init containers in one sandbox', () => {
+    beforeEach(() => agent.runs.onSandbox(POD));
+
+    it("pass from both runs and not from the application's time, also for the next agent", async () => {
+      await start({ copy: 10, app: 12 });
+      await start({ copy: 20, app: 22 });
+      await start({ app: 30 });
+      expect(await findPassing(11, 13, 19.9, 21, 23)).toEqual([11, 21]);
+      await agent.stop();
+      agent = await startAgent();
+      agent.runs.onConnected([POD], [container('app', 'a')]);
+      expect(await findPassing(11, 13, 19.9, 21, 23)).toEqual([11, 21]);
+    });
+
+    it.each<[string, () => unknown]>([
+      ['still runs', () => start({ debug: 13 }, 'debug')],
+      ['may have started without an event', () => agent.runs.onCreated(POD, container('debug', 'a'))],
+      [
+        'is reported without its process',
+        () => agent.runs.onConnected([POD], [{ ...container('debug', 'a'), pid: 0 }]),
+      ],
+    ])('do not pass from the second run while another container %s', async (_, addContainer) => {
+      await start({ copy: 10, app: 12 });
+      await addContainer();
+      await start({ copy: 20, app: 22 });
+      expect(await findPassing(11, 21)).toEqual([11]);
+    });
+
+    it.each([
+      ['only reads', true, [11, 21]],
+      ['can write', false, []],
+    ])('heed a leading sidecar that %s', async (_, readOnly, passing) => {
+      const proxy = { name: 'proxy', restartPolicy: 'Always', volumeMounts: [{ name: 'shared', readOnly }] };
+      const spec = { ...SPEC, initContainers: [proxy, ...SPEC.initContainers] };
+      request.mockResolvedValue({ metadata: { name: 'dex', uid: 'uid' }, spec, status });
+      await start({ proxy: 9, copy: 10, app: 12 }, 'proxy');
+      await start({ copy: 20, app: 22 });
+      expect(await findPassing(11, 21)).toEqual(passing);
+    });
+  });
+});

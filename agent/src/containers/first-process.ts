@@ -1,6 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { uptime } from 'node:os';
+import { readMounts } from '../kernel/mount-info.ts';
 import type { Slot } from './slot-entry.ts';
 import { isProcessPresent } from './sandboxed-runtime.ts';
 import { isGone, processesBelow, readMountNamespace } from './running-programs.ts';
@@ -89,6 +90,24 @@ export function readStartTime(pid: number): number {
     return startedMs > 0 ? Math.min(startedMs, latestMs) : latestMs;
   } catch {
     return latestMs;
+  }
+}
+
+/**
+ * As {@link readStartTime}, for a container that already runs. If the clock has been set back since then, that time is
+ * too early by as much. The container's root directory keeps the date of its creation, by the clock that dated the files.
+ */
+export function readPastStartTime(pid: number): number {
+  const startedMs = readStartTime(pid);
+  // After a chroot, the directory can be one that the container has made.
+  const root = readMounts(pid)?.find(({ mountPoint }) => mountPoint === '/');
+  if (root?.type !== 'overlay' || root.root !== '/') return startedMs;
+  try {
+    const createdMs = Math.floor(statSync(`/proc/${pid}/root/`).birthtimeMs);
+    // The container's next files must be later than the result.
+    return createdMs < Date.now() - 2 * TICK_MS ? Math.max(startedMs, createdMs) : startedMs;
+  } catch {
+    return startedMs;
   }
 }
 

@@ -6,8 +6,8 @@ import type { Mount } from './mount-info.ts';
 
 /** These date a write through a shared mapping, which tmpfs does not. Others have not been tested. */
 const DATING_TYPES: ReadonlySet<string> = new Set(['ext4', 'xfs']);
-/** The root of a mount shows this directory wherever kubelet's directory is, and also through `subPath`. */
-const EMPTY_DIR = /\/pods\/([^/]+)\/volumes\/kubernetes\.io~empty-dir\/([^/]+)/;
+/** The root of a mount shows the pod's directory, also through `subPath`. It lacks `pods/` if that is a disk of its own. */
+const EMPTY_DIR = /\/([^/]+)\/volumes\/kubernetes\.io~empty-dir\/([^/]+)/;
 const NS_PER_MS = 1_000_000n;
 
 const { offsets: OFFSETS, size: SIZE } = INIT_VOLUMES_LAYOUT;

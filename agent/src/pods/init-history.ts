@@ -1,10 +1,12 @@
 // What the agent knows of the runs of one pod's init containers. The pod gets a new sandbox after a reboot, and its init
-// containers then run again. The agent either watches a run from the start of its sandbox, or takes it from the pod's status.
+// containers then run again. Kubelet can also repeat them in one sandbox.
+// The agent either watches a run from its start, or takes it from the pod's status.
 
 import {
   findSpan,
   isRunOver,
   joinRuns,
+  listOpeningContainers,
   spanOfRun,
   type ContainerStart,
   type InitLayout,
@@ -15,7 +17,7 @@ import type { Pod } from './pod-reader.ts';
 
 /** Of one sandbox. Twice the init containers that a layout has. */
 const MAX_CONTAINERS = 128;
-/** The sandbox of a run from before the boot that the agent did not see. */
+/** The sandbox of a run from before the boot that the agent did not see, and of a run that kubelet has repeated. */
 const ENDED_SANDBOX = 'ended';
 /** The sandbox of a pod that the runtime has not reported. */
 const UNKNOWN_SANDBOX = '';
@@ -73,6 +75,23 @@ export class InitHistory {
     this.#isWatched = false;
   }
 
+  /**
+   * Begins a new run if the creation of this container repeats the init containers. Call it before `addCreation`.
+   *
+   * @param listRunning the containers that may still run. One of them could write during the new run, which then does not count.
+   */
+  watchRepetition(container: string, sandboxId: string, listRunning: () => readonly string[]): void {
+    this.#enter(sandboxId);
+    const starts = this.#currentRun();
+    if (this.layout === undefined || !isRunOver(this.layout, starts)) return;
+    const opening = listOpeningContainers(this.layout);
+    if (container !== opening.at(-1) || listRunning().some((name) => !opening.includes(name))) return;
+    this.#runs = [...this.#runs.slice(0, -1), { sandboxId: ENDED_SANDBOX, starts }];
+    this.#containers.clear();
+    this.#isWatched = true;
+    this.#isRounded = false;
+  }
+
   addCreation(container: string, sandboxId: string): void {
     this.#enter(sandboxId);
     // Kubelet starts each container before it creates the next one. A restored checkpoint starts without an event.
@@ -101,12 +120,18 @@ export class InitHistory {
     this.#containers.set(container, atMs);
     // A run must not continue after a start that it may lack.
     if (!this.#isWatched && atMs >= spanOfRun(starts).untilMs) return false;
-    this.#keep({ sandboxId, starts: joinRuns(starts, [{ container, atMs }]) }, starts);
+    // In a repeated run, the leading sidecars have started before the agent knew of the run.
+    const opening = layout === undefined ? [] : listOpeningContainers(layout);
+    const started = container === opening.at(-1) ? opening : [container];
+    this.#keep({ sandboxId, starts: joinRuns(starts, toStarts(started, atMs)) }, starts);
     return true;
   }
 
   /** Takes the layout from a pod, and the run of its status unless the agent knows better. */
-  addPod({ initLayout, initRun: shown }: Pick<Pod, 'initLayout' | 'initRun'>, bootedAtMs: number): void {
+  addPod(
+    { initLayout, initRun: shown, initBeginMs }: Pick<Pod, 'initLayout' | 'initRun' | 'initBeginMs'>,
+    bootedAtMs: number,
+  ): void {
     this.layout = initLayout;
     if (initLayout.volumes.length === 0) this.#runs = [];
     if (!this.needsRead || shown.length === 0) return;
@@ -120,7 +145,11 @@ export class InitHistory {
       if (!isOfSandbox || untilMs < spanOfRun(known.starts).fromMs) return;
     }
     const exact = sandboxId === ENDED_SANDBOX ? [] : this.#startsBefore(untilMs);
-    this.#keep({ sandboxId, starts: joinRuns(shown, [...exact, ...(known?.starts ?? [])]) }, known?.starts);
+    const begin = toStarts(listOpeningContainers(initLayout), initBeginMs ?? fromMs);
+    this.#keep(
+      { sandboxId, starts: joinRuns(shown, [...begin, ...exact, ...(known?.starts ?? [])]) },
+      known?.starts,
+    );
     this.#isRounded = true;
   }
 
@@ -141,9 +170,8 @@ export class InitHistory {
   #isCurrent(layout: InitLayout): boolean {
     const starts = this.#currentRun();
     if (this.#isWatched || isRunOver(layout, starts)) return true;
-    const first = layout.initContainers.findIndex(({ isSidecar }) => !isSidecar);
     const reached = new Set(starts.map(({ container }) => container));
-    for (const { name } of layout.initContainers.slice(0, first + 1)) reached.add(name);
+    for (const name of listOpeningContainers(layout)) reached.add(name);
     return this.#containers.keys().every((container) => reached.has(container));
   }
 
@@ -158,4 +186,8 @@ export class InitHistory {
     const first = this.#runs.find(({ starts }) => starts !== replaced && starts.length > 1);
     this.#runs = first === undefined ? [run] : [first, run];
   }
+}
+
+function toStarts(containers: readonly string[], atMs: number): ContainerStart[] {
+  return containers.map((container) => ({ container, atMs }));
 }

@@ -4,6 +4,7 @@
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
 import {
+  readEarliestBegin,
   readInitLayout,
   readStatusRun,
   type InitLayout,
@@ -54,6 +55,8 @@ export interface Pod extends OwnedPod {
   readonly initLayout: InitLayout;
   /** The latest run of its init containers, as its status shows it. */
   readonly initRun: InitRun;
+  /** See `readEarliestBegin`. */
+  readonly initBeginMs?: number | undefined;
 }
 
 interface CachedOwner {
@@ -145,5 +148,6 @@ function toPod(namespace: string, object: KubeObject): Pod {
     commands: labels.has(POLICY_LABEL) ? undefined : hookCommands(specWithHooks({ metadata, spec })),
     initLayout,
     initRun: readStatusRun(initLayout, status ?? {}),
+    initBeginMs: readEarliestBegin(initLayout, status ?? {}),
   };
 }

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import {
   findSpan,
   isRunOver,
+  readEarliestBegin,
   readInitLayout,
   readStatusRun,
   type InitRun,
@@ -160,5 +161,46 @@ describe('readStatusRun', () => {
   ])('heeds an ephemeral container that %s', (_, debug, until) => {
     const status = { initContainerStatuses: succeeded, ephemeralContainerStatuses: [debug] };
     expect(seconds(readStatusRun(layout, status))).toEqual([10, until]);
+  });
+});
+
+describe('readEarliestBegin, for an init container that started at 100', () => {
+  const layout = readInitLayout({
+    volumes: [SHARED],
+    initContainers: [sidecar('proxy'), init('copy'), sidecar('sync', {})],
+  });
+  const restarted = (name: string, from: number, until: number, restartCount = 1) => ({
+    ...running(name, 200),
+    lastState: ended(name, from, until).state,
+    restartCount,
+  });
+  const statusOf = (restartCount: number) => ({
+    initContainerStatuses: [running('proxy', 99), { ...ended('copy', 100, 101), restartCount }],
+    containerStatuses: [running('web', 102)],
+  });
+
+  it.each([
+    ['has not started', 0, { name: 'app' }, 98_000],
+    ['has often restarted since the only run', 0, restarted('app', 150, 160, 9), 98_000],
+    ['ended long before a second run', 1, restarted('app', 10, 50), 98_000],
+    ['ended shortly before', 1, restarted('app', 10, 98), 99_000],
+    ['ended in the same second', 1, restarted('app', 10, 100), undefined],
+    ['still runs', 0, running('app', 10), undefined],
+    ['has lost its times', 1, { ...running('app', 102), lastState: { terminated: {} } }, undefined],
+    ['has restarted twice since a second run', 1, restarted('app', 150, 160, 2), undefined],
+  ])('heeds an application that %s', (_, initRestarts, app, beginMs) => {
+    const status = statusOf(initRestarts);
+    expect(
+      readEarliestBegin(layout, { ...status, containerStatuses: [...status.containerStatuses, app] }),
+    ).toBe(beginMs);
+  });
+
+  it('heeds a later sidecar and an ephemeral container', () => {
+    const status = statusOf(1);
+    const initContainerStatuses = [...status.initContainerStatuses, restarted('sync', 10, 98)];
+    expect(readEarliestBegin(layout, { ...status, initContainerStatuses })).toBe(99_000);
+    expect(
+      readEarliestBegin(layout, { ...status, ephemeralContainerStatuses: [ended('debug', 10, 98)] }),
+    ).toBe(99_000);
   });
 });

@@ -4,6 +4,8 @@ import type { InitFile } from '../resources/file-state.ts';
 
 /** The status of a pod has its times to the second. */
 const SECOND_MS = 1_000;
+/** The runtimes take `startedAt` after the process has started. A busy node can take this long for that. */
+const START_LAG_MS = 2_000;
 /** Of init containers, and of volumes, in a layout. A further init container ends every span. */
 const MAX_LAYOUT_ITEMS = 64;
 
@@ -26,11 +28,14 @@ type Times = Readonly<Partial<Record<'startedAt' | 'finishedAt', string | null>>
 interface ContainerStatus {
   readonly name: string;
   readonly state?: { readonly running?: Times; readonly terminated?: Times & { readonly exitCode?: number } };
+  readonly lastState?: { readonly terminated?: Times };
+  readonly restartCount?: number;
 }
 
 /** The fields of a pod's status that say when its containers ran. */
 export interface InitStatus {
   readonly initContainerStatuses?: readonly ContainerStatus[];
+  readonly containerStatuses?: readonly ContainerStatus[];
   readonly ephemeralContainerStatuses?: readonly ContainerStatus[];
 }
 
@@ -126,6 +131,46 @@ export function readStatusRun({ initContainers }: InitLayout, status: InitStatus
     if (!hasSucceeded || Number.isNaN(finishedMs)) break;
   }
   return [...starts, ...findEphemeralStarts(status, spanOfRun(starts))];
+}
+
+/**
+ * The earliest time at which the run of {@link readStatusRun} may have written a file. It precedes the first `startedAt`
+ * only as far as the status shows that no container of a previous run was left. Undefined if the status does not show that.
+ */
+export function readEarliestBegin(layout: InitLayout, status: InitStatus): number | undefined {
+  const { initContainerStatuses = [], containerStatuses, ephemeralContainerStatuses = [] } = status;
+  const opening = listOpeningContainers(layout);
+  const first = initContainerStatuses.find(({ name }) => name === opening.at(-1));
+  const startedMs = toMs((first?.state?.terminated ?? first?.state?.running)?.startedAt);
+  if (containerStatuses === undefined || Number.isNaN(startedMs)) return undefined;
+
+  const regular = layout.initContainers.filter(({ isSidecar }) => !isSidecar).map(({ name }) => name);
+  const laterSidecars = initContainerStatuses.filter(
+    ({ name }) => !opening.includes(name) && !regular.includes(name),
+  );
+  let beginMs = startedMs - START_LAG_MS;
+  for (const other of [...containerStatuses, ...laterSidecars, ...ephemeralContainerStatuses]) {
+    const { state, lastState, restartCount = 0 } = other;
+    const instances = [state?.terminated ?? state?.running, lastState?.terminated].filter(
+      (times) => times !== undefined,
+    );
+    const previous = instances.find(({ startedAt }) => !(toMs(startedAt) >= startedMs));
+    if (previous !== undefined) {
+      const endedMs = toMs(previous.finishedAt) + SECOND_MS;
+      if (!(endedMs <= startedMs)) return undefined;
+      beginMs = Math.max(beginMs, endedMs);
+    } else if (first?.restartCount !== 0 && instances.length <= restartCount) {
+      // The status has only the last two instances of a container, and the one before this run is not among them.
+      return undefined;
+    }
+  }
+  return beginMs;
+}
+
+/** The containers with which a run begins: the leading sidecars, and then the first other init container. */
+export function listOpeningContainers({ initContainers }: InitLayout): readonly string[] {
+  const first = initContainers.findIndex(({ isSidecar }) => !isSidecar);
+  return initContainers.slice(0, first + 1).map(({ name }) => name);
 }
 
 /** The ephemeral containers that may have run during a span. One without times may have run at any time. */
