@@ -9,8 +9,7 @@ import { isSameWorkload, type PodWorkload } from '../resources/workload.ts';
 import type { LostEvidence, WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
 import { repositoryOf } from '../schema/image-reference.ts';
 import { later } from '../schema/timestamp.ts';
-import { hasUntrackedLosses, isOfNamespace, toLoss } from './lost-evidence.ts';
-import { causeOf } from './violation-alerts.ts';
+import { hasUntrackedLosses, isKnownSession, isOfNamespace, toLoss } from './lost-evidence.ts';
 import { isAllowedNow } from './violation-status.ts';
 
 const GAP_DESCRIPTIONS = {
@@ -90,7 +89,7 @@ export class EvidenceGaps {
     // A file whose path the kernel could not resolve has a reason, and is denied.
     if (record.executablePath === '') return record.reason === undefined;
     if (record.reason !== 'Caller' || record.arguments !== undefined) return false;
-    if (mayBeDropped(record) || causeOf(record) === 'session') return false;
+    if (mayBeDropped(record) || isKnownSession(record)) return false;
     const { executables } = rulesForRecord(this.#spec, record, AFTER_ALL_ENDS);
     return listedTexts(executables).length > 0 && !isAllowedNow(record, this.#spec, AFTER_ALL_ENDS);
   }

@@ -110,7 +110,13 @@ describe('a record without room', () => {
         times(150, (index) => ({ podName: `web-${index}` })),
       ).lostEvidence,
     ).toEqual([]);
-    expect(write(NO_STATUS, programs(150, { origin: 'exec' })).lostEvidence).toEqual([]);
+    expect(write(NO_STATUS, programs(150, { origin: 'exec', matchedUsers: ['alice'] })).lostEvidence).toEqual(
+      [],
+    );
+  });
+
+  it('is lost if it may be of a probe', () => {
+    expect(write(NO_STATUS, programs(150, { origin: 'exec' })).lostEvidence).toHaveLength(1);
   });
 
   it.each<Facts>([
@@ -225,7 +231,7 @@ describe('an incomplete record', () => {
     { ...SHELL, workloadName: 'without-entry' },
     { ...SHELL, arguments: ['sh', '-c', 'id'] },
     { ...SHELL, fileState: 'Created' },
-    { ...SHELL, origin: 'exec' },
+    { ...SHELL, origin: 'exec', matchedUsers: ['alice'] },
     { executablePath: '', reason: 'Unresolved' },
   ])('is not %o, which the rules can decide', (facts) => {
     const status = write(NO_STATUS, [facts]);

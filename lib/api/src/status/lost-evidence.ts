@@ -83,12 +83,17 @@ export function addLosses(
   return unnamed === undefined ? [...kept] : [...kept, { lostAt: unnamed.lostAt }];
 }
 
+/** The violation of a probe or a hook has the origin of a session, so only a matched user shows that it was one. */
+export function isKnownSession(record: ViolationFacts): boolean {
+  return causeOf(record) === 'session' && (record.matchedUsers ?? []).length > 0;
+}
+
 function findLostRecords(status: WorkloadPolicyStatus, { removed, spec }: Removal): ViolationRecord[] {
   if (removed.length === 0) return [];
   const acknowledged = status.acknowledgedViolations.map(({ violation }) => violation);
   const keptByExec = Map.groupBy([...status.violations, ...acknowledged], execKey);
   return removed.filter((record) => {
-    if (causeOf(record) === 'session') return false;
+    if (isKnownSession(record)) return false;
     if (keptByExec.get(execKey(record))?.some((kept) => standsFor(kept, record))) return false;
     // An exception with an end removes the record, and the exec is a violation again afterwards.
     return spec === undefined || !isAllowedNow(record, spec, AFTER_ALL_ENDS);
@@ -104,6 +109,7 @@ function execKey(record: ViolationRecord): string {
     record.executablePath,
     record.reason,
     causeOf(record),
+    isKnownSession(record),
     toFileFacts(record),
     violationVariant(record),
   ]);
