@@ -248,14 +248,20 @@ export function podToMessage(pod: NriPodSandbox): Messages['PodSandbox'] {
   };
 }
 
-export function containerToMessage(container: NriContainer): Messages['Container'] {
-  const { id, podSandboxId, name, args, pid } = container;
+/** A container as the runtime knows it. */
+export interface RuntimeContainer extends NriContainer {
+  /** Each as `NAME=VALUE`. */
+  readonly env?: readonly string[];
+}
+
+export function containerToMessage(container: RuntimeContainer): Messages['Container'] {
+  const { id, podSandboxId, name, args, env = [], pid } = container;
   return {
     id,
     podSandboxId,
     name,
     args: [...args],
-    env: [],
+    env: env.map((variable) => Buffer.from(variable)),
     pid,
     state: CONTAINER_STATES.indexOf(container.state),
     labels: entriesFromMap(container.labels),

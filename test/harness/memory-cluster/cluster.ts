@@ -2,11 +2,7 @@
 // test, and docs/development/testing.md says what is real and what is played.
 
 import { parseDuration } from '@runtime-enforcer/api/base/duration';
-import {
-  CLUSTER_WORKLOAD_POLICY_KIND,
-  POLICY_LABEL,
-  PRODUCT,
-} from '@runtime-enforcer/api/resources/api-names';
+import { CLUSTER_WORKLOAD_POLICY_KIND, PRODUCT } from '@runtime-enforcer/api/resources/api-names';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, EVENTS, LEASES, NAMESPACES, objectPath } from '@runtime-enforcer/kube/resource-path';
@@ -16,7 +12,7 @@ import { CLUSTER_POLICIES, POLICIES } from '../../../kubectl-plugin/src/cluster/
 import { NAMESPACE, type PluginResult } from '../../../kubectl-plugin/src/testing/run-plugin.ts';
 import { applyObject } from './apply-object.ts';
 import { type ClusterParts, formatLogLine, type LogLine } from './cluster-parts.ts';
-import { startDeploymentController } from './deployment-controller.ts';
+import { startWorkloadControllers } from './workload-controllers.ts';
 import { FakeClock } from './fake-clock.ts';
 import { MemoryController } from './memory-controller.ts';
 import { MemoryFiles } from './memory-files.ts';
@@ -26,7 +22,8 @@ import { MemoryPod, MemoryWorkload } from './memory-workload.ts';
 import type { ObjectLoop } from './object-loop.ts';
 import { Replacements } from './replacements.ts';
 import { SeededRandom } from './seeded-random.ts';
-import { type ContainerSpec, DEPLOYMENTS, listPods } from './workload-objects.ts';
+import { type DeployOptions, toManifest } from './workload-manifest.ts';
+import { listPods, WORKLOAD_RESOURCES } from './workload-objects.ts';
 
 /** Longer than any delay between a cause and its effect, apart from the status interval and from backoffs. */
 const QUIET_MS = 8_000;
@@ -46,22 +43,6 @@ export interface ClusterOptions {
   readonly learning?: boolean;
   readonly agentFlags?: readonly string[];
   readonly controllerFlags?: readonly string[];
-}
-
-export interface DeployOptions {
-  readonly namespace?: string;
-  /** The default is 1. The scheduler spreads the pods over the nodes. */
-  readonly replicas?: number;
-  /** The pods name this policy in their label. */
-  readonly policy?: string;
-  readonly labels?: Readonly<Record<string, string>>;
-  readonly nodeName?: string;
-  /** Whatever its name, the pods run under gVisor. */
-  readonly runtimeClassName?: string;
-  /** The default is one, `app`, with the image `NAMESPACE/NAME:1`, that runs /app/server. */
-  readonly containers?: readonly ContainerSpec[];
-  /** Further fields of the pods' spec, such as `volumes`. No init container runs. */
-  readonly podSpec?: Readonly<Record<string, unknown>>;
 }
 
 /** Starts a cluster with two nodes, which ends with the test. Until then, the process has the cluster's clock. */
@@ -85,7 +66,7 @@ export class MemoryCluster {
   readonly #clock = new FakeClock();
   readonly #replacements = new Replacements();
   readonly #parts: ClusterParts;
-  readonly #deployments: ObjectLoop;
+  readonly #workloadControllers: ObjectLoop;
   #activeAtMs = 0;
   /** How many of the API's requests `#noteWrites` has seen. */
   #seenRequests = 0;
@@ -146,7 +127,7 @@ export class MemoryCluster {
         (address) =>
           (this.nodes.find((node) => node.address === address) ?? this.nodes[0]).endpoint.connect(),
       );
-      this.#deployments = startDeploymentController(this.#parts);
+      this.#workloadControllers = startWorkloadControllers(this.#parts);
     } catch (error) {
       this.#replacements.restore();
       throw error;
@@ -157,7 +138,7 @@ export class MemoryCluster {
   async stop(): Promise<void> {
     if (MemoryCluster.#running !== this) return;
     try {
-      const stops = [this.controller.stop(), this.finish(this.#deployments.stop())];
+      const stops = [this.controller.stop(), this.finish(this.#workloadControllers.stop())];
       await Promise.all([...stops, ...this.nodes.map((node) => node.stop())]);
     } finally {
       MemoryCluster.#running = undefined;
@@ -198,23 +179,17 @@ export class MemoryCluster {
     return this.finish(this.api.client.request(request));
   }
 
-  /** Creates a Deployment, and its namespace if necessary. Resolves when the kubelets have tried to start its pods. */
+  /**
+   * Creates a workload, and its namespace if necessary. Resolves when the kubelets have tried to start its pods. Many
+   * calls are much faster under one `Promise.all`.
+   */
   async deploy(name: string, options: DeployOptions = {}): Promise<MemoryWorkload> {
-    const { namespace = NAMESPACE, replicas = 1, policy, nodeName, runtimeClassName } = options;
-    const { containers = [{ name: 'app', image: `${namespace}/${name}:1` }] } = options;
-    const labels: Record<string, string> = { app: name, ...options.labels };
-    if (policy !== undefined) labels[POLICY_LABEL] = policy;
+    const { kind = 'Deployment', namespace = NAMESPACE } = options;
     this.createNamespace(namespace);
-    const template = {
-      metadata: { labels },
-      spec: { ...options.podSpec, containers, nodeName, runtimeClassName },
-    };
-    const spec = { replicas, selector: { matchLabels: { app: name } }, template };
-    const body = { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name }, spec };
-    await this.request({ method: 'POST', path: collectionPath(DEPLOYMENTS, namespace), body });
-    const workload = new MemoryWorkload(this, namespace, name);
-    const isTried = ({ object }: MemoryPod): boolean => object.status?.containerStatuses !== undefined;
-    await this.#clock.runUntil(() => workload.pods.filter(isTried).length >= replicas, QUIET_MS);
+    const path = collectionPath(WORKLOAD_RESOURCES[kind], namespace);
+    await this.request({ method: 'POST', path, body: toManifest(name, options) });
+    const workload = new MemoryWorkload(this, namespace, name, kind);
+    if (kind !== 'CronJob') await workload.untilStarted();
     return workload;
   }
 
@@ -282,6 +257,11 @@ export class MemoryCluster {
   /** Lets time pass until the condition holds. @throws after an hour */
   async until(condition: () => boolean): Promise<void> {
     if (!(await this.#clock.runUntil(condition, LIMIT_MS))) throw this.#describeStall('a wait has not ended');
+  }
+
+  /** Like `until`, for what may never happen: it gives up after a few seconds. */
+  async briefly(condition: () => boolean): Promise<void> {
+    await this.#clock.runUntil(condition, QUIET_MS);
   }
 
   /** Lets time pass until the promise has settled. Time stands still during a plain `await`. */

@@ -1,10 +1,10 @@
 import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { type AttemptFacts, type ExecAttempt, toAttempt } from '@runtime-enforcer/api/policy/matcher';
 
-/** What the kernel in memory can play: the exec of a file that has a path in the container. */
+/** What the kernel in memory can play: the exec or the load of a file that has a path in the container. */
 export type ExecFacts = Pick<
   AttemptFacts,
-  'fileState' | 'readOnlyVolume' | 'initFile' | 'caller' | 'command' | 'descendsFromRuntime'
+  'fileState' | 'loadedAs' | 'readOnlyVolume' | 'initFile' | 'caller' | 'command' | 'descendsFromRuntime'
 >;
 
 /** Without facts, the file is an unchanged one of the image, and is started without arguments. */

@@ -38,7 +38,7 @@ const PROBE = {
   mountFacts: () => ({ writableMounts: [] }),
   executableState: () => undefined,
 };
-/** Only execs are played, so the programs that check libraries need not be attached. */
+/** The kernel in memory checks libraries without further programs. */
 const FILE_CHECKS = {
   require: () => undefined,
   reconcile: () => Promise.resolve(),

@@ -14,6 +14,7 @@ import {
   CONTAINER_COUNTERS_LAYOUT,
   EVENT_INIT_FILE_SHIFT,
   EVENT_STATE_SHIFT,
+  EVENT_USE_SHIFT,
   EventFlag,
   EventKind,
   EXEC_EVENT_LAYOUT,
@@ -29,7 +30,7 @@ import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { toProtectingRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { decide, type ExecAttempt } from '@runtime-enforcer/api/policy/matcher';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
-import { FILE_STATES, INIT_FILES } from '@runtime-enforcer/api/resources/file-state';
+import { FILE_STATES, FILE_USES, INIT_FILES } from '@runtime-enforcer/api/resources/file-state';
 import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import { type Binding, findBindings, readRules } from './rules-in-maps.ts';
 
@@ -86,6 +87,7 @@ export class MemoryKernel {
 
   exec(task: Task, attempt: ExecAttempt): Verdict {
     const { verdict } = this.decide(task, attempt);
+    const isLoad = attempt.loadedAs === 'Library';
     const { first, bindings = [] } = findBindings(this.maps, task.cgroupId) ?? {};
     for (const binding of bindings) {
       const reason = this.#findReason(binding, attempt);
@@ -96,11 +98,12 @@ export class MemoryKernel {
         list,
         mode: binding.mode === 'protect' ? Mode.MODE_PROTECT : Mode.MODE_MONITOR,
         reason: toReasonCode(reason),
-        hasState: enabled.includes('drift') || enabled.includes('imageFiles'),
-        hasArguments: enabled.includes('violationArguments'),
+        hasState: isLoad || enabled.includes('drift') || enabled.includes('imageFiles'),
+        hasArguments: !isLoad && enabled.includes('violationArguments'),
       });
     }
-    if (first?.learn === true && verdict !== 'denied') {
+    const isLearnable = !isLoad || attempt.fileState !== 'Image';
+    if (first?.learn === true && isLearnable && verdict !== 'denied') {
       const isShellCall = !CALLERS.has(attempt.caller) && ['-c', '-s'].includes(attempt.command?.[1] ?? '');
       this.#report(task, attempt, {
         slot: first,
@@ -204,7 +207,7 @@ function encodeRecord(task: Task, attempt: ExecAttempt, report: Report, nowNs: b
   call.writeUInt8(CALLERS.get(caller) ?? Caller.CALLER_PROGRAM, CALL_LAYOUT.offsets.caller);
   const texts = Buffer.concat([path, call, callerPath, argumentBytes]);
   const pathHash = hash('sha256', texts, 'buffer').readBigUInt64LE();
-  let flags = 0;
+  let flags = FILE_USES.indexOf(attempt.loadedAs ?? 'Program') << EVENT_USE_SHIFT;
   if (report.hasState) flags |= (FILE_STATES.indexOf(fileState) + 1) << EVENT_STATE_SHIFT;
   if (report.hasState && readOnlyVolume === true) flags |= EventFlag.EVENT_READ_ONLY_VOLUME;
   if (report.hasState && initFile !== undefined)

@@ -14,7 +14,7 @@ import {
   toReadyCondition,
   toTimestamp,
 } from './cluster-parts.ts';
-import { KUBERNETES_USER } from './deployment-controller.ts';
+import { KUBERNETES_USER } from './workload-controllers.ts';
 import { toExecAttempt } from './exec-attempt.ts';
 import { MemoryAgent } from './memory-agent.ts';
 import { NODES_DIRECTORY } from './memory-files.ts';
@@ -23,6 +23,7 @@ import { MemoryRuntime } from './memory-runtime.ts';
 import { type ObjectLoop, startObjectLoop } from './object-loop.ts';
 import {
   type ContainerSpec,
+  hasFinished,
   isDeleting,
   isReady,
   listPods,
@@ -123,9 +124,10 @@ export class MemoryNode {
   async #syncPods(): Promise<number | undefined> {
     if (this.isLost) return undefined;
     const pods = this.#assignedPods().filter(({ metadata }) => metadata.namespace !== PRODUCT);
-    const wanted = pods.filter((pod) => !isDeleting(pod));
+    const wanted = pods.filter((pod) => !isDeleting(pod) && !hasFinished(pod));
+    const wantedUids = new Set(wanted.map(({ metadata }) => metadata.uid));
     for (const uid of this.#pods.keys()) {
-      if (wanted.some(({ metadata }) => metadata.uid === uid)) continue;
+      if (wantedUids.has(uid)) continue;
       this.#pods.delete(uid);
       await this.runtime.removePod(uid);
     }
@@ -176,15 +178,17 @@ export class MemoryNode {
   #reportStatus(started: PodObject, containerStatuses: readonly ContainerStatus[]): void {
     const path = pathOf(PODS, started);
     const pod = this.#cluster.api.get(path) as PodObject | undefined;
-    if (pod === undefined || pod.metadata.uid !== started.metadata.uid || this.isLost) return;
+    if (pod === undefined || pod.metadata.uid !== started.metadata.uid || hasFinished(pod) || this.isLost)
+      return;
     const isRunning = containerStatuses.every(({ ready }) => ready);
-    if (isReady(pod) === isRunning && isDeepStrictEqual(pod.status?.containerStatuses, containerStatuses))
+    const becomesReady = isRunning && pod.spec.readinessGates === undefined;
+    if (isReady(pod) === becomesReady && isDeepStrictEqual(pod.status?.containerStatuses, containerStatuses))
       return;
     const status = {
       startTime: toTimestamp(Date.now()),
       ...pod.status,
       phase: isRunning ? 'Running' : 'Pending',
-      conditions: [toReadyCondition(isRunning ? 'True' : 'False')],
+      conditions: [toReadyCondition(becomesReady ? 'True' : 'False')],
       containerStatuses,
     };
     this.#cluster.api.put(path, { ...pod, status });

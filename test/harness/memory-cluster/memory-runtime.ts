@@ -9,11 +9,13 @@ import {
   acceptPlugin,
   type FakeRuntimePlugin,
   podToMessage,
+  type RuntimeContainer,
 } from '@runtime-enforcer/agent/testing/fake-runtime';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, textOf } from '../../../kubectl-plugin/src/base/kube-types.ts';
 import { FIRST_PID, type MemoryFiles } from './memory-files.ts';
 import type { Task } from './memory-kernel.ts';
+import type { ContainerSpec } from './workload-objects.ts';
 
 /** The fields of /proc/PID/stat after the name, up to the bounds of the environment. */
 const STAT_FIELDS = 50;
@@ -51,11 +53,11 @@ export class MemoryRuntime {
   }
 
   /** Rejects if the agent refuses the container. */
-  startContainer(pod: KubeObject, spec: { name: string; image: string }): Promise<RunningContainer> {
+  startContainer(pod: KubeObject, spec: ContainerSpec): Promise<RunningContainer> {
     return this.#inTurn(async () => {
       const sandbox = await this.#sandboxOf(pod);
       const id = this.#createId();
-      const created: NriContainer = {
+      const created: RuntimeContainer = {
         id,
         podSandboxId: sandbox.id,
         name: spec.name,
@@ -64,6 +66,7 @@ export class MemoryRuntime {
         labels: new Map(),
         annotations: new Map(),
         args: [],
+        env: (spec.env ?? []).map(({ name, value = '' }) => `${name}=${value}`),
         cgroupsPath: `${sandbox.cgroupParent}/${id}`,
         pid: 0,
       };

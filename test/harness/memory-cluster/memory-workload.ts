@@ -1,14 +1,28 @@
-// What a test holds of a Deployment and of its pods.
+// What a test holds of a workload and of its pods.
 
 import type { ExecAttempt } from '@runtime-enforcer/api/policy/matcher';
-import { objectPath } from '@runtime-enforcer/kube/resource-path';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { collectionPath, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import type { MemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
-import { podsOf, terminatePod } from './deployment-controller.ts';
+import { terminatePod } from './workload-controllers.ts';
+import { toReadyCondition, toTimestamp } from './cluster-parts.ts';
 import { type ExecFacts, toExecAttempt } from './exec-attempt.ts';
 import type { KernelDecision, Verdict } from './memory-kernel.ts';
 import type { MemoryNode } from './memory-node.ts';
 import type { RunningContainer } from './memory-runtime.ts';
-import { DEPLOYMENTS, listPods, type PodObject, SERVER } from './workload-objects.ts';
+import {
+  type DeploymentObject,
+  isDeleting,
+  listPods,
+  ownerUidOf,
+  pathOf,
+  type PodObject,
+  REPLICA_SETS,
+  SERVER,
+  toOwnerReference,
+  WORKLOAD_RESOURCES,
+  type WorkloadKind,
+} from './workload-objects.ts';
 
 /** By default, the first program of the pod's first container starts an unchanged file of the image. */
 export interface Exec extends ExecFacts {
@@ -18,6 +32,8 @@ export interface Exec extends ExecFacts {
 interface Surroundings {
   readonly api: MemoryApi;
   readonly nodes: readonly MemoryNode[];
+  readonly request: ApiClient['request'];
+  readonly briefly: (condition: () => boolean) => Promise<void>;
 }
 
 export class MemoryPod {
@@ -62,7 +78,23 @@ export class MemoryPod {
     await this.node.restartContainer(this.object.metadata.uid, name);
   }
 
-  /** Its Deployment replaces it. */
+  /** Ends the containers of a Job's pod or of a bare pod. The object stays. */
+  async finish(phase: 'Succeeded' | 'Failed' = 'Succeeded'): Promise<void> {
+    const pod = this.#current();
+    if (pod === undefined) throw new Error(`pod ${this.name} is deleted`);
+    const terminated = { exitCode: phase === 'Succeeded' ? 0 : 1, finishedAt: toTimestamp(Date.now()) };
+    const containerStatuses = pod.spec.containers.map(({ name, image }) => ({
+      name,
+      image,
+      ready: false,
+      state: { terminated },
+    }));
+    const status = { ...pod.status, phase, conditions: [toReadyCondition('False')], containerStatuses };
+    this.#cluster.api.put(pathOf(PODS, pod), { ...pod, status });
+    await this.#cluster.briefly(() => !this.isRunning);
+  }
+
+  /** Its workload replaces it. */
   delete(): void {
     const current = this.#current();
     if (current !== undefined) terminatePod(this.#cluster.api, current);
@@ -93,29 +125,92 @@ export class MemoryPod {
 }
 
 export class MemoryWorkload {
+  readonly kind: WorkloadKind;
   readonly namespace: string;
   readonly name: string;
   readonly #cluster: Surroundings;
+  readonly #path: string;
+  /** A CronJob names each Job after its minute since 1970. */
+  #lastMinute = 0;
 
-  constructor(cluster: Surroundings, namespace: string, name: string) {
+  constructor(cluster: Surroundings, namespace: string, name: string, kind: WorkloadKind = 'Deployment') {
     this.#cluster = cluster;
+    this.kind = kind;
     this.namespace = namespace;
     this.name = name;
+    this.#path = objectPath({ resource: WORKLOAD_RESOURCES[kind], namespace, name });
   }
 
-  /** Its present pods, without those that are being deleted. */
+  /** Its present pods, with those that have finished, and without those that are being deleted. */
   get pods(): readonly MemoryPod[] {
-    const { namespace, name } = this;
-    const deployment = this.#cluster.api.get(objectPath({ resource: DEPLOYMENTS, namespace, name }));
-    const pods = deployment === undefined ? [] : podsOf(this.#cluster.api, deployment);
-    return pods.map((pod) => new MemoryPod(this.#cluster, pod));
+    const { api } = this.#cluster;
+    const uid = api.get(this.#path)?.metadata.uid;
+    if (uid === undefined) return [];
+    const between = api.list(
+      collectionPath(this.kind === 'CronJob' ? WORKLOAD_RESOURCES.Job : REPLICA_SETS, this.namespace),
+    );
+    const owners = new Set(
+      between.filter((each) => ownerUidOf(each) === uid).map(({ metadata }) => metadata.uid),
+    ).add(uid);
+    return listPods(api, this.namespace)
+      .filter((pod) => !isDeleting(pod) && owners.has(ownerUidOf(pod) ?? pod.metadata.uid))
+      .map((pod) => new MemoryPod(this.#cluster, pod));
+  }
+
+  /** As `kubectl rollout restart` of a Deployment, a StatefulSet or a DaemonSet. */
+  async rollOut(): Promise<void> {
+    const previous = this.pods;
+    const annotations = { 'kubectl.kubernetes.io/restartedAt': new Date().toISOString() };
+    const body = { spec: { template: { metadata: { annotations } } } };
+    await this.#cluster.request({
+      method: 'PATCH',
+      path: this.#path,
+      patchType: 'application/merge-patch+json',
+      body,
+    });
+    await this.untilStarted(previous);
+  }
+
+  /** Starts a Job of a CronJob. Returns its pod, which runs until `finish`. */
+  async trigger(): Promise<MemoryPod> {
+    const cronJob = this.#cluster.api.get(this.#path);
+    if (cronJob?.kind !== 'CronJob') throw new Error(`${this.namespace}/${this.name} is no CronJob`);
+    this.#lastMinute = Math.max(this.#lastMinute + 1, Math.floor(Date.now() / 60_000));
+    const name = `${this.name}-${this.#lastMinute}`;
+    const { jobTemplate } = cronJob['spec'] as { readonly jobTemplate: object };
+    const metadata = { name, ownerReferences: [toOwnerReference(cronJob)] };
+    const body = { ...jobTemplate, apiVersion: 'batch/v1', kind: 'Job', metadata };
+    await this.#cluster.request({
+      method: 'POST',
+      path: collectionPath(WORKLOAD_RESOURCES.Job, this.namespace),
+      body,
+    });
+    const job = new MemoryWorkload(this.#cluster, this.namespace, name, 'Job');
+    await job.untilStarted();
+    return job.pod;
+  }
+
+  /** Its pods end with it. */
+  async delete(): Promise<void> {
+    await this.#cluster.request({ method: 'DELETE', path: this.#path });
+  }
+
+  /** Waits until the kubelets have tried to start its pods, and `previous` have ended. It gives up after a few seconds. */
+  async untilStarted(previous: readonly MemoryPod[] = []): Promise<void> {
+    const { api, nodes } = this.#cluster;
+    const replicas = (api.get(this.#path) as DeploymentObject | undefined)?.spec.replicas ?? 1;
+    const wanted = this.kind === 'DaemonSet' ? nodes.length : replicas;
+    const isTried = ({ object }: MemoryPod): boolean => object.status?.containerStatuses !== undefined;
+    await this.#cluster.briefly(
+      () => !previous.some(({ isRunning }) => isRunning) && this.pods.filter(isTried).length >= wanted,
+    );
   }
 
   /** The first of `pods` that runs, or else the first. @throws if there is none */
   get pod(): MemoryPod {
     const { pods } = this;
     const pod = pods.find(({ isRunning }) => isRunning) ?? pods[0];
-    if (pod === undefined) throw new Error(`Deployment ${this.namespace}/${this.name} has no pod`);
+    if (pod === undefined) throw new Error(`${this.kind} ${this.namespace}/${this.name} has no pod`);
     return pod;
   }
 

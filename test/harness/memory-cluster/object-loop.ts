@@ -27,7 +27,8 @@ export function startObjectLoop(parts: {
     maxFailures: Infinity,
     onFailure: (_key, err) => log.warn({ err }, 'reconciling failed; will retry'),
   });
-  const wake = (): void => queue.add('');
+  // Time passes only when all programs are idle, so one reconcile covers the changes of hundreds of pods.
+  const wake = (): void => queue.addDebounced('', { quietMs: 1, maxMs: 1 });
   const watches = resources.map((resource) => {
     const store = createObjectStore<KubeObject>({ transform: (object) => object });
     return createReflector({ client, resource, store, view: 'metadata', onChange: wake });
