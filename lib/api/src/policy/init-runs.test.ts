@@ -4,6 +4,7 @@ import {
   isRunOver,
   readEarliestBegin,
   readInitLayout,
+  readLatestInitStart,
   readStatusRun,
   type InitRun,
   type InitSpec,
@@ -203,4 +204,18 @@ describe('readEarliestBegin, for an init container that started at 100', () => {
       readEarliestBegin(layout, { ...status, ephemeralContainerStatuses: [ended('debug', 10, 98)] }),
     ).toBe(99_000);
   });
+});
+
+it("takes the latest start of an init container, and not a sidecar's restart", () => {
+  const spec = { initContainers: [sidecar('proxy'), init('copy'), init('check'), init('last')] };
+  const initContainerStatuses = [
+    running('proxy', 99),
+    ended('copy', 10, 12),
+    running('check', 13),
+    { name: 'last' },
+  ];
+  expect([readLatestInitStart(spec, { initContainerStatuses }), readLatestInitStart(spec, {})]).toEqual([
+    13_000,
+    undefined,
+  ]);
 });

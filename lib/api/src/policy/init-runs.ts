@@ -167,6 +167,19 @@ export function readEarliestBegin(layout: InitLayout, status: InitStatus): numbe
   return beginMs;
 }
 
+/** When the latest init container started that is no sidecar. Undefined if none has. */
+export function readLatestInitStart(
+  spec: InitSpec,
+  { initContainerStatuses = [] }: InitStatus,
+): number | undefined {
+  const regular = spec.initContainers?.filter(({ restartPolicy }) => restartPolicy !== 'Always') ?? [];
+  const starts = initContainerStatuses
+    .filter(({ name }) => regular.some((each) => each.name === name))
+    .map(({ state }) => toMs((state?.terminated ?? state?.running)?.startedAt))
+    .filter(Number.isFinite);
+  return starts.length === 0 ? undefined : Math.max(...starts);
+}
+
 /** The containers with which a run begins: the leading sidecars, and then the first other init container. */
 export function listOpeningContainers({ initContainers }: InitLayout): readonly string[] {
   const first = initContainers.findIndex(({ isSidecar }) => !isSidecar);

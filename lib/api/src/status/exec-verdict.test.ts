@@ -300,3 +300,36 @@ it('lets an exec run in a canary pod only during the monitor window', () => {
     outcome: 'denied',
   });
 });
+
+describe('a denied file on a volume that init containers fill', () => {
+  const usual = {
+    initFiles: 'Allow',
+    initMedium: 'disk' as 'disk' | 'memory',
+    podName: 'web-0',
+    laterMs: 1_000,
+  };
+
+  it.each<[string, Partial<typeof usual>, RegExp]>([
+    ['have run again', {}, /^Not confirmed: init containers have run since violation 0.*Replace the pod/],
+    ['ran before the violation', { laterMs: 0 }, /^Denied/],
+    ['are not trusted', { initFiles: 'Deny' }, /^Denied/],
+    ['fill a volume in memory', { initMedium: 'memory' }, /^Denied/],
+    ['ran in another pod', { podName: 'web-1' }, /^Denied/],
+  ])('if they %s', (_, change, answer) => {
+    const { initFiles, initMedium, podName, laterMs } = { ...usual, ...change };
+    const facts = {
+      fileState: 'Volume',
+      initFile: 'Changed',
+      podName,
+      workloadKind: 'StatefulSet',
+      workloadName: 'web',
+    };
+    const verdict = judge({
+      policy: policy(rules({ imageFiles: 'All', drift: 'Deny', initFiles }), seen(['/tools/miner', facts])),
+      path: '/tools/miner',
+      workload: { kind: 'StatefulSet', name: 'web' },
+      volume: { isReadOnly: false, initMedium, initStartedMs: Date.parse(TIME) + laterMs },
+    });
+    expect(describeVerdict(verdict)).toMatch(answer);
+  });
+});

@@ -90,10 +90,12 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   const fileAssumption = findFileAssumption(known, exec, applied);
   const callerAssumption = exec.caller === undefined ? findCallerAssumption(file, applied) : undefined;
   const assumptions = [findLinkAssumption(exec, link, file, applied), fileAssumption, callerAssumption];
+  const answer = toAnswer(byPolicy, nodeEffect, enforcementProblem);
+  const laterRun = answer === 'denied' ? describeLaterInitRun(known, exec, applied) : undefined;
   return {
-    answer: toAnswer(byPolicy, nodeEffect, enforcementProblem),
+    answer: laterRun === undefined ? answer : 'notConfirmed',
     byPolicy,
-    note: exec.unchecked ?? enforcementProblem?.note ?? '',
+    note: exec.unchecked ?? enforcementProblem?.note ?? laterRun ?? '',
     assumptions: nodeEffect === 'enforces' ? assumptions.filter((each) => each !== undefined) : [],
     outcome: isViolation ? outcomeOfViolation(byPolicy, nodeEffect) : outcomeOfPassing(file, selection),
     resolvedPath: file.executablePath,
@@ -270,6 +272,18 @@ function findFileAssumption(
   return stateRecord === undefined
     ? 'it was changed after the init containers'
     : `it is still as violation ${stateRecord.id} shows`;
+}
+
+/** Undefined unless init containers may have dated a denied file anew since its violation, so that it passes now. */
+function describeLaterInitRun(
+  { file, stateRecord }: KnownFile,
+  { volume, podName }: JudgedExec,
+  applied: readonly AppliedPolicy[],
+): string | undefined {
+  if (volume?.initMedium !== 'disk' || stateRecord?.podName !== podName) return undefined;
+  if ((volume.initStartedMs ?? 0) <= Date.parse(stateRecord.lastObservedTimestamp)) return undefined;
+  if (severityOf({ ...file, initFile: 'Left' }, applied) === DENIED) return undefined;
+  return `init containers have run since violation ${stateRecord.id}. If they touched the file, as chown -R does, it runs now. Replace the pod to remove the file`;
 }
 
 function findCallerAssumption(file: RecordedExec, applied: readonly AppliedPolicy[]): string | undefined {

@@ -47,6 +47,8 @@ export interface PodVolume {
   readonly isReadOnly: boolean;
   /** Set if it is an `emptyDir` that init containers fill. `initFiles` covers only one on disk. */
   readonly initMedium?: 'disk' | 'memory' | undefined;
+  /** When one of the pod's init containers last started, by its status. */
+  readonly initStartedMs?: number | undefined;
 }
 
 /** What is known of a file and its call, and the violations that show it. */
