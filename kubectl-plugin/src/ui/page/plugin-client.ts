@@ -6,6 +6,7 @@ import type { Action, Outcome, Permission, Progress } from '../server/actions.ts
 import type { Frame, WorkloadList } from '../server/views.ts';
 import { type Route, toQuery } from '../server/route.ts';
 import { observeServerTime } from '../../base/cluster-clock.ts';
+import { PLUGIN, setClusterOptions } from '../../base/programs.ts';
 
 const TOKEN = 'token';
 const RETRY_MS = 1_000;
@@ -25,7 +26,7 @@ async function request<Result>(path: string, init: RequestInit): Promise<Result>
   const headers = { authorization: `Bearer ${localStorage.getItem(TOKEN) ?? ''}` };
   const sentMs = performance.now();
   const response = await fetch(`/api/${path}`, { ...init, headers }).catch((cause: unknown) => {
-    throw new Error('The plugin does not respond. Start it again with "kubectl runtime-enforcer ui"', {
+    throw new Error(`The plugin does not respond. Start it again with "${PLUGIN} ui"`, {
       cause,
     });
   });
@@ -96,6 +97,7 @@ export function useFrame(route: Route): LiveFrame {
           const signal = AbortSignal.any([left.signal, AbortSignal.timeout(VIEW_TIMEOUT_MS)]);
           const frame = await request<Frame>(`view?${query}&after=${after}`, { signal });
           after = frame.revision;
+          setClusterOptions(frame.clusterOptions);
           setLive({ frame, shown: route });
         } catch (error) {
           if (left.signal.aborted) return;

@@ -35,9 +35,11 @@ import { describeEffects, describeSwitches } from './rule-effects.ts';
 import type { ViolationGroup } from './violation-groups.ts';
 import { reportingOf, toViolationPage } from './violation-view.ts';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { PLUGIN } from '../../base/programs.ts';
 
-const NOT_REPORTED =
-  'No node has reported this policy yet. If that lasts, run kubectl runtime-enforcer doctor.';
+function describeUnreported(): string {
+  return `No node has reported this policy yet. If that lasts, run ${PLUGIN} doctor.`;
+}
 
 /** A cluster policy has no namespace, and the sums of its managed policies. */
 export interface PolicyRow extends Place {
@@ -61,7 +63,7 @@ export function toPolicyView(policy: WorkloadPolicy, model: NamespaceModel, page
   return {
     kind: 'policy' as const,
     policy: toPolicyRow(policy, model),
-    warnings: [...(notReady?.map(({ message }) => message) ?? [NOT_REPORTED]), ...pathWarnings(spec)],
+    warnings: [...(notReady?.map(({ message }) => message) ?? [describeUnreported()]), ...pathWarnings(spec)],
     nodes: [
       ...reportedProblems(policy),
       ...(status ? listTransitioning(status) : []).map((each) => toNodeRow(each.nodeName, each)),

@@ -28,6 +28,7 @@ import { judgeInNamespace } from '../../views/workload-rows.ts';
 import { formatCsv } from '../../output/csv.ts';
 import { CSV_COLUMNS, STATES } from '../../output/workload-row.ts';
 import { describeRecentlyDisplaced } from '../../views/displaced-violations.ts';
+import { CLUSTER_OPTIONS, PLUGIN } from '../../base/programs.ts';
 
 /** The violations on the overview. */
 const SUMMARY_ROWS = 8;
@@ -50,6 +51,8 @@ export function toFrame(snapshot: ClusterSnapshot, route: Route, session: Sessio
   const { revision, failure, namespaces = [] } = snapshot;
   return {
     ...session,
+    /** For the commands that the page itself words. */
+    clusterOptions: CLUSTER_OPTIONS,
     revision,
     failure,
     /** What the view lacks, such as resources that the user may not read. */
@@ -68,7 +71,7 @@ function selectNamespaces({ namespaces = [] }: ClusterSnapshot, route: Route): r
 
 function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterSnapshot): Generator<string> {
   if (namespaces === undefined) return;
-  if (outage !== undefined) yield `Not confirmed: ${outage}. Run kubectl runtime-enforcer doctor.`;
+  if (outage !== undefined) yield `Not confirmed: ${outage}. Run ${PLUGIN} doctor.`;
   if (forbidden.length > 0) yield `You may not watch ${forbidden.join(', ')}, so this page is incomplete.`;
   const unreadable = [
     ...clusterPolicies.filter((each) => each instanceof Error),

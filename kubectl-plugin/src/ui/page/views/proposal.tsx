@@ -23,6 +23,7 @@ import { Filters, Search, Table } from '../components/lists.tsx';
 import { SelectionBar, useSelection } from '../components/selection.tsx';
 import { describeWorkload, ProtectWorkloads } from '../components/workloads.tsx';
 import { currentRoute, toHref } from '../routing.ts';
+import { PLUGIN } from '../../../base/programs.ts';
 
 type Edit = Extract<Action, { kind: 'editProposal' }>;
 
@@ -250,7 +251,7 @@ export function Proposals({ view: { proposals, total, toReview } }: { view: View
           empty={
             <>
               No proposal awaits review. Agents learn from pods without a policy of their own; if none
-              appears, run <code>kubectl runtime-enforcer doctor</code>.
+              appears, run <code>{PLUGIN} doctor</code>.
             </>
           }
           columns={{
