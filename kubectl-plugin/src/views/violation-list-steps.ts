@@ -25,6 +25,7 @@ import type { ViolationRow } from './violation-table.ts';
 import { adviseOnViolations, findGravest, type StoredGuidance, withoutBlocked } from './next-steps.ts';
 import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
 import { guide } from './violation-remedies.ts';
+import { PLUGIN } from '../base/programs.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
 const MAX_ADVISED_POLICIES = 5;
@@ -74,7 +75,7 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
     // `workloads` suggests `violations --workload` as a next step, so this command must suggest a step too.
     if (listing.isOfWorkload) {
       const ids = records.map(({ id }) => id).join(' ');
-      acknowledging.push(`kubectl runtime-enforcer policy ack ${name} ${ids} -n ${namespace}`);
+      acknowledging.push(`${PLUGIN} policy ack ${name} ${ids} -n ${namespace}`);
     }
   }
 
@@ -161,5 +162,5 @@ export function explainCommand(
   const subject = isLasting ? `${type}/${workloadName}` : podName;
   const library = loadedAs === 'Library' ? ['--library'] : [];
   const words = [subject, executablePath, ...library, '-c', containerName, '-n', namespace];
-  return `kubectl runtime-enforcer explain ${words.map(shellWord).join(' ')}`;
+  return `${PLUGIN} explain ${words.map(shellWord).join(' ')}`;
 }

@@ -31,6 +31,7 @@ import { clusterNowMs } from '../base/cluster-clock.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
+import { KUBECTL, PLUGIN } from '../base/programs.ts';
 
 /** An entry that this many containers need goes into `defaultRules`. */
 const SHARED_BY = 3;
@@ -144,12 +145,12 @@ export function remedyCommand(
   if (isEverywhere) words.push('-A');
   else words.push('-n', metadata.namespace);
   if (rulesOf(spec, container) === undefined) words.push('--add-container');
-  return `kubectl runtime-enforcer ${words.map(shellWord).join(' ')}`;
+  return `${PLUGIN} ${words.map(shellWord).join(' ')}`;
 }
 
 /** The command that starts or ends the recording of arguments in all namespaces of a cluster policy. */
 export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'): string {
-  return `kubectl runtime-enforcer policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
+  return `${PLUGIN} policy set ${name} ${shellWord(OTHER_CONTAINERS)} violationArguments=${value} -A`;
 }
 
 /**
@@ -223,7 +224,7 @@ export function fromViolationsCommand(
   const flags = ['--from-violations', ...records.map(({ id }) => `--id ${id}`)];
   if (flag !== undefined) flags.push(`--${flag}`);
   if (records.some(({ containerName }) => !rulesOf(spec, containerName))) flags.push('--add-container');
-  return `kubectl runtime-enforcer policy allow ${metadata.name} ${flags.join(' ')} -n ${metadata.namespace}`;
+  return `${PLUGIN} policy allow ${metadata.name} ${flags.join(' ')} -n ${metadata.namespace}`;
 }
 
 /** How to get a shell beside a container in which `kubectl exec` is denied. The lines are not escaped. */
@@ -239,7 +240,7 @@ export function describeDebugAccess(
   const words = [podName, '-n', namespace, '--image=busybox', `--target=${container}`];
   const advice =
     'Instead of kubectl exec, use a debug container. That needs permission to patch pods/ephemeralcontainers:';
-  const debug = `  kubectl debug -it ${words.map(shellWord).join(' ')}`;
+  const debug = `  ${KUBECTL} debug -it ${words.map(shellWord).join(' ')}`;
   if (access.kind !== 'named') return [advice, debug];
   return [
     advice,
