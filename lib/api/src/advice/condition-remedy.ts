@@ -43,10 +43,18 @@ export function conditionalCandidates(
   return [...candidates, ...callers];
 }
 
-/** The application must not be restricted, because it could then start every restricted program. */
-function belongsToScripts({ executablePath: path, caller }: RecordedExec, { allowed }: ExecutableRules) {
+/**
+ * The application must not be restricted, because it could then start every restricted program, also a shell. Any
+ * program that an entrypoint script starts can be the application under a new name, but none of a probe or a session.
+ */
+function belongsToScripts(
+  { executablePath: path, caller, origin }: RecordedExec,
+  { allowed }: ExecutableRules,
+) {
   if (isShell(path)) return true;
   if (caller === FIRST_PROGRAM) return isLauncher(path);
+  const isFromOutside = caller === RUNTIME || origin === 'probe' || origin === 'exec';
+  if (!isFromOutside && !isLauncher(path)) return false;
   const nameOf = (each: string) => each.slice(each.lastIndexOf('/')).replace(/[-.\d]{1,16}$/, '');
   return !allowed.some((each) => nameOf(each) === nameOf(path));
 }
