@@ -93,7 +93,8 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const found = await findPod(connection, note);
   const container = containerOf(found.pod, options.text('container'), terminal.note);
   const exec = await readExec(context, connection, { ...found, container, path, caller, command });
-  if (options.flag('changed')) exec.fileState = 'Modified';
+  // Applications unpack new libraries, and rarely change those of the image.
+  if (options.flag('changed')) exec.fileState = options.flag('library') ? 'Created' : 'Modified';
   if (options.flag('library')) exec.loadedAs = 'Library';
   const verdict = judgeExec(exec);
   const isViolation = verdict.outcome === 'denied' || verdict.outcome === 'reported';
