@@ -15,7 +15,7 @@ const [SERVER, SHELL, POLICY] = ['/app/server', '/usr/bin/dash', 'only-images'];
 const RECORDING = { violationArguments: 'Record' };
 const IMAGE_ONLY = { imageFiles: 'All', drift: 'Deny' };
 const NO_SHELLS = { ...IMAGE_ONLY, shells: 'Deny', ...RECORDING };
-const ALLOW_LIST = { allowed: [SERVER], ...RECORDING };
+const ALLOW_LIST = { allowed: [SERVER], libraries: 'Deny', ...RECORDING };
 const IN_SCRIPTS = { ...ALLOW_LIST, allowedInScripts: [SHELL] };
 const PLACE = { podName: 'web-0', containerName: 'app', workloadKind: 'StatefulSet', workloadName: 'web' };
 const PAYLOADS = [
@@ -32,6 +32,8 @@ function exec(executablePath: string, facts: Partial<RecordedExec> = {}): Record
 const start = (text: string, reason: 'Caller' | 'Unlisted' = 'Caller') =>
   exec(SHELL, { reason, arguments: ['sh', '-c', text] });
 const unlisted = (text: string) => start(text, 'Unlisted');
+const written = (path: string) => exec(path, { reason: 'Changed', fileState: 'Created' });
+const library = (path: string): RecordedExec => ({ ...written(path), loadedAs: 'Library' });
 
 interface Situation {
   readonly rules: object;
@@ -73,13 +75,14 @@ const policyIn = (cluster: FakeCluster) =>
 
 /** Each does what its place does, and returns what that prints. */
 const PLACES: Record<string, (cluster: FakeCluster, asked: RecordedExec) => Promise<string>> = {
-  explain: (cluster, { executablePath, caller = '', arguments: given }) =>
+  explain: (cluster, { executablePath, caller = '', arguments: given, loadedAs }) =>
     print(cluster, [
       'explain',
       'web-0',
       executablePath,
       '--caller',
       caller,
+      ...(loadedAs === 'Library' ? ['--library'] : []),
       ...(given ? ['--', ...given] : []),
     ]),
   violations: (cluster) => print(cluster, `violations ${POLICY}`),
@@ -99,6 +102,7 @@ const PLACES: Record<string, (cluster: FakeCluster, asked: RecordedExec) => Prom
   },
   all: (cluster) => print(cluster, `policy allow ${POLICY} --from-violations`),
   id: (cluster) => print(cluster, `policy allow ${POLICY} --from-violations --id 0`),
+  switch: (cluster) => print(cluster, 'protect namespace shop --mode protect --dry-run'),
   preview: (cluster) => print(cluster, 'protect namespace shop --restrict --dry-run'),
   learned: (cluster) => print(cluster, 'protect namespace shop --restrict --allow-learned --yes --no-wait'),
 };
@@ -118,12 +122,17 @@ function groupIn(cluster: FakeCluster) {
   );
 }
 
-/** `OPEN`: an unrelated text gets a shell. `narrow`: only the exec of the question passes. */
+/**
+ * `OPEN`: the server, or the program of the question, gets a shell for an unrelated command. `WRITTEN`: an unrelated file
+ * that the container wrote passes. `narrow`: only the exec of the question passes.
+ */
 function effectOn(cluster: FakeCluster, asked: RecordedExec): string | undefined {
   const rules = rulesForRecord(policyIn(cluster).spec, PLACE, Date.now());
   const passes = (each: RecordedExec) => decideRecorded(rules, each).outcome !== 'violation';
-  if (passes(start('echo unrelated; id')) && !(rules.executables?.imageFiles && !rules.executables.shells))
-    return 'OPEN';
+  const callers = asked.executablePath === SHELL ? [SERVER] : [SERVER, asked.executablePath];
+  const getsShell = callers.some((caller) => passes({ ...start('echo unrelated; id'), caller }));
+  if (getsShell && !(rules.executables?.imageFiles && !rules.executables.shells)) return 'OPEN';
+  if ([written('/tmp/unrelated'), library('/tmp/unrelated.so')].some(passes)) return 'WRITTEN';
   return passes(asked) ? 'narrow' : undefined;
 }
 
@@ -153,7 +162,7 @@ async function cross(situation: Situation, places: readonly string[]): Promise<s
   return [...effects].join(' ');
 }
 
-const WITHOUT_PREVIEWS = Object.keys(PLACES).slice(0, -2);
+const WITHOUT_PREVIEWS = Object.keys(PLACES).slice(0, -3);
 const NARROW = 'explain>narrow violations>narrow page>narrow';
 const ONLY_PREVIEW = 'preview>OPEN learned>OPEN';
 const perl = (name: string) => start(`perl -e 'print "${name}"'`);
@@ -237,12 +246,46 @@ it.each<[string, Situation, string]>([
     'id=narrow',
   ],
   [
+    'a server that its entrypoint script starts under a new name',
+    { rules: IN_SCRIPTS, records: [exec('/app/shop-api', { caller: SHELL })] },
+    'explain>narrow violations>narrow show>narrow page>narrow button=narrow all=narrow id=narrow',
+  ],
+  [
     'a plugin on a volume',
     { rules: ALLOW_LIST, records: [exec('/plugins/aws', { fileState: 'Volume' })] },
     'explain>narrow page>narrow all=narrow id=narrow',
   ],
 ])('under an allow-list, %s', async (_, situation, expected) => {
   expect(await cross(situation, WITHOUT_PREVIEWS)).toBe(expected);
+});
+
+const OF_LIBRARY =
+  'explain>narrow explain>WRITTEN page>narrow page>WRITTEN all=narrow all>WRITTEN id=narrow id>WRITTEN';
+
+it.each<[string, Omit<Situation, 'rules'>, string]>([
+  [
+    'a library',
+    { records: [library('/tmp/exp.so')] },
+    `${OF_LIBRARY} switch>narrow preview>narrow learned>narrow`,
+  ],
+  ['a denied library', { records: [library('/tmp/exp.so')], mode: 'protect' }, OF_LIBRARY],
+  ['a program', { records: [written('/tmp/miner')] }, 'explain>narrow page>narrow'],
+])('of the files that a container wrote, %s', async (_, situation, expected) => {
+  expect(await cross({ rules: NO_SHELLS, ...situation }, Object.keys(PLACES))).toBe(expected);
+});
+
+it('explain offers the directory of a written library that has no violation yet', async () => {
+  const cluster = createScene({ rules: NO_SHELLS, records: [start('date')] });
+  const printed = await print(cluster, 'explain web-0 /tmp/libzstd-1.5.6.so --library --changed');
+  expect(printed.match(/\S+(?= --library)/g)).toEqual(["'/tmp/libzstd-*.so'", "'/tmp/*.so'"]);
+});
+
+it('violations leads to the ID of an honest shell command that adds to another', async () => {
+  const withSender = start('sendmail -t -i -f shop');
+  const cluster = createScene({ rules: NO_SHELLS, records: [start('sendmail -t -i'), withSender] });
+  const [, id, command] = /injection: ID (\d+)\. .* "(.*)"/.exec(await print(cluster, 'violations')) ?? [];
+  await print(cluster, `${command} ${id}`);
+  expect(effectOn(cluster, withSender)).toBe('narrow');
 });
 
 it('beside an injection, each printed command allows one entry', async () => {

@@ -241,8 +241,11 @@ it("judges an image by its name in the pod's spec, and names that image in the r
   ]);
   const question = 'explain vault /usr/bin/dash --caller /bin/vault -- sh -c date';
   const [allowing = ''] = commandsIn((await cluster.run(question)).stderr);
-  expect((await cluster.run(allowing)).code).toBe(0);
-  expect(cluster.get(POLICIES, 'web')?.['spec']).toMatchObject({ exceptions: [{}, { image: mirror }] });
+  const [words = '', reason = ''] = allowing.split(/ '|'$/);
+  expect((await cluster.run([...words.split(' '), reason])).code).toBe(0);
+  expect(cluster.get(POLICIES, 'web')?.['spec']).toMatchObject({
+    exceptions: [{}, { image: mirror, reason: 'runs these commands' }],
+  });
   expect((await cluster.run(question)).stdout).toMatch(/^Runs: /);
 });
 

@@ -489,6 +489,6 @@ it("shows and explains the arguments that only the workload's own policy has rec
   cluster.put(PODS, { ...pod, metadata: { name: 'web-0', labels: { [POLICY_LABEL]: 'web' } } });
   expect((await cluster.run('violations')).stdout).toMatch(/cluster-policy,web .* sh -c 'locale -a'\n$/);
   const { stderr } = await cluster.run(`explain web-0 ${SHELL}`);
-  expect(stderr).toMatch(/To allow it.*:\n.*policy set cluster-policy app .*=locale -a/);
+  expect(stderr).toMatch(/To allow it.*:\n.*policy set cwp\/only-images app .*=locale -a/);
   expect(stderr).not.toMatch(/violationArguments|add shellCallers/);
 });

@@ -17,8 +17,12 @@ export function counted(count: number, noun: string): string {
 
 const SHOWN_NAMES = 5;
 
-/** `a, b, c, d, e and 7 more`. */
-export function shortList(names: readonly string[]): string {
+/**
+ * `a, b, c, d, e and 7 more (see "workloads -A")`.
+ * @param listing the command that shows the others. Without one, the list is whole.
+ */
+export function shortList(names: readonly string[], listing?: string): string {
   const more = names.length - SHOWN_NAMES;
-  return names.slice(0, SHOWN_NAMES).join(', ') + (more > 0 ? ` and ${more} more` : '');
+  if (more <= 0 || listing === undefined) return names.join(', ');
+  return `${names.slice(0, SHOWN_NAMES).join(', ')} and ${more} more (see "${listing}")`;
 }

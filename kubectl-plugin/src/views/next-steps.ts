@@ -18,7 +18,7 @@ import {
 } from '../output/advice.ts';
 import { shortList } from '../output/named.ts';
 import { adviseOnAttack, type NamespacePods } from './attack-response.ts';
-import { fromViolationsCommand, guide, optionCommand } from './violation-remedies.ts';
+import { fromViolationsCommand, guide, optionCommand, policyOperand } from './violation-remedies.ts';
 
 /** `violations` prints a command for this many programs of a policy. */
 const MAX_OFFERED_PROGRAMS = 5;
@@ -48,8 +48,15 @@ export function toBranches(
 }
 
 /** The first of those with the gravest suspicion. Undefined if none has any. */
-export function findGravest(steps: readonly StoredGuidance[]): StoredGuidance | undefined {
-  return GRAVEST_FIRST.flatMap((kind) => steps.filter(({ suspicion }) => suspicion?.kind === kind))[0];
+export function findGravest<Step extends Pick<Guidance, 'suspicion' | 'exec'>>(
+  steps: readonly Step[],
+): Step | undefined {
+  for (const kind of GRAVEST_FIRST) {
+    const own = steps.filter(({ suspicion }) => suspicion?.kind === kind);
+    // Many applications unpack libraries, which must not hide a dropped program.
+    if (own.length > 0) return own.find(({ exec }) => exec.loadedAs !== 'Library') ?? own[0];
+  }
+  return undefined;
 }
 
 /**
@@ -145,6 +152,8 @@ export function adviseOnViolations(
   if (suspectProgram.length > 0)
     advice.push({ text: `If you recognise ${listPaths(suspectProgram)}, "explain" shows how to allow it.` });
 
+  advice.push(...adviseOnAdditions(steps));
+
   const narrow = offered.filter(({ options }) => listPrinted(options, place)[0]?.kind === 'program');
   const { ofInit = [], others = [] } = Object.groupBy(narrow, ({ options }) =>
     options[0]?.settings.initFiles === undefined ? 'others' : 'ofInit',
@@ -173,6 +182,20 @@ export function adviseOnViolations(
   return advice;
 }
 
+/** An honest shell command can add to another one too. No command is printed, because a team may paste them all. */
+function adviseOnAdditions(steps: readonly StoredGuidance[]): Advice[] {
+  const additions = steps.filter(({ options }) => options[0]?.kind === 'injection');
+  const policy = additions[0]?.policy;
+  if (policy === undefined) return [];
+  const ids = additions.map(({ exec }) => exec.id).join(', ');
+  const where = `${namePolicy(policy)} in namespace ${policy.metadata.namespace}`;
+  return [
+    {
+      text: `These violations of ${where} look like an injection: ID ${ids}. If one is the application's own, give its ID to "policy allow ${policyOperand(policy)} --from-violations --id".`,
+    },
+  ];
+}
+
 /** {@link adviseOnViolations} for all active violations of one policy, as lines that are safe to print. */
 export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadPolicy[]): readonly Line[] {
   const records = policy.status?.violations ?? [];
@@ -181,7 +204,7 @@ export function remedyNotes(policy: WorkloadPolicy, policies: readonly WorkloadP
 }
 
 function listPaths(steps: readonly Guidance[]): string {
-  return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))]);
+  return shortList([...new Set(steps.map(({ exec }) => exec.executablePath))], 'violations');
 }
 
 /** The violations whose exec is none of the blocking ones. */

@@ -15,8 +15,7 @@ import { groupsOf } from '../base/groups.ts';
 import { indentLine, type Line } from '../base/line.ts';
 import { type Advice, formatAdvice, joinEqualAdvice } from '../output/advice.ts';
 import { counted, shortList } from '../output/named.ts';
-import { shellWord } from '../output/shell-word.ts';
-import { guide, remedyCommand } from './violation-remedies.ts';
+import { grantCommand, guide, remedyCommand } from './violation-remedies.ts';
 
 type OfferedEntry = NonNullable<Guidance['entry']>;
 
@@ -181,14 +180,14 @@ function adviseOnKind(
     .filter((option) => option.kind === kind);
   if (options[0] === undefined) return [];
   const cost = options[0].costs.join(' and ');
-  const command = remedyCommand(
+  const command = grantCommand(
     policy,
     container,
     joinSettings({}, ...options.map(({ settings }) => settings)),
     scope,
+    reason,
   );
-  const suffix = reason === undefined ? '' : ` --reason ${shellWord(reason)}`;
-  return [{ text: text.replace('COST', () => cost), commands: [command + suffix] }];
+  return [{ text: text.replace('COST', () => cost), commands: [command] }];
 }
 
 /** After a denial, how to end a recording that has no end. A trial records until its adoption, which prints this. */

@@ -29,7 +29,7 @@ export function formatEvidence({ records, nearby }: ViolationEvidence): Line[] {
     textOf: (record: ViolationRecord) => readonly string[] | string | undefined,
   ): string[] => {
     const texts = new Set(records.flatMap((record) => textOf(record) ?? []));
-    return texts.size === 0 ? [] : [shortList([...texts])];
+    return texts.size === 0 ? [] : [shortList([...texts], 'violations -o wide')];
   };
   const first = records
     .map((each) => each.firstObservedTimestamp)

@@ -1,11 +1,15 @@
 // What `violations` prints below its table.
-import type { AdvisedExec } from '@runtime-enforcer/api/advice/adviser';
+import { type AdvisedExec, findSuspicions } from '@runtime-enforcer/api/advice/adviser';
 import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
+import { findApplied } from '@runtime-enforcer/api/advice/places';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isTruncatedName } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { clusterNowMs } from '../base/cluster-clock.ts';
+import { groupsOf } from '../base/groups.ts';
 import { indentLine, type Line } from '../base/line.ts';
 import { findBuiltInWorkload } from '../cluster/workloads.ts';
 import {
@@ -16,6 +20,7 @@ import {
   joinEqualAdvice,
   NEED_TITLE,
 } from '../output/advice.ts';
+import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { adviseOnAttack } from './attack-response.ts';
 import { withImageReasons } from './lasting-scope.ts';
@@ -24,7 +29,7 @@ import { workloadOfViolation } from './workload-rows.ts';
 import type { ViolationRow } from './violation-table.ts';
 import { adviseOnViolations, findGravest, type StoredGuidance, withoutBlocked } from './next-steps.ts';
 import { adviseOnRecordingEnd, describeOffers, findShellOffers, type ShellOffer } from './shell-offer.ts';
-import { guide } from './violation-remedies.ts';
+import { guide, policyOperand } from './violation-remedies.ts';
 import { PLUGIN } from '../base/programs.ts';
 
 /** Advice is printed for this many policies, those with the newest violations. */
@@ -46,41 +51,27 @@ interface Needs {
   readonly offers: readonly ShellOffer[];
 }
 
+/** The listed violations of one policy. */
+interface Group {
+  readonly policy: WorkloadPolicy;
+  /** All of its namespace. */
+  readonly policies: readonly WorkloadPolicy[];
+  readonly records: readonly ViolationRecord[];
+}
+
 /** If a listed violation has a suspicion, the response to the gravest one comes first. The lines are not escaped. */
 export async function describeNextSteps(client: ApiClient, listing: Listing): Promise<Line[]> {
-  const { policies, rows } = listing;
-  const steps: StoredGuidance[] = [];
+  const { rows } = listing;
+  const groups = groupByPolicy(listing);
+  const advised = groups.slice(0, MAX_ADVISED_POLICIES);
   const ofPolicies: Needs[] = [];
-  const acknowledging: string[] = [];
-  const byPolicy = Map.groupBy(rows, ({ namespace, policy }) => `${namespace}/${policy}`);
-  for (const [index, [key, shown]] of [...byPolicy].entries()) {
-    const policy = policies.find(({ metadata }) => `${metadata.namespace}/${metadata.name}` === key);
-    if (policy === undefined) continue;
-    const { name, namespace } = policy.metadata;
-    const isAdvised = index < MAX_ADVISED_POLICIES;
-    const listed = shown.map(({ record }) => record);
-    // The commands that allow a shell name a workload or an image, so the scope has to be known here.
-    const hasShells = isAdvised && listed.some(({ reason }) => reason === 'Caller');
-    const records = hasShells ? await withImageReasons(client, namespace, listed) : listed;
-    const neighbours = policies.filter(({ metadata }) => metadata.namespace === namespace);
-    const own = guide(policy, neighbours, records);
-    steps.push(...own);
-    if (!isAdvised) continue;
-    if (!isReadable(policy)) {
-      const advice = [{ text: `No remedy is known: ${policy.unreadable?.cause ?? ''}` }];
-      ofPolicies.push({ advice, offers: [] });
-      continue;
-    }
-    ofPolicies.push(findNeeds(policy, own, listing));
-    // `workloads` suggests `violations --workload` as a next step, so this command must suggest a step too.
-    if (listing.isOfWorkload) {
-      const ids = records.map(({ id }) => id).join(' ');
-      acknowledging.push(`${PLUGIN} policy ack ${name} ${ids} -n ${namespace}`);
-    }
-  }
-
-  const needs = describeNeeds(ofPolicies);
-  const gravest = findGravest(steps);
+  for (const group of advised) ofPolicies.push(await findNeeds(client, group, listing));
+  const needs = [...describeNeeds(ofPolicies), ...describeUnadvised(groups.slice(MAX_ADVISED_POLICIES))];
+  // `workloads` suggests `violations --workload` as a next step, so this command must suggest a step too.
+  const acknowledging = listing.isOfWorkload
+    ? advised.filter(({ policy }) => isReadable(policy)).map(ackCommand)
+    : [];
+  const gravest = guideGravest(groups);
   const suspect = gravest && { namespace: gravest.policy.metadata.namespace, record: gravest.exec };
   const explained = [suspect ?? [], rows].flat().find(({ record }) => record.executablePath.startsWith('/'));
   const closing = [
@@ -90,14 +81,16 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
       commands: explained === undefined ? [] : [explainCommand(explained.namespace, explained.record)],
     },
   ].filter(({ commands }) => commands.length > 0);
-  const lines = formatAdvice(remarksOn(rows).map((text) => ({ text })));
+  const lines = formatAdvice([...remarksOn(rows), ...explainCopies(groups)].map((text) => ({ text })));
   if (gravest === undefined) return [...lines, ...needs, ...formatAdvice(closing)];
 
   const { namespace } = gravest.policy.metadata;
   const keyOf = (exec: ViolationRecord) =>
     [workloadOfViolation(exec), exec.containerName, exec.executablePath].join('\0');
-  const inNamespace = steps.filter(({ policy }) => policy.metadata.namespace === namespace);
-  const alike = inNamespace.map(({ exec }) => exec).filter((exec) => keyOf(exec) === keyOf(gravest.exec));
+  const inNamespace = groups.filter(({ policy }) => policy.metadata.namespace === namespace);
+  const alike = inNamespace
+    .flatMap(({ records }) => records)
+    .filter((exec) => keyOf(exec) === keyOf(gravest.exec));
   const attack = adviseOnAttack(gravest, alike, await listPodsByName(client, namespace));
   if (needs.length === 0) needs.push('"explain" shows what would allow it, and at what cost.');
   return [
@@ -110,6 +103,53 @@ export async function describeNextSteps(client: ApiClient, listing: Listing): Pr
     '',
     ...formatAdvice(closing),
   ];
+}
+
+function groupByPolicy({ policies: all, rows }: Listing): Group[] {
+  const byNamespace = Map.groupBy(all, ({ metadata }) => metadata.namespace);
+  const groups: Group[] = [];
+  for (const own of groupsOf(rows, ({ namespace, policy }) => `${namespace}/${policy}`)) {
+    const policies = byNamespace.get(own[0].namespace) ?? [];
+    const policy = policies.find(({ metadata }) => metadata.name === own[0].policy);
+    if (policy !== undefined) groups.push({ policy, policies, records: own.map(({ record }) => record) });
+  }
+  return groups;
+}
+
+/** It can be under any policy, also one whose advice is left out. */
+function guideGravest(groups: readonly Group[]): StoredGuidance | undefined {
+  const nowMs = clusterNowMs();
+  const gravest = findGravest(groups.flatMap((group) => findSuspicions({ ...group, nowMs }, group.records)));
+  if (gravest === undefined) return undefined;
+  const neighbours = groups.find(({ policy }) => policy === gravest.policy)?.policies ?? [];
+  return guide(gravest.policy, neighbours, [gravest.exec])[0];
+}
+
+function ackCommand({ policy, records }: Group): string {
+  const ids = records.map(({ id }) => id).join(' ');
+  return `${PLUGIN} policy ack ${policyOperand(policy)} ${ids} -n ${policy.metadata.namespace}`;
+}
+
+function describeUnadvised(groups: readonly Group[]): Line[] {
+  const [first] = groups;
+  if (first === undefined) return [];
+  const violations = counted(
+    groups.reduce((sum, { records }) => sum + records.length, 0),
+    'violation',
+  );
+  const names = groups.map(({ policy: { metadata } }) => `${metadata.namespace}/${metadata.name}`);
+  const { name, namespace } = first.policy.metadata;
+  const text = `Advice is left out for ${violations}, of: ${names.join(', ')}. To see it, list one policy at a time:`;
+  return formatAdvice([{ text, commands: [`${PLUGIN} violations --policy ${name} -n ${namespace}`] }]);
+}
+
+/** The column POLICY has a name that the user did not choose. */
+function explainCopies(groups: readonly Group[]): string[] {
+  const copies = groups.map(({ policy }) => policy).filter((policy) => managerOf(policy) !== undefined);
+  return groupsOf(copies, ({ metadata }) => metadata.name).map((own) => {
+    const managers = [...new Set(own.map(managerOf))].join(' or ');
+    return `POLICY ${own[0].metadata.name} is the namespace's copy of ${isTrial(own[0]) ? 'the trial of ' : ''}cluster policy ${managers}.`;
+  });
 }
 
 function remarksOn(rows: readonly ViolationRow[]): string[] {
@@ -128,16 +168,42 @@ function remarksOn(rows: readonly ViolationRow[]): string[] {
 function describeNeeds(needs: readonly Needs[]): Line[] {
   const advice = joinEqualAdvice(needs.flatMap((each) => each.advice));
   const offers = needs.flatMap((each) => each.offers);
-  return [...formatAdvice(advice), ...describeOffers(offers, 'violations', adviseOnRecordingEnd)];
+  return [
+    ...formatAdvice(advice),
+    ...describeOffers(offers, 'violations', adviseOnRecordingEnd),
+    ...formatAdvice(adviseOnAllWorkloads(offers)),
+  ];
+}
+
+/** For each cluster policy under which one command serves several of the offers. */
+function adviseOnAllWorkloads(offers: readonly ShellOffer[]): Advice[] {
+  const served = offers.filter(({ steps }) =>
+    steps.some(({ options }) => findApplied(options, '--from-violations -A')),
+  );
+  const commands: string[] = [];
+  for (const [manager, own] of Map.groupBy(served, ({ policy }) => managerOf(policy)))
+    if (manager !== undefined && own.length > 1)
+      commands.push(`${PLUGIN} policy allow ${manager} --from-violations -A --dry-run`);
+  return commands.length === 0
+    ? []
+    : [{ text: 'To see what one command would grant to all workloads:', commands }];
 }
 
 /** A denied shell gets an offer too, if its text is known. */
-function findNeeds(policy: WorkloadPolicy, steps: readonly StoredGuidance[], listing: Listing): Needs {
+async function findNeeds(client: ApiClient, group: Group, listing: Listing): Promise<Needs> {
+  const { policy, policies } = group;
+  if (!isReadable(policy))
+    return { advice: [{ text: `No remedy is known: ${policy.unreadable?.cause ?? ''}` }], offers: [] };
+  // The commands that allow a shell name a workload or an image, so the scope has to be known here.
+  const hasShells = group.records.some(({ reason }) => reason === 'Caller');
+  const listed = hasShells
+    ? await withImageReasons(client, policy.metadata.namespace, group.records)
+    : group.records;
+  const steps = guide(policy, policies, listed);
   const recordsIn = (some: readonly ViolationRow[]): ViolationRecord[] =>
     some.filter(({ namespace }) => namespace === policy.metadata.namespace).map(({ record }) => record);
   // A command for the listed policy would not help against another one.
   const deniedByOthers = recordsIn(listing.others).filter(({ action }) => action === 'protect');
-  const listed = steps.map(({ exec }) => exec);
   const records = withoutBlocked(listed, deniedByOthers);
   const reported = withoutBlocked(records, recordsIn(listing.rows).filter(isIntendedDenial));
   const unblocked = steps.filter(({ exec }) => reported.includes(exec));

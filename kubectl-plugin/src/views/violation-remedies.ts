@@ -4,7 +4,7 @@ import { advise, type AdvisedExec, type Guidance } from '@runtime-enforcer/api/a
 import { findApplied, type Option } from '@runtime-enforcer/api/advice/places';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
-import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import {
   DEBUG_CONTAINER,
@@ -12,7 +12,7 @@ import {
   type DebugAccess,
 } from '@runtime-enforcer/api/policy/debug-container';
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import type { NarrowScope, PlacedContainer } from '@runtime-enforcer/api/policy/narrow-scope';
+import { type NarrowScope, type PlacedContainer, scopeFor } from '@runtime-enforcer/api/policy/narrow-scope';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
@@ -33,6 +33,7 @@ import { workloadOperand } from '../rules/policy-exceptions.ts';
 import type { RuleChange } from '../rules/rule-edits.ts';
 import { KUBECTL, PLUGIN } from '../base/programs.ts';
 
+const NEEDED = 'needed by the workload';
 /** An entry that this many containers need goes into `defaultRules`. */
 const SHARED_BY = 3;
 /** In `defaultRules` these would change what other containers may do with their programs. */
@@ -124,13 +125,46 @@ export function followsDefault(policy: WorkloadPolicy, container: string): boole
   );
 }
 
+/**
+ * How a command names a policy. A managed one goes by its cluster policy, which the user has named. It needs `cwp/`,
+ * because a namespace can have a policy of the same name.
+ */
+export function policyOperand(policy: WorkloadPolicy): string {
+  const manager = managerOf(policy);
+  return manager === undefined || isTrial(policy) ? policy.metadata.name : `cwp/${manager}`;
+}
+
+/** {@link remedyCommand}, with a reason if it writes an exception. */
+export function grantCommand(
+  policy: WorkloadPolicy,
+  container: string,
+  settings: Settings,
+  scope: NarrowScope | undefined,
+  reason = reasonFor(settings),
+): string {
+  const command = remedyCommand(policy, container, settings, scope);
+  const isException = scope !== undefined || managerOf(policy) !== undefined;
+  return isException ? `${command} --reason ${shellWord(reason)}` : command;
+}
+
+/** It quotes nothing of a tenant, and grants with the same reason share one exception. */
+function reasonFor(settings: Settings): string {
+  if (settings.violationArguments !== undefined) return 'to see what it runs';
+  if ((settings.allowedShellCommands ?? settings.allowedCommands) !== undefined) return 'runs these commands';
+  if (settings.allowedLibraries !== undefined) return 'loads these libraries';
+  if (settings.foreignRoot !== undefined) return 'runs files of the host';
+  if (settings.initFiles !== undefined) return 'runs files of its init containers';
+  return NEEDED;
+}
+
 /** The command that adds settings to the rules of a container. */
 export function remedyCommand(
-  { metadata, spec }: WorkloadPolicy,
+  policy: WorkloadPolicy,
   container: string,
   settings: Settings,
   { workload, image, isEverywhere = false }: NarrowScope & { readonly isEverywhere?: boolean } = {},
 ): string {
+  const { metadata, spec } = policy;
   const entries = Object.entries(settings);
   const options = LISTING_OPTIONS.get(Object.keys(settings).join());
   const operands = entries.flatMap(([name, value]): readonly string[] => {
@@ -139,7 +173,7 @@ export function remedyCommand(
     return options === undefined ? texts.map((entry) => `${name}+=${entry}`) : texts;
   });
   const verb = options === undefined ? 'set' : 'allow';
-  const words = ['policy', verb, metadata.name, container, ...operands, ...(options ?? [])];
+  const words = ['policy', verb, policyOperand(policy), container, ...operands, ...(options ?? [])];
   if (workload !== undefined) words.push('--workload', workloadOperand(workload));
   if (image !== undefined) words.push('--image', image);
   if (isEverywhere) words.push('-A');
@@ -160,9 +194,10 @@ export function clusterRecordingCommand(name: string, value: 'Record' | 'Omit'):
 export function optionCommand(guidance: Guidance, option: Option, twin?: ExecutablePath): string {
   const { policy, policies, exec, scope } = guidance;
   const { settings, flag, extent } = option;
-  const written = (added: Settings) => remedyCommand(policy, exec.containerName, added, scope);
+  const written = (added: Settings) => grantCommand(policy, exec.containerName, added, scope);
   if (extent === 'cluster') return clusterRecordingCommand(managerOf(policy) ?? '', 'Record');
-  if (extent !== undefined) return `${written(settings)} --for ${extent}`;
+  if (extent !== undefined)
+    return `${remedyCommand(policy, exec.containerName, settings, scope)} --reason ${shellWord(reasonFor(settings))} --for ${extent}`;
   const violations = policy.status?.violations ?? [];
   const inContainer = violations.filter(({ containerName }) => containerName === exec.containerName);
   if (flag !== undefined) {
@@ -217,14 +252,18 @@ function findSiblings({ policy, policies }: Guidance, record: ViolationRecord): 
 
 /** Names the violations by their IDs, so that the command allows nothing that is reported after it was printed. */
 export function fromViolationsCommand(
-  { metadata, spec }: WorkloadPolicy,
+  policy: WorkloadPolicy,
   records: readonly ViolationRecord[],
   flag: Option['flag'],
 ): string {
+  const { metadata, spec } = policy;
   const flags = ['--from-violations', ...records.map(({ id }) => `--id ${id}`)];
   if (flag !== undefined) flags.push(`--${flag}`);
   if (records.some(({ containerName }) => !rulesOf(spec, containerName))) flags.push('--add-container');
-  return `${PLUGIN} policy allow ${metadata.name} ${flags.join(' ')} -n ${metadata.namespace}`;
+  flags.push('-n', metadata.namespace);
+  if (records.some((record) => scopeFor(policy, record) !== undefined))
+    flags.push('--reason', shellWord(NEEDED));
+  return `${PLUGIN} policy allow ${policyOperand(policy)} ${flags.join(' ')}`;
 }
 
 /** How to get a shell beside a container in which `kubectl exec` is denied. The lines are not escaped. */

@@ -89,7 +89,9 @@ it('tries --restrict, whose preview offers to record the texts, and gives npm it
   expect(preview).not.toContain('Deployment web in');
   expect(preview).toContain('Learning has no data on 1 workload: Pod shop/loop');
   expect(preview).toMatch(/run Node\.js:\n +Deployment shop\/npm\n/);
-  expect(preview).toMatch(/ violationArguments=Record --workload deployment\/npm -n shop --for 7d/);
+  expect(preview).toMatch(
+    / violationArguments=Record --workload deployment\/npm -n shop --reason '.+' --for 7d/,
+  );
   expect(preview).not.toContain('shellCallers');
   await plugin(
     "policy set cluster-policy-trial app shellCallers+=/usr/bin/node --workload deployment/npm -n shop --reason '/usr/bin/node was seen to start a shell' --wait",

@@ -17,6 +17,7 @@ import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isStartedByApplicationShell } from '@runtime-enforcer/api/advice/suspicion';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
+import { policyOperand } from '../../../kubectl-plugin/src/views/violation-remedies.ts';
 import { shellWord } from '@runtime-enforcer/kubectl-plugin/output/shell-word';
 import { parse } from 'yaml';
 import { violationStatus } from '../../harness/plugin/cluster-contents.ts';
@@ -116,7 +117,9 @@ export function createOperator(
       const { stdout, stderr } = await runner.plugin([...words, '-n', namespace]);
       note(`${stdout}${stderr}`);
       const advice = (stdout + stderr).replaceAll(/To end the recording[^:]*:(?:\s+kubectl .*)+/g, '');
-      const [line] = new RegExp(`kubectl runtime-enforcer policy (allow|set) ${name} .*`).exec(advice) ?? [];
+      const [line] =
+        new RegExp(`kubectl runtime-enforcer policy (allow|set) ${policyOperand(policy)} .*`).exec(advice) ??
+        [];
       if (line !== undefined) return line;
       isUnlistable ||= advice.includes('remedies.md#texts-that-no-entry-can-list');
     }

@@ -2,6 +2,7 @@
 // and the browser page only format its answer, and places.ts says which options each of them may use.
 import { type ShellStart, toReportedStart } from '../learning/shell-starts.ts';
 import { isTrial, managerOf } from '../policy/applied-policies.ts';
+import { rulesForRecord } from '../policy/effective-rules.ts';
 import { recordsOf } from '../policy/links.ts';
 import { isInScope, type NarrowScope } from '../policy/narrow-scope.ts';
 import { mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
@@ -72,6 +73,20 @@ export function advise<Exec extends AdvisedExec>(
     const hint = findAdvice(exec) ?? describeWritable(exec, answer.options[0]?.settings ?? {});
     const isFromApplicationShell = isStartedByApplicationShell(exec, all);
     return { ...question, exec, scope, isAllowed, suspicion, isFromApplicationShell, hint, entry, ...answer };
+  });
+}
+
+/** Only the `suspicion` that {@link advise} finds for each exec, in a small part of its time. */
+export function findSuspicions<Exec extends AdvisedExec>(
+  { policy, policies, nowMs }: Question,
+  execs: readonly Exec[],
+): Pick<Guidance<Exec>, 'policy' | 'exec' | 'suspicion'>[] {
+  const all = policies.flatMap(recordsOf);
+  return execs.map((exec) => {
+    const rules = rulesForRecord(policy.spec, exec, nowMs);
+    const isAllowed = isReadable(policy) && isAllowedBy(rules, exec);
+    const suspicion = isAllowed ? undefined : findSuspicion(exec, all, rules.executables);
+    return { policy, exec, suspicion };
   });
 }
 

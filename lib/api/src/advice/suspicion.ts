@@ -6,7 +6,7 @@ import {
   type SeenCommand,
   showCommand,
 } from '../policy/shell-offer/command-offer.ts';
-import { toShellCommand } from '../policy/shell-offer/text-structure.ts';
+import { findAddition, structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { hasShellName } from '../shell/known-programs.ts';
@@ -108,6 +108,12 @@ function compareTexts(
   rules: Settings | undefined,
 ): ReadonlyMap<string, string> {
   const injected = new Map<string, string>();
+  // An offer also builds entries, which takes far longer than this test.
+  const structures = seen.map(structureOf);
+  const hasAddition = structures.some((one) =>
+    structures.some((base) => findAddition(one, base) !== undefined),
+  );
+  if (!hasAddition && listedTexts(rules).length === 0) return injected;
   for (const offer of offerCommands(seen, rules)) {
     if (offer.kind !== 'leftOut') continue;
     for (const command of offer.seen) injected.set(showCommand(command), offer.why);
