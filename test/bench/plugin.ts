@@ -1,4 +1,4 @@
-import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { release, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -11,7 +11,12 @@ import { PLUGIN_DIRECTORY, setup } from '../harness/plugin/package-plugin.ts';
 import { createCompany } from '../harness/plugin/company.ts';
 import { adminConfig, createPluginRunner } from '../harness/plugin/plugin-runner.ts';
 import { runHostCommand } from '../../tools/host/host-command.ts';
-import { type Measured, median as medianOf } from './figure.ts';
+import { bundlePlugin } from '../../tools/release/plugin/bundle.ts';
+import { UNTAGGED_RELEASES } from '../../tools/release/version.ts';
+import { releasedPlugin } from '../harness/released/released-programs.ts';
+import { serveApi } from './age/served-api.ts';
+import { createCrowdedCluster } from './crowded-cluster.ts';
+import { createReport, type Measured, median as medianOf } from './figure.ts';
 
 const RUNS = 10;
 const FEW = 20;
@@ -22,6 +27,13 @@ const LISTED_RESOURCES = 'pods,deployments,statefulsets,daemonsets,replicasets,j
 const WRITERS = 16;
 const MEBIBYTE = 1_048_576;
 const PLUGIN = join(PLUGIN_DIRECTORY, 'kubectl-runtime_enforcer');
+const COMPARED_RELEASE = '0.6.0';
+const COMPARED_COMMANDS = {
+  preview: 'protect cluster --mode protect --dry-run',
+  violations: 'violations -A',
+  list: 'workloads -A',
+};
+const CLOCK_TICKS_PER_SECOND = 100;
 
 /** Measures the wall time of the packaged plugin against a local API server, as medians of ten runs. */
 export async function benchPlugin(report: (measured: Measured) => void): Promise<void> {
@@ -53,8 +65,55 @@ export async function benchPlugin(report: (measured: Measured) => void): Promise
   }
 }
 
-/** Compares `workloads -A` with kubectl's listing of the same objects, for 5,000 workloads. Medians of three runs. */
 export async function benchWorkloads(report: (measured: Measured) => void): Promise<void> {
+  await compareWithRelease(report);
+  await compareWithKubectl(report);
+}
+
+/** The processor time of three commands for 2,000 workloads with 7,600 violations. Medians of three alternating runs. */
+async function compareWithRelease(report: (measured: Measured) => void): Promise<void> {
+  const emit = createReport('workloads', report);
+  const compared = UNTAGGED_RELEASES.find(({ version }) => version === COMPARED_RELEASE);
+  if (compared === undefined) throw new Error(`release ${COMPARED_RELEASE} is not known`);
+  const released = await releasedPlugin(compared);
+  const directory = await mkdtemp(join(tmpdir(), 'runtime-enforcer-bench-'));
+  const kubeconfig = join(directory, 'config');
+  const stopServer = await serveApi(await createCrowdedCluster(), kubeconfig);
+  try {
+    const { file: current } = await bundlePlugin(directory);
+    for (const [name, line] of Object.entries(COMPARED_COMMANDS)) {
+      const seconds = { released: [] as number[], current: [] as number[] };
+      for (let run = 0; run < WORKLOAD_RUNS; run++) {
+        seconds.released.push(await measureProcessorTime(released, line, kubeconfig));
+        seconds.current.push(await measureProcessorTime(current, line, kubeconfig));
+      }
+      const [before, now] = [medianOf(seconds.released), medianOf(seconds.current)];
+      emit(`${name}_released_cpu_s`, before, 's');
+      emit(`${name}_cpu_s`, now, 's');
+      emit(`${name}_cpu_ratio`, Math.round((100 * now) / before) / 100, 'times');
+    }
+  } finally {
+    stopServer();
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+/** Seconds in user and kernel mode, of all threads. */
+async function measureProcessorTime(plugin: string, line: string, kubeconfig: string): Promise<number> {
+  const before = await readTicksOfChildren();
+  await runHostCommand([process.execPath, plugin, ...line.split(' ')], { env: { KUBECONFIG: kubeconfig } });
+  return ((await readTicksOfChildren()) - before) / CLOCK_TICKS_PER_SECOND;
+}
+
+/** The fields `cutime` and `cstime`, which count the children that have ended. */
+async function readTicksOfChildren(): Promise<number> {
+  const line = await readFile('/proc/self/stat', 'utf8');
+  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
+  return Number(fields[13]) + Number(fields[14]);
+}
+
+/** Compares `workloads -A` with kubectl's listing of the same objects, for 5,000 workloads. Medians of three runs. */
+async function compareWithKubectl(report: (measured: Measured) => void): Promise<void> {
   await setup();
   const plane = await startControlPlane();
   try {
