@@ -94,6 +94,8 @@ export interface LogOptions<T> {
   readonly onAcknowledged?: (cursor: number) => void;
   /** Called with the number of ended entries that were deleted without an acknowledgement. */
   readonly onForgotten?: (count: number) => void;
+  /** Called when a key is deleted. */
+  readonly onDeleted?: () => void;
   readonly maxSuperseded?: number;
   readonly maxEnded?: number;
 }
@@ -294,6 +296,7 @@ class MemoryLog<T> implements KeptLog<T> {
     this.#endedKeys.delete(entry.key);
     this.#newest.delete(entry.key);
     this.#drop(entry);
+    this.#options.onDeleted?.();
   }
 
   #notify(): void {

@@ -25,6 +25,8 @@ export interface Recovery<T> {
   readonly lines: number;
   /** Number of invalid lines, including an incomplete last one. */
   readonly broken: number;
+  /** The segments still have the lines of a key that the log has deleted. */
+  readonly hasDeleted: boolean;
 }
 
 /**
@@ -65,7 +67,9 @@ export async function recoverLog<T>(options: {
       if (line === undefined || !replay.take(line)) broken++;
     });
   }
-  return { log: replay.end(), segments: found, lines, broken };
+  const log = replay.end();
+  const hasDeleted = replay.keysRead > new Set(log?.entries.map(({ key }) => key)).size;
+  return { log, segments: found, lines, broken, hasDeleted };
 }
 
 function parsed(text: string): unknown {
@@ -120,9 +124,16 @@ class Replay<T> {
   #incarnation = '';
   #sequence = 0;
   #acknowledged = 0;
+  /** The keys of the segments before the latest snapshot. */
+  #replacedKeys = 0;
+
+  get keysRead(): number {
+    return this.#replacedKeys + this.#chains.size;
+  }
 
   begin(header: SegmentHeader): void {
     if (header.snapshot || header.incarnation !== this.#incarnation) {
+      this.#replacedKeys += this.#chains.size;
       this.#chains.clear();
       this.#sequence = 0;
       this.#acknowledged = 0;

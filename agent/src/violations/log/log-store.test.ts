@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { fakeReporting } from '../../testing/fake-kernel.ts';
 import { type LogStore, type LogStoreOptions, openLogStore, type SegmentFile } from './log-store.ts';
 
@@ -69,6 +69,37 @@ it('releases the last entries of a burst to readers without a further change', a
   // The log was synced a moment ago, so this entry waits for the next sync.
   store.log.put('last', 1);
   await expect.poll(() => readAll(store, 0).sum, { timeout: 60_000 }).toBe(2);
+});
+
+describe('a deleted key', () => {
+  async function deleteKey(): Promise<LogStore<number>> {
+    const store = await openStore();
+    for (const key of ['kept', 'deleted']) store.log.put(key, 1);
+    await store.flush();
+    store.log.remove('deleted');
+    store.log.acknowledge(readAll(store, 0).cursor);
+    expect(await keysOnDisk(store)).toEqual(['kept', 'deleted']);
+    return store;
+  }
+
+  async function keysOnDisk(store: LogStore<number>): Promise<string[]> {
+    await store.flush();
+    const texts = await Promise.all((await segmentFiles()).map((file) => readFile(file, 'utf8')));
+    return ['kept', 'deleted'].filter((key) => texts.join().includes(key));
+  }
+
+  it('leaves the disk within a day', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const store = await deleteKey();
+    vi.advanceTimersByTime(86_400_000);
+    expect(await keysOnDisk(store)).toEqual(['kept']);
+  });
+
+  it('leaves the disk at the next start', async () => {
+    await (await deleteKey()).stop(60_000);
+    expect(await keysOnDisk(await openStore())).toEqual(['kept']);
+  });
 });
 
 describe('the next agent', () => {

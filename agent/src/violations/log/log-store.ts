@@ -8,6 +8,7 @@
 //   works again. If the agent crashes before, the next one can send the same occurrences again.
 // - At two thirds of `maxBytes` the segments are compacted into a snapshot of at most one third. Entries that do not fit,
 //   the oldest ended ones first, stay in memory only and are counted.
+// - An entry can hold arguments. So the segments are also compacted some hours after a key was deleted, and at the next start.
 
 import { randomUUID } from 'node:crypto';
 import { mkdir, open, rename, rm } from 'node:fs/promises';
@@ -35,6 +36,8 @@ const MAX_LOG_BYTES = 128 * 1024 * 1024;
 /** Shortest interval of `fdatasync`. */
 const SYNC_MS = 1_000;
 const RETRY_MS = 1_000;
+/** From the deletion of a key to the snapshot that removes its lines. A snapshot rewrites the whole log. */
+const PURGE_MS = 6 * 3_600_000;
 /** Lines per write. */
 const CHUNK_LINES = 512;
 /** Each start of an agent creates a segment. */
@@ -103,6 +106,7 @@ export class LogStore<T> {
   #isAckPending = false;
   /** Whether the next write must be a snapshot. */
   #needsSnapshot: boolean;
+  #purgeTimer: NodeJS.Timeout | undefined;
 
   #segments: Segment[];
   /** The last segment, while it is open. */
@@ -139,6 +143,7 @@ export class LogStore<T> {
         this.#isAckPending = true;
         this.#schedule();
       },
+      onDeleted: () => this.#purgeLater(),
       onForgotten: (count) => counters.add('journal_entries_forgotten', count),
     });
     this.#queue = createWorkQueue({
@@ -146,6 +151,8 @@ export class LogStore<T> {
       onFailure: (_key, err) => log.error({ directory, err }, 'writing the violation log failed'),
     });
     this.#queue.start();
+    if (found.hasDeleted) this.#purge();
+    else if (found.broken > 0) this.#purgeLater();
   }
 
   /** Size of all segments. */
@@ -165,6 +172,7 @@ export class LogStore<T> {
 
   /** Writes pending changes for at most `timeoutMs`. The log continues in memory. */
   async stop(timeoutMs: number): Promise<void> {
+    clearTimeout(this.#purgeTimer);
     void this.#queue.stop();
     const timeout = Promise.withResolvers<undefined>();
     const timer = setTimeout(() => timeout.resolve(undefined), timeoutMs);
@@ -179,6 +187,16 @@ export class LogStore<T> {
       this.#pending.clear();
       this.#needsSnapshot = true;
     }
+    this.#schedule();
+  }
+
+  #purgeLater(): void {
+    this.#purgeTimer ??= setTimeout(() => this.#purge(), PURGE_MS).unref();
+  }
+
+  #purge(): void {
+    this.#purgeTimer = undefined;
+    this.#needsSnapshot = true;
     this.#schedule();
   }
 
@@ -247,6 +265,7 @@ export class LogStore<T> {
     const fresh = await this.#openFile(unfinished);
     const taken = this.#pending;
     this.#pending = new Set();
+    this.#needsSnapshot = false;
     const entries = this.log.entries();
     const upTo = this.log.sequence;
     let bytes = 0;
@@ -268,11 +287,11 @@ export class LogStore<T> {
       await rm(unfinished, { force: true }).catch(() => undefined);
       for (const change of this.#pending) taken.add(change);
       this.#pending = taken;
+      this.#needsSnapshot = true;
       throw error;
     }
     const old = this.#segments;
     this.#segments = [{ file: path, number, bytes }];
-    this.#needsSnapshot = false;
     this.#ownsLastSegment = true;
     this.#writtenSequence = upTo;
     this.log.release(upTo);
