@@ -1,3 +1,4 @@
+import type { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
 import type { PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import type { InitTimes } from '@runtime-enforcer/api/policy/init-runs';
@@ -35,6 +36,8 @@ export interface ContainerFacts {
   readonly image: string;
   /** The variable `PATH`, if the runtime reports it. */
   readonly searchPath?: string;
+  /** Undefined if it has none. `unknown` until the runtime has reported the container's environment to this agent. */
+  readonly credentials?: ContainerCredentials | 'unknown' | undefined;
   /** This agent bound it before its entrypoint ran. */
   readonly boundAtStart?: true;
   /** Derived from the pod's name until its owners are known. */

@@ -41,6 +41,7 @@ export function describeContainer(pod: NriPodSandbox, container: NriContainer): 
     namespace: pod.namespace,
     labels: pod.labels,
     image: container.image,
+    credentials: container.credentials,
     workload: workloadFromPod(pod.name, pod.labels),
     cgroupId: 0n,
     cgroupPath: '',

@@ -118,7 +118,8 @@ export class Convergence {
       if (known !== undefined && (known.facts.cgroupId !== 0n || known.slot !== undefined)) {
         // Its place stays. Its labels may change, because a scan takes them from the API server and not from the runtime.
         const { labels, workload, image, initTimes } = facts;
-        return { kind: 'found', facts: { ...known.facts, labels, workload, image, initTimes } };
+        const { credentials } = known.facts.credentials === 'unknown' ? facts : known.facts;
+        return { kind: 'found', facts: { ...known.facts, labels, workload, image, initTimes, credentials } };
       }
       const located = await locator.locate(facts, phase === 'starting' ? phase : 'running');
       if (located === undefined) return { kind: 'ignored' };

@@ -1,3 +1,4 @@
+import type { RedactedArguments } from '@runtime-enforcer/api/credentials/redaction';
 import type { ExecFacts, ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { FileChecks } from './file-checks.ts';
@@ -38,6 +39,7 @@ export interface ExecEvent extends Omit<ExecFacts, 'reason'> {
   readonly container: BoundContainer | undefined;
   /** A copy of the raw bytes. In a violation, not always a valid allow-list path. */
   readonly path: Uint8Array;
+  readonly arguments?: RedactedArguments;
   /** Undefined for `learned`. */
   readonly mode: 'monitor' | 'protect' | undefined;
   /** Undefined for a `learned` file of the container. */

@@ -1,6 +1,7 @@
 // Reads the records that the BPF program writes to its ring buffers, and decodes them. bpf/abi.h defines their layout.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { redactArguments } from '@runtime-enforcer/api/credentials/redaction';
 import { displayExecutable } from '@runtime-enforcer/api/paths/executable-path';
 import { FIRST_PROGRAM, RUNTIME } from '@runtime-enforcer/api/resources/exec-origin';
 import {
@@ -88,10 +89,7 @@ export function readExecEvents(
     [maps.violationEvents, maps.learningEvents],
     (_index, batch) => {
       try {
-        deliverExecEvents(
-          decodeExecEvents(batch, clock, lookup, () => countFailure('event_undecodable')),
-          handlers,
-        );
+        deliverExecEvents(decodeExecEvents(batch, clock, lookup, countFailure), handlers);
       } catch (error) {
         countFailure('event_handler');
         handlers.failed(batch.offsets.length - 1);
@@ -109,18 +107,18 @@ export function deliverExecEvents(events: readonly ExecEvent[], handlers: ExecEv
   handlers.learned(learned);
 }
 
-/** Decodes a batch. Malformed records are skipped and reported to `undecodable`. */
+/** Decodes a batch. Malformed records are skipped and counted. */
 export function decodeExecEvents(
   { data, offsets }: RecordBatch,
   clock: BootClock,
   lookup: ContainerLookup,
-  undecodable: () => void,
+  countFailure: CountFailure,
 ): ExecEvent[] {
   const events: ExecEvent[] = [];
   const view = viewOf(data);
   for (let i = 0; i + 1 < offsets.length; i++) {
-    const event = decodeExecEvent(view, offsets[i] ?? 0, offsets[i + 1] ?? 0, clock, lookup);
-    if (event === undefined) undecodable();
+    const event = decodeExecEvent(view, offsets[i] ?? 0, offsets[i + 1] ?? 0, clock, lookup, countFailure);
+    if (event === undefined) countFailure('event_undecodable');
     else events.push(event);
   }
   return events;
@@ -132,6 +130,7 @@ function decodeExecEvent(
   end: number,
   clock: BootClock,
   lookup: ContainerLookup,
+  countFailure: CountFailure,
 ): ExecEvent | undefined {
   const pathStart = start + EXEC_EVENT_LAYOUT.size;
   if (pathStart > end || end > view.byteLength) return undefined;
@@ -146,12 +145,14 @@ function decodeExecEvent(
   if (kind === undefined || (kind === 'violation' && !REASONS.has(reason))) return undefined;
 
   const flags = u32(EVENT.flags);
-  const call = (flags & EventFlag.EVENT_HAS_CALL) === 0 ? {} : decodeCall(view, pathStart + pathBytes, end);
-  if (call === undefined) return undefined;
   const fileState = toFileState((flags >> EVENT_STATE_SHIFT) & 7);
   const slot = u32(EVENT.slot);
   const generation = u32(EVENT.generation);
   const container = lookup(slot, generation);
+  const path = bytesAt(view, pathStart, pathBytes).slice();
+  const hasCall = (flags & EventFlag.EVENT_HAS_CALL) !== 0;
+  const call = hasCall ? decodeCall(view, pathStart + pathBytes, end, { path, container, countFailure }) : {};
+  if (call === undefined) return undefined;
   const fileFacts = fileState && decodeFileFacts(fileState, flags);
   const event: Writable<ExecEvent> = {
     kind,
@@ -167,7 +168,7 @@ function decodeExecEvent(
     generation,
     cgroupId: view.getBigUint64(start + EVENT.cgroup, true),
     container,
-    path: bytesAt(view, pathStart, pathBytes).slice(),
+    path,
     mode: modeOf(mode),
     reason: reasonOf(reason, container, slot),
     ...fileFacts,
@@ -194,7 +195,16 @@ function decodeFileFacts(fileState: FileState, flags: number): FileFacts {
   });
 }
 
-function decodeCall(view: DataView, start: number, end: number): Call | undefined {
+function decodeCall(
+  view: DataView,
+  start: number,
+  end: number,
+  {
+    path,
+    container,
+    countFailure,
+  }: Pick<ExecEvent, 'path' | 'container'> & { readonly countFailure: CountFailure },
+): Call | undefined {
   const callerStart = start + CALL_LAYOUT.size;
   if (callerStart > end) return undefined;
   const callerBytes = view.getUint16(start + CALL.caller_bytes, true);
@@ -206,16 +216,18 @@ function decodeCall(view: DataView, start: number, end: number): Call | undefine
       : displayExecutable(bytesAt(view, callerStart, callerBytes), 'file');
   const call: Writable<Call> = {};
   if (caller !== undefined) call.caller = caller;
-  if (argumentsBytes > 0)
-    call.arguments = decodeArguments(bytesAt(view, callerStart + callerBytes, argumentsBytes));
-  if (view.getUint8(start + CALL.is_cut) !== 0) call.argumentsTruncated = true;
-  return call;
-}
-
-/** Each argument ends with a zero byte. */
-function decodeArguments(bytes: Uint8Array): string[] {
-  const parts = Buffer.from(bytes).toString('latin1').split('\0').slice(0, -1);
-  return parts.map((part) => displayExecutable(Buffer.from(part, 'latin1'), 'file'));
+  const isCut = view.getUint8(start + CALL.is_cut) !== 0;
+  if (isCut) call.argumentsTruncated = true;
+  if (argumentsBytes === 0) return call;
+  const known = container?.credentials;
+  const redacted = redactArguments(bytesAt(view, callerStart + callerBytes, argumentsBytes), {
+    executablePath: displayExecutable(path, 'file'),
+    isCut,
+    known,
+  });
+  if (redacted.arguments === undefined) countFailure('arguments_withheld');
+  else if (known !== 'unknown' && known?.isComplete === false) countFailure('credentials_over_limit');
+  return { ...call, ...redacted };
 }
 
 /** Reads one entry of the `seen` map, whose key and value begin at these offsets. */

@@ -2,6 +2,8 @@
 export type KernelFailure =
   | 'event_undecodable'
   | 'event_handler'
+  | 'arguments_withheld'
+  | 'credentials_over_limit'
   | 'container_unbind'
   | 'container_refusal'
   | 'container_process_unknown'

@@ -9,7 +9,14 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { ExecEvent } from '../kernel/enforcer.ts';
-import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
+import {
+  fakeArguments,
+  fakeContainer,
+  fakeEvent,
+  fakeKey,
+  fakeReporting,
+  fakeSeen,
+} from '../testing/fake-kernel.ts';
 import { createFileLearner, type Learner, type LearnerOptions } from './learner.ts';
 
 let directory: string;
@@ -143,10 +150,10 @@ describe('learning', () => {
   ])('with learnCommands %s, records only the texts that it may', async (learnCommands, expected) => {
     const learner = await started({ learnCommands });
     const shell = (caller: string, text: string, origin: ExecEvent['origin'] = 'entrypoint') =>
-      learned(WEB, '/bin/dash', { caller, origin, arguments: ['sh', '-c', text] });
+      learned(WEB, '/bin/dash', { caller, origin, ...fakeArguments('sh', '-c', text) });
     learner.events([
-      shell('/app', String.raw`echo é\x0a`),
-      shell('/binary', String.raw`secret\xff`),
+      shell('/app', Buffer.from('echo é\n').toString('latin1')),
+      shell('/binary', 'secret\xff'),
       shell('/psql', 'secret', 'exec'),
       learned(WEB, '/bin/id'),
     ]);
@@ -164,7 +171,7 @@ describe('learning', () => {
       learned(WEB, '/bin/dash', {
         caller: '/app',
         origin: 'entrypoint',
-        arguments: ['sh', '-c', text],
+        ...fakeArguments('sh', '-c', text),
         key: fakeKey(text),
       });
     const events = [shell('getconf CLK_TCK'), shell('getconf PAGESIZE')];

@@ -1,7 +1,6 @@
 // Turns the kernel's records and counters of learned containers into execs, and passes them to an output: proposal
 // files, or proposals on the API server.
 
-import { isUtf8 } from 'node:buffer';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { toObservedCaller, type ReportedCall } from '@runtime-enforcer/api/learning/callers';
 import { FIRST_PROGRAM, type ExecOrigin } from '@runtime-enforcer/api/resources/exec-origin';
@@ -15,6 +14,7 @@ import {
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { mergeTraits, type ExecTraits } from '@runtime-enforcer/api/learning/learned-paths';
 import { toShellStarts } from '@runtime-enforcer/api/learning/observed-shell-starts';
+import { parseRecordedArgument } from '@runtime-enforcer/api/shell/redaction-mark';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { RunningProgram } from '../containers/running-programs.ts';
@@ -270,7 +270,7 @@ function toTime(timeMs: number): string {
 }
 
 function toCommand({ arguments: escaped, argumentsTruncated }: ExecEvent): ReportedCall['command'] {
-  const vector = escaped?.map((each) => executablePathBytes(each as ExecutablePath));
-  if (argumentsTruncated === true || vector?.every((each) => isUtf8(each)) === false) return 'unreadable';
-  return vector?.map((each) => Buffer.from(each).toString());
+  if (argumentsTruncated === true) return 'unreadable';
+  const command = escaped?.map(parseRecordedArgument);
+  return command === undefined || command.every((each) => each !== undefined) ? command : 'unreadable';
 }

@@ -113,7 +113,7 @@ export class ContainerWatch {
   /** The pods from NRI, by uid. */
   readonly #pods = new Map<string, NriPodSandbox>();
   /** The containers that NRI has reported as created, by id. */
-  readonly #created = new Map<string, ContainerNames & { readonly image: string }>();
+  readonly #created = new Map<string, ContainerNames & Pick<NriContainer, 'image' | 'credentials'>>();
   #hasNewPods = false;
 
   /** The log links of the previous poll. */
@@ -173,8 +173,13 @@ export class ContainerWatch {
     const [pod] = pods;
     if (created === undefined || pod === undefined) return;
     const { namespace, name: podName, uid: podUid } = pod;
-    const { id, name: containerName, image } = created;
-    setNewest(this.#created, id, { namespace, podName, podUid, containerName, image }, CACHE_SIZE);
+    const { id, name: containerName, image, credentials } = created;
+    setNewest(
+      this.#created,
+      id,
+      { namespace, podName, podUid, containerName, image, credentials },
+      CACHE_SIZE,
+    );
   }
 
   #isStopped(): boolean {
@@ -343,6 +348,7 @@ export class ContainerWatch {
     // A slot keeps the root that its container had when it was bound, and a slow runtime may not have changed it yet.
     if (linked === undefined && (await hasRoot(process.pid, this.#parts.hostRoot))) return 'notRunning';
     const { pod, image } = known;
+    const created = this.#created.get(cgroup.containerId);
     const container: NriContainer = {
       id: cgroup.containerId,
       podSandboxId: pod.id,
@@ -354,6 +360,7 @@ export class ContainerWatch {
       cgroupsPath: cgroup.path,
       pid: process.pid,
       image,
+      credentials: created === undefined ? 'unknown' : created.credentials,
     };
     return { pod, container };
   }

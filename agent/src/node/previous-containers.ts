@@ -136,6 +136,7 @@ function toEndedContainer({ policies, ...stored }: StoredContainer): BoundContai
   return {
     ...stored,
     labels: new Map(),
+    credentials: 'unknown',
     cgroupId: 0n,
     cgroupPath: '',
     state: 'enforced',

@@ -1,6 +1,7 @@
 // Encodes and decodes the NRI messages that the agent uses, and converts them to pods and containers.
 
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
 import protobuf from 'protobufjs/light.js';
 import { descriptor, type Messages } from './gen/descriptor.ts';
 
@@ -30,8 +31,10 @@ export interface NriContainer {
   labels: ReadonlyMap<string, string>;
   annotations: ReadonlyMap<string, string>;
   args: readonly string[];
-  /** The variable `PATH`. No other part of the environment is kept. */
+  /** The variable `PATH`. Of the other variables, only the credentials are kept. */
   searchPath?: string;
+  /** Undefined if it has none. `unknown` for a container that a scan has found. */
+  credentials?: ContainerCredentials | 'unknown' | undefined;
   /** `slice:prefix:name` (systemd driver) or an absolute path (cgroupfs driver). */
   cgroupsPath: string;
   hostNetwork?: true;
@@ -180,6 +183,8 @@ export function containerFromMessage(message: Messages['Container']): NriContain
     cgroupsPath: message.linux?.cgroupsPath ?? '',
     image: [message.image?.name, ...IMAGE_ANNOTATIONS.map((key) => annotations.get(key))].find(Boolean) ?? '',
   };
+  const credentials = new ContainerCredentials(message.env);
+  if (!credentials.isEmpty || !credentials.isComplete) container.credentials = credentials;
   if (hasPath) container.searchPath = Buffer.from(path).toString('utf8', PATH_PREFIX.length);
   if (isOnHostNetwork(message.linux?.namespaces)) container.hostNetwork = true;
   return container;

@@ -36,7 +36,7 @@ export function createSynchronizeCollector(): (payload: Uint8Array) => RuntimeSt
         throw new Error(`Synchronize names more than ${SYNCHRONIZE_MAX_OBJECTS} pods and containers`);
       }
       const part = nriCodecs().synchronize.decode(payload);
-      // The environment is not kept. Counting it would let one tenant keep the agent from connecting.
+      // Only a bounded part of the environment is kept. Counting it would let one tenant keep the agent from connecting.
       const containers = part.containers.map((container) => ({ ...container, env: [] }));
       bytes += nriCodecs().synchronize.encode({ ...part, containers }).length;
       if (bytes > SYNCHRONIZE_MAX_BYTES) {

@@ -1,3 +1,4 @@
+import { redactArguments } from '@runtime-enforcer/api/credentials/redaction';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadFromPod } from '@runtime-enforcer/api/resources/workload';
@@ -386,4 +387,10 @@ export function fakeReporting(): {
     log: { debug: note('debug'), info: note('info'), warn: note('warn'), error: note('error') },
     lines,
   };
+}
+
+/** The arguments of an event, in a container without variables. Each character is one byte. */
+export function fakeArguments(...command: readonly string[]): Pick<ExecEvent, 'arguments'> {
+  const exec = { executablePath: command[0] ?? '', isCut: false, known: undefined };
+  return redactArguments(Buffer.from(`${command.join('\0')}\0`, 'latin1'), exec);
 }

@@ -1,7 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ExecEvent, SeenEntry } from '../kernel/enforcer.ts';
-import { fakeContainer, fakeEvent, fakeKey, fakeReporting, fakeSeen } from '../testing/fake-kernel.ts';
+import {
+  fakeArguments,
+  fakeContainer,
+  fakeEvent,
+  fakeKey,
+  fakeReporting,
+  fakeSeen,
+} from '../testing/fake-kernel.ts';
 import { createViolationTracker } from './violation-tracker.ts';
 import { toViolationEvent } from './violation-export.ts';
 import { nodeViolationKey, type NodeViolation } from './node-violation.ts';
@@ -341,8 +348,8 @@ describe('callers and arguments', () => {
       event('b', '/id', { caller: `/${'x'.repeat(4_000)}` }),
       event('c', '/sh', { caller: '/one', reason: 'Caller' }),
       event('d', '/sh', { caller: 'Runtime', reason: 'Command' }),
-      event('e', '/ls', { caller: '/one', arguments: ['ls'] }),
-      event('f', '/ls', { caller: '/one', arguments: ['ls', '-l'] }),
+      event('e', '/ls', { caller: '/one', ...fakeArguments('ls') }),
+      event('f', '/ls', { caller: '/one', ...fakeArguments('ls', '-l') }),
     ]);
     counts(6n);
     const latest = latestOf(written);
@@ -359,11 +366,11 @@ describe('callers and arguments', () => {
       event(`k${index}`, `/sh${index % 20}`, {
         reason: 'Caller',
         caller: `/c${index % 700}`,
-        arguments: [`${index}`],
+        ...fakeArguments(`${index}`),
       }),
     );
     const { tracker, written, counts } = createTrackerWithLines();
-    tracker.events([...flood, event('id', '/id', { caller: '/c', arguments: ['id'] })]);
+    tracker.events([...flood, event('id', '/id', { caller: '/c', ...fakeArguments('id') })]);
     counts(2_005n, [fakeSeen(CONTAINER, 'id', 5n)]);
     const latest = latestOf(written);
     expect(latest.length).toBeLessThanOrEqual(2 * 21 + MAX_VARIANTS.perContainer);
@@ -374,7 +381,9 @@ describe('callers and arguments', () => {
     expect(latest.reduce((sum, { occurrences }) => sum + occurrences, 0)).toBe(2_005);
 
     const next = createTrackerWithLines(latest.toReversed());
-    next.tracker.events([event('new', '/sh0', { reason: 'Caller', caller: '/new', arguments: ['new'] })]);
+    next.tracker.events([
+      event('new', '/sh0', { reason: 'Caller', caller: '/new', ...fakeArguments('new') }),
+    ]);
     next.counts(2_006n);
     next.counts(2_006n);
     const all = latestOf([...latest, ...next.written]);
@@ -388,7 +397,7 @@ describe('callers and arguments', () => {
       event(`0.0.${list}.0.${text.replaceAll(' ', '')}`, '/sh', {
         reason: 'Caller',
         caller: '/app',
-        arguments: ['sh', '-c', text],
+        ...fakeArguments('sh', '-c', text),
       });
     const pings = Array.from({ length: 50 }, (_, index) => `ping host${index}`);
     const constants = Array.from({ length: 20 }, (_, index) => `job${index} -V`);
@@ -407,7 +416,7 @@ describe('callers and arguments', () => {
   it('records a text that no recorded one covers, and marks the count of those that find no room', () => {
     const { tracker, written } = createTrackerWithLines();
     const start = (text: string, index: number) =>
-      event(`k${index}`, '/sh', { reason: 'Caller', caller: '/app', arguments: ['sh', '-c', text] });
+      event(`k${index}`, '/sh', { reason: 'Caller', caller: '/app', ...fakeArguments('sh', '-c', text) });
     const files = Array.from({ length: 10 }, (_, index) => `gzip /data/${index}`);
     const jobs = Array.from({ length: 70 }, (_, index) => `job${index}`);
     tracker.events([...files, 'gzip /logs/a', ...jobs].map(start));
@@ -423,7 +432,7 @@ describe('callers and arguments', () => {
     const { tracker, written } = createTrackerWithLines();
     for (let index = 0; index < 20; index++)
       tracker.events([
-        event(`k${index}`, '/ls', { reason: 'Caller', caller: '/app', arguments: [`${index}`] }),
+        event(`k${index}`, '/ls', { reason: 'Caller', caller: '/app', ...fakeArguments(`${index}`) }),
       ]);
     expect(written).toHaveLength(MAX_VARIANTS.withArguments + 1);
     expect(written.at(-1)).toMatchObject({ caller: '/app' });

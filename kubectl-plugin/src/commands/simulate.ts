@@ -1,3 +1,4 @@
+import { isHiddenByRedaction } from '@runtime-enforcer/api/policy/recorded-exec';
 import {
   execsOfProposal,
   execsOfViolations,
@@ -108,7 +109,11 @@ function isCallAssumed({ executables }: EffectiveRules, exec: SimulatedExec): bo
   if (decision.outcome !== 'violation' || !isConditionReason(decision.reason)) return false;
   const hasCommands =
     isEnabled(executables, 'allowedCommands') || isEnabled(executables, 'allowedShellCommands');
-  return caller === undefined || (exec.arguments === undefined && hasCommands);
+  return (
+    caller === undefined ||
+    (exec.arguments === undefined && hasCommands) ||
+    isHiddenByRedaction(executables, exec)
+  );
 }
 
 /** A single simulation is printed without a title, and not as a list. */

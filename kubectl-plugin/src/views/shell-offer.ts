@@ -27,6 +27,7 @@ const SINGLE_OPTIONS: readonly (readonly [OptionKind, string])[] = [
   ['wideText', 'To allow these texts with wide holes, at the cost that COST:'],
   ['lastResort', 'As the last resort, at the cost that COST:'],
 ];
+const ALL_THE_SAME = 'To allow it all the same, at the cost that COST:';
 
 /** The entries for the containers that one exception covers. */
 export interface ShellOffer {
@@ -141,7 +142,9 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
     case 'leftOut':
       return [`LEFT OUT as a possible attack: ${entry.why}`];
     case 'unlistable':
-      return [`WILL BE DENIED: ${entry.why}${entry.wider === undefined ? `; ${LAST_RESORT_PAGE}` : ''}`];
+      return [
+        `WILL BE DENIED: ${entry.why}${entry.wider === undefined && entry.cause !== 'credential' ? `; ${LAST_RESORT_PAGE}` : ''}`,
+      ];
     case 'notKept':
       return [
         'their texts were too long or too many to keep, and each will be denied unless it fits an entry',
@@ -155,7 +158,15 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
 
 function adviseOnEntry(offer: ShellOffer, entry: OfferedEntry | undefined, place: Place): Advice[] {
   const steps = offer.steps.filter((step) => step.entry === entry);
-  return SINGLE_OPTIONS.flatMap(([kind, text]) => adviseOnKind({ ...offer, steps }, place, kind, text));
+  const isOfOneCommand = entry?.kind === 'unlistable' && entry.cause !== 'varies';
+  return SINGLE_OPTIONS.flatMap(([kind, text]) =>
+    adviseOnKind(
+      { ...offer, steps },
+      place,
+      kind,
+      kind === 'wideText' && isOfOneCommand ? ALL_THE_SAME : text,
+    ),
+  );
 }
 
 function adviseOnTexts(offer: ShellOffer, place: Place): Advice[] {

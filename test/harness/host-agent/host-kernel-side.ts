@@ -130,10 +130,7 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
         const replay = {
           slots: () => [...binder.containers()].filter(({ slot }) => slot > 0),
           deliver: (batch: RecordBatch) =>
-            deliverExecEvents(
-              decodeExecEvents(batch, clock, lookup, () => countFailure('event_undecodable')),
-              handlers,
-            ),
+            deliverExecEvents(decodeExecEvents(batch, clock, lookup, countFailure), handlers),
         };
         if (process.env[STARTS_VARIABLE] === 'true') stopReplay = replayStarts(replay);
         if (eventsPerSecond === 0) return;

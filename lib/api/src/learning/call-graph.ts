@@ -13,7 +13,7 @@ import type {
 import { runsText } from './callers.ts';
 import { readChosenCommands, withChosenCommands } from './chosen-commands.ts';
 import { containersOf, hookCommands, isProgramOf, programsOfCommand } from './hook-command.ts';
-import { withLearnedTexts } from './learned-texts.ts';
+import { withLearnedTexts, withRedactedTexts } from './learned-texts.ts';
 
 /** A program with one of its callers. A caller is a file: for a script, its interpreter. */
 export interface Call extends ObservedCaller {
@@ -36,7 +36,7 @@ export function observationsOf(
 ): Observation[] {
   const chosen = readChosenCommands(metadata.annotations);
   const own = (status?.observations ?? []).filter(({ containerName }) => containerName === container);
-  return own.map((each) => withLearnedTexts(withChosenCommands(each, chosen)));
+  return own.map((each) => withLearnedTexts(withChosenCommands(withRedactedTexts(each), chosen)));
 }
 
 export function calledBy(wanted: string, observations: readonly Observation[]): ExecutablePath[] {

@@ -103,6 +103,12 @@ export function describeFinding(finding: ConditionFinding): string {
       return `the text \`${finding.text}\` is left out as a possible attack, because ${finding.why}. To state the commands yourself, use proposal allow --command`;
     case 'unlistableText':
       return `texts such as \`${finding.text}\` will be denied, because ${finding.why}. To list them, use proposal allow --command. Promoting without --restrict leaves the shell to an injection too`;
+    case 'credentialText': {
+      const { text, why, wider } = finding;
+      const denial = `the shell command \`${text}\` will be denied, because ${why}`;
+      if (wider?.settings.allowedShellCommands === undefined) return denial;
+      return `${denial}. Or add \`${wider.entry}\` to allowedShellCommands with policy set, at the cost that ${wider.costs.join(', and ')}`;
+    }
     case 'textCaveat':
       return `in the shell command \`${finding.text}\`, ${finding.caveat}`;
     case 'textsNotKept':

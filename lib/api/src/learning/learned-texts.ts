@@ -1,10 +1,13 @@
 // The texts that conditions list for the shells of an application, from the sample that learning has recorded.
+import type { Writable } from '../base/writable.ts';
+import { redactCommand } from '../credentials/redaction.ts';
 import {
   offerCommands,
   type CommandOffer,
   type SeenCommand,
   showCommand,
   toConstant,
+  type WiderEntry,
 } from '../policy/shell-offer/command-offer.ts';
 import { joinSettings, type Settings } from '../resources/rule-settings.ts';
 import type {
@@ -12,10 +15,18 @@ import type {
   ObservedCaller,
   ObservedShellStart,
 } from '../resources/workload-policy-proposal.ts';
+import { hasMark } from '../shell/redaction-mark.ts';
 
 /** What a user should know about the texts of a shell. `why` and `caveat` are clauses. */
 export type TextFinding =
   | { readonly kind: 'leftOutText' | 'unlistableText'; readonly text: string; readonly why: string }
+  | {
+      readonly kind: 'credentialText';
+      readonly text: string;
+      readonly why: string;
+      /** An entry that the user may add to the policy. */
+      readonly wider: WiderEntry | undefined;
+    }
   | { readonly kind: 'textCaveat'; readonly text: string; readonly caveat: string }
   | { readonly kind: 'textsNotKept'; readonly caller: string; readonly count: number };
 
@@ -30,6 +41,26 @@ type Offers = readonly CommandOffer<SeenCommand>[];
 
 /** Every step of a review asks about the same observations. */
 const known = new WeakMap<readonly ObservedShellStart[], ReadonlyMap<string, Offers>>();
+const redactedObservations = new WeakMap<Observation, Observation>();
+
+/** Redacts, by their place, the credentials that the agent of an earlier release has recorded. */
+export function withRedactedTexts(observation: Observation): Observation {
+  const previous = redactedObservations.get(observation);
+  if (previous !== undefined) return previous;
+  const { executablePath, callers, shellStarts } = observation;
+  const redact = (command: readonly string[]) => redactCommand(command, { executablePath, isCut: false });
+  const result: Writable<Observation> = { ...observation };
+  if (callers !== undefined)
+    result.callers = callers.map((call) =>
+      call.commands ? { ...call, commands: call.commands.map(redact) } : call,
+    );
+  if (shellStarts !== undefined)
+    result.shellStarts = shellStarts.map((start) =>
+      start.command ? { ...start, command: redact(start.command) } : start,
+    );
+  redactedObservations.set(observation, result);
+  return result;
+}
 
 /** Undefined if learning has not counted the caller's starts, as for commands that a user has chosen. */
 function offersOf({ shellStarts, executablePath }: Observation, caller: string): Offers | undefined {
@@ -79,9 +110,17 @@ export function listLearnedTexts(
   const findings: TextFinding[] = [];
   for (const { path, caller, commands = [] } of calls) {
     const shell = observations.find(({ executablePath }) => executablePath === path);
-    const offers = (shell && offersOf(shell, caller)) ?? [];
+    const toSeen = (command: readonly string[]) => ({
+      executablePath: path,
+      command,
+      count: 1,
+      isCut: false,
+    });
+    const offers =
+      (shell && offersOf(shell, caller)) ??
+      offerCommands(commands.filter((each) => each.some(hasMark)).map(toSeen));
     const offered = new Set<string>();
-    for (const offer of offers) {
+    for (const offer of offers.map(withChosenCodeListed)) {
       // A shell that reads its input is listed as it is, and gets a finding of its own.
       if (offer.kind === 'unlistable' && offer.cause === 'openShell') continue;
       for (const { command } of offer.seen) offered.add(command.join('\0'));
@@ -89,10 +128,11 @@ export function listLearnedTexts(
       findings.push(...toFindings(offer));
     }
     for (const command of commands.filter((each) => !offered.has(each.join('\0')))) {
-      const answer = toConstant([{ executablePath: path, command, count: 1, isCut: false }]);
-      settings.push(
-        answer.kind === 'listed' ? answer.settings : { allowedCommands: [{ command, startedBy: 'Anyone' }] },
-      );
+      const seen = [toSeen(command)];
+      const answer = toConstant(seen);
+      if (answer.kind === 'listed') settings.push(answer.settings);
+      else if (command.some(hasMark)) findings.push(...toFindings({ ...answer, seen }));
+      else settings.push({ allowedCommands: [{ command, startedBy: 'Anyone' }] });
     }
     const notKept = shell?.shellStarts?.find(
       (start) => start.caller === caller && start.command === undefined,
@@ -102,9 +142,19 @@ export function listLearnedTexts(
   return { settings: joinSettings({}, ...settings), findings };
 }
 
+/** A promotion allows what was learned, and warns of such an entry, as it does of a shell that reads its input. */
+function withChosenCodeListed(offer: CommandOffer<SeenCommand>): CommandOffer<SeenCommand> {
+  if (offer.kind !== 'unlistable' || offer.cause !== 'chosenCode' || offer.wider === undefined) return offer;
+  const { entry, settings, costs } = offer.wider;
+  return { kind: 'listed', settings, text: entry, caveats: costs, seen: offer.seen };
+}
+
 function toFindings(offer: CommandOffer<SeenCommand>): TextFinding[] {
   if (offer.kind === 'listed')
     return offer.caveats.map((caveat) => ({ kind: 'textCaveat', text: offer.text, caveat }));
+  const texts = offer.seen.slice(0, 1).map(showCommand);
+  if (offer.kind === 'unlistable' && offer.cause === 'credential')
+    return texts.map((text) => ({ kind: 'credentialText', text, why: offer.why, wider: offer.wider }));
   const kind = offer.kind === 'leftOut' ? 'leftOutText' : 'unlistableText';
-  return offer.seen.slice(0, 1).map((first) => ({ kind, text: showCommand(first), why: offer.why }));
+  return texts.map((text) => ({ kind, text, why: offer.why }));
 }

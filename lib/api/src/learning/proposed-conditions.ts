@@ -3,6 +3,7 @@
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import { findPattern } from '../paths/path-pattern.ts';
 import { hasShellName, isLauncher, isShell } from '../shell/known-programs.ts';
+import { showMarks } from '../shell/redaction-mark.ts';
 import { isOpenShell, simpleCommandsOf } from '../policy/shell-command.ts';
 import { allowedCommand, uniqueCommands, type AllowedCommand } from '../resources/allowed-command.ts';
 import type { ExecutableRules } from '../resources/container-rules.ts';
@@ -175,7 +176,8 @@ function deriveConditions(facts: ContainerFacts) {
     ...findDoubtfulPaths(facts, graph, division),
   ];
 
-  const textsOf = (call: Call) => (isListed(call) ? (call.commands ?? []) : []);
+  const textsOf = (call: Call) =>
+    isListed(call) ? (call.commands ?? []).map((each) => each.map(showMarks)) : [];
   const commandsOf = (call: Call) =>
     call.caller === RUNTIME ? commandsStarting(call.path, handlers, listed) : textsOf(call);
   const tree = createProgramTree({ calls: graph.calls, running, application, restricted, commandsOf });
@@ -361,7 +363,9 @@ function* findWaysToShell(
     if (call && isShell(call.path)) yield toOpenShell(call);
   }
   const texts = uniqueCommands(
-    withTexts.flatMap(({ commands = [] }) => commands.map((command) => ({ command }))),
+    withTexts.flatMap(({ commands = [] }) =>
+      commands.map((command) => ({ command: command.map(showMarks) })),
+    ),
   );
   for (const { command } of texts.filter((entry) => isOpenShell(entry)))
     yield { kind: 'inputShell', command };
@@ -397,7 +401,7 @@ function toCall(path: ExecutablePath, observed: ObservedCaller): Call {
   const { caller } = call;
   if (caller !== FIRST_PROGRAM && caller !== RUNTIME && !isRestrictable(caller))
     return { path, caller: UNKNOWN_CALLER };
-  const isValid = commands?.every((command) => isListable({ command })) === true;
+  const isValid = commands?.every((command) => isListable({ command: command.map(showMarks) })) === true;
   const result: Writable<Call> = { ...call, path };
   if (caller === RUNTIME) result.outside = true;
   if (isValid) result.commands = commands;

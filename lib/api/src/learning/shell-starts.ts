@@ -1,5 +1,5 @@
 // The evidence for an offer of shell exceptions: from a proposal, or from the violations of a policy.
-import { escapeArgument } from '../paths/executable-path.ts';
+import { toRecordedArgument } from '../shell/redaction-mark.ts';
 import { hasShellName } from '../shell/known-programs.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import { isChanged } from '../resources/file-state.ts';
@@ -55,7 +55,7 @@ export function findLearnedStarts(
       };
       if (isProgram(caller)) exec.caller = caller;
       if (outside === true) exec.origin = 'exec';
-      if (command !== undefined) exec.arguments = command.map(escapeArgument);
+      if (command !== undefined) exec.arguments = command.map((each) => toRecordedArgument(each));
       else if (call.commands !== undefined) exec.argumentsTruncated = true;
       starts.push({
         ...exec,

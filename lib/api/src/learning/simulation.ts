@@ -1,7 +1,7 @@
 import { compareText } from '../base/text-order.ts';
 import { isMemoryFile, loadsOf } from './learned-files.ts';
 import { isChanged, toFileFacts } from '../resources/file-state.ts';
-import { escapeArgument } from '../paths/executable-path.ts';
+import { toRecordedArgument } from '../shell/redaction-mark.ts';
 import { RUNTIME } from '../resources/exec-origin.ts';
 import { commandsStarting, handlersOf, observationsOf } from './call-graph.ts';
 import { UNKNOWN_CALLER } from './callers.ts';
@@ -176,7 +176,7 @@ function callsOf(
     const call: RecordedCall = isChangedCaller ? { caller, callerChanged: true } : { caller };
     return known.length === 0
       ? [call]
-      : known.map((each) => ({ ...call, arguments: each.map(escapeArgument) }));
+      : known.map((each) => ({ ...call, arguments: each.map((argument) => toRecordedArgument(argument)) }));
   });
   return calls === undefined ? {} : { calls };
 }

@@ -1,11 +1,14 @@
 import { truncate } from '../base/truncate.ts';
+import { redactCommand, redactShellEntry } from '../credentials/redaction.ts';
 import { commandBytes, formatCommand, type AllowedCommand } from '../resources/allowed-command.ts';
 import { entriesOf, hasConditions, isEnabled, type Settings } from '../resources/rule-settings.ts';
 import { quote } from '../schema/field-error.ts';
 import { findEntryMistake } from '../shell/entry-mistakes.ts';
 import { HOLE } from '../shell/holes.ts';
+import { showMarks } from '../shell/redaction-mark.ts';
 import { reviewEntry } from '../shell/shell-entry.ts';
 import { isOpenShell } from './shell-command.ts';
+import { findChosenCode, listApplicationCommands } from './shell-scripts.ts';
 
 /** The longest command that a kernel before Linux 5.11 can compare. */
 const PORTABLE_COMMAND_BYTES = 506;
@@ -53,19 +56,26 @@ function* restrictedProgramWarnings(own: Settings, merged: Settings | undefined)
 }
 
 function* commandWarnings(own: Settings): Generator<string> {
+  const commands = listApplicationCommands(own);
   for (const entry of own.allowedCommands ?? []) {
-    const mistake = mistakeIn(entry);
+    const { command, startedBy } = entry;
+    const chosen = startedBy === 'Anyone' ? findChosenCode(command, commands) : undefined;
+    const mistake = mistakeIn(entry) ?? (chosen && `can run any command: ${chosen}`);
     if (mistake === undefined) continue;
-    const text = formatCommand({ command: entry.command });
+    const redacted = redactCommand(command, { executablePath: command[0] ?? '', isCut: false });
+    const text = formatCommand({ command: redacted.map(showMarks) });
     const shown = truncate(text, SHOWN_CHARACTERS);
     yield `the command ${shown} ${mistake}`;
   }
 }
 
 /** Yields a warning for each entry of `allowedShellCommands` that allows more than it names, or that probably fits nothing. */
-export function* shellCommandWarnings({ allowedShellCommands = [] }: Settings): Generator<string> {
-  for (const entry of allowedShellCommands) {
-    const subject = `the shell command ${quote(entry)}`;
+export function* shellCommandWarnings(settings: Settings): Generator<string> {
+  const commands = listApplicationCommands(settings);
+  for (const entry of settings.allowedShellCommands ?? []) {
+    const subject = `the shell command ${quote(showMarks(redactShellEntry(entry)))}`;
+    const chosen = findChosenCode(['sh', '-c', entry], commands);
+    if (chosen !== undefined) yield `${subject} can run any command: ${chosen}`;
     const mistake = findEntryMistake(entry);
     if (mistake !== undefined) yield `${subject} ${mistake}`;
     if (isOpenShell({ command: ['sh', '-c', entry] }))

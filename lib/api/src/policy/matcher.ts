@@ -1,7 +1,8 @@
 // Decides one exec exactly like the kernel program (bpf/rules.h). Every tool that predicts a decision calls this
 // module, and a host test compares the two.
 import { hasPosixShell, hasShellName, isHarmlessApplet, namesPosixShell } from '../shell/known-programs.ts';
-import { shellTextOf } from '../shell/shell-entry.ts';
+import { hasMark, replaceMarks } from '../shell/redaction-mark.ts';
+import { fitsShellEntry, shellTextOf } from '../shell/shell-entry.ts';
 import { fitsShellTable } from '../shell/shell-table.ts';
 import { compileShellCommands } from '../shell/table-compiler.ts';
 import { MAX_COMMAND_BYTES } from '../resources/limits.ts';
@@ -250,15 +251,18 @@ export function findShellText(path: string, command: readonly string[] = []): st
   const [name = ''] = command;
   // A multi-call binary chooses its applet by the first argument.
   const isCalledAsShell = namesPosixShell(name) && !name.startsWith('-');
-  const isWhole = commandBytes(command) <= MAX_COMMAND_BYTES;
+  // The kernel has read a recorded command whole, even if its marks are longer than their values.
+  const isWhole = commandBytes(command.map((argument) => replaceMarks(argument, 'x'))) <= MAX_COMMAND_BYTES;
   return hasPosixShell(path) && isCalledAsShell && isWhole ? shellTextOf(command) : undefined;
 }
 
 function fitsShellCommands(rules: Settings | undefined, { path, command }: ExecAttempt): boolean {
   const text = findShellText(new TextDecoder().decode(path), command);
   if (text === undefined) return false;
-  const table = compileShellCommands(rules?.allowedShellCommands ?? []);
-  return table !== undefined && fitsShellTable(table, text);
+  const entries = rules?.allowedShellCommands ?? [];
+  const table = compileShellCommands(entries);
+  if (table === undefined) return false;
+  return hasMark(text) ? entries.some((entry) => fitsShellEntry(entry, text)) : fitsShellTable(table, text);
 }
 
 /** Whether `allowedInScripts` has this very path, or a pattern that matches it. */

@@ -4,7 +4,6 @@ import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import {
   parseExecutablePath,
   pathOfDeleted,
-  unescapeArgument,
   type ExecutableKind,
   type ExecutablePath,
 } from '../paths/executable-path.ts';
@@ -18,11 +17,15 @@ import {
   type Decision,
   type MatcherStep,
   decideUnderAll,
+  findShellText,
   type ExecAttempt,
   type JointDecision,
 } from './matcher.ts';
 import type { EffectiveRules } from './effective-rules.ts';
 import { hasShellName, mayStartAsShell } from '../shell/known-programs.ts';
+import { hasMark, mayStandFor, parseRecordedArgument } from '../shell/redaction-mark.ts';
+import { dependsOnRedacted } from '../shell/shell-entry.ts';
+import type { Settings } from '../resources/rule-settings.ts';
 import type { Writable } from '../base/writable.ts';
 
 /** What a record says about who started an exec, and how. */
@@ -41,6 +44,8 @@ export interface RecordedExec extends FileFacts, RecordedCall {
   /** The reason, if it was a violation. Some reasons do not depend on the allow-list. */
   readonly reason?: ViolationReason;
   readonly foreignRoot?: boolean;
+  /** The arguments are not recorded, but from a user or from a pod's spec. */
+  readonly isCommandGiven?: true;
 }
 
 const KIND_BY_REASON = new Map<string | undefined, ExecutableKind>([
@@ -89,6 +94,23 @@ export function decideRecordedUnderAll(
   };
 }
 
+/**
+ * Whether a redacted value decides if an entry lists the command. {@link decideRecorded} then returns a violation, but
+ * the kernel may allow the exec: it cannot be judged, like a record without arguments.
+ */
+export function isHiddenByRedaction(rules: Settings | undefined, exec: RecordedExec): boolean {
+  const { command = [], caller } = toCallFacts(exec);
+  if (!command.some(hasMark)) return false;
+  const mayBeListed = rules?.allowedCommands?.some((entry) => {
+    const compared = entry.moreArguments === true ? command.slice(0, entry.command.length) : command;
+    const isForCaller = caller === RUNTIME || entry.startedBy === 'Anyone';
+    return isForCaller && compared.some(hasMark) && mayStandFor(compared, entry.command);
+  });
+  if (mayBeListed === true) return true;
+  const text = findShellText(exec.executablePath, command) ?? '';
+  return (rules?.allowedShellCommands ?? []).some((entry) => dependsOnRedacted(entry, text));
+}
+
 /** Whether the record names no file that a list could have. */
 function isOpaque(exec: RecordedExec): boolean {
   return PATHLESS_REASONS.has(exec.reason) || !isUnderstood(exec);
@@ -116,7 +138,7 @@ function withRecordedReason(decision: Decision, exec: RecordedExec): Decision {
 
 /** Where the record does not name the caller, assumes the one that conditions treat most strictly. */
 export function toCallFacts(exec: RecordedExec): CallFacts {
-  const command = exec.arguments?.map((each) => unescapeArgument(each) ?? UNKNOWN_ARGUMENT);
+  const command = exec.arguments?.map((each) => parseRecordedArgument(each) ?? UNKNOWN_ARGUMENT);
   return {
     caller: exec.caller ?? assumeCaller(exec),
     callerChanged: exec.callerChanged,

@@ -6,12 +6,14 @@ import { isShell, KNOWN_PROGRAMS } from '../shell/known-programs.ts';
 import { reviewEntry } from '../shell/shell-entry.ts';
 import { decidePath, isRestrictedPath } from './matcher.ts';
 import { isOpenShell } from './shell-command.ts';
+import { findChosenCode, listApplicationCommands } from './shell-scripts.ts';
 import { toProtectingRules, type EffectiveRules } from './effective-rules.ts';
 
 /**
  * Whether the application of a container can start a shell, from the most open to the most closed. `reported`: it can,
  * and that is a violation. `limited`: only with a listed text. A program of `shellCallers` may pass any text, and the
- * application may be that program or start it, so that is `allowed`. So is an entry whose value can be any command.
+ * application may be that program or start it, so that is `allowed`. So is an entry whose value can be any command, or
+ * whose script the application can write.
  */
 export const SHELL_ACCESS = ['allowed', 'reported', 'limited', 'denied'] as const;
 export type ShellAccess = (typeof SHELL_ACCESS)[number];
@@ -40,7 +42,11 @@ function findAccess(executables: ExecutableRules): ShellAccess {
   const commands = (executables.allowedCommands ?? []).filter(({ startedBy }) => startedBy === 'Anyone');
   const hasTexts = commands.length > 0 || isEnabled(executables, 'allowedShellCommands');
   const hasOpenCommand =
-    commands.some(isOpenShell) || (executables.allowedShellCommands ?? []).some(opensShell);
+    commands.some(isOpenShell) ||
+    (executables.allowedShellCommands ?? []).some(opensShell) ||
+    listApplicationCommands(executables).some(
+      (command, _, all) => findChosenCode(command, all) !== undefined,
+    );
   let access: ShellAccess = 'denied';
   for (const path of shells) {
     const decision = decidePath(rules, path);

@@ -139,7 +139,8 @@ function kindOfUnknownProgram(args: readonly string[], depth: number): CommandKi
   return inner === 'fixed' ? 'fixed' : 'unknown';
 }
 
-function kindOfShell(args: readonly string[], depth: number): CommandKind {
+/** The first operand of a shell, and the letters of the options before it. */
+export function readShellOperand(args: readonly string[]): { operand: string | undefined; letters: string } {
   const at = args.findIndex(
     (word, index) =>
       !/^[-+]./.test(word) && !/^(?:[-+][a-zA-Z]*[oO]|--rcfile|--init-file)$/.test(args[index - 1] ?? ''),
@@ -149,6 +150,11 @@ function kindOfShell(args: readonly string[], depth: number): CommandKind {
     .slice(0, at)
     .filter((option) => /^-[a-zA-Z]+$/.test(option))
     .join('');
+  return { operand, letters };
+}
+
+function kindOfShell(args: readonly string[], depth: number): CommandKind {
+  const { operand, letters } = readShellOperand(args);
   if (operand === undefined || letters.includes('s')) return 'input';
   if (letters.includes('c')) return kindOfScript(operand, depth);
   if (OWN_INPUT.test(operand)) return 'input';

@@ -1,9 +1,11 @@
+import { redactShellEntry } from '../credentials/redaction.ts';
 import { truncate } from '../base/truncate.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import { formatShellCommand } from '../resources/shell-commands.ts';
+import { hasMark, showMarks } from '../shell/redaction-mark.ts';
 import { findMismatch } from '../shell/shell-entry.ts';
 import { findShellText } from './matcher.ts';
-import { toCallFacts, UNKNOWN_ARGUMENT, type RecordedExec } from './recorded-exec.ts';
+import { isHiddenByRedaction, toCallFacts, UNKNOWN_ARGUMENT, type RecordedExec } from './recorded-exec.ts';
 
 /** So many characters are shown on each side of the place where a text leaves its entry. */
 const SHOWN_CHARACTERS = 40;
@@ -21,20 +23,23 @@ export function describeShellMismatch(rules: Settings | undefined, exec: Recorde
   if (text === undefined) return 'it is not a POSIX shell with -c TEXT or -c -- TEXT, of at most 1,018 bytes';
   const mismatch = findMismatch(entries, text);
   if (mismatch === undefined) return undefined;
+  if (isHiddenByRedaction(rules, exec)) return 'a redacted value cannot be compared with the entry';
   const { entry, fitting, rest } = mismatch;
   // A text that shares only a few letters with the entry is not described as a variant of it.
   if (!/\s/.test(fitting) && fitting !== entry) return `no entry begins like ${showStart(text)}`;
-  const which = `the entry ${formatShellCommand(entry)}`;
+  const which = `the entry ${formatShellCommand(showMarks(redactShellEntry(entry)))}`;
+  if (rest.startsWith('\0') && hasMark(rest))
+    return `the redacted value after ${showEnd(fitting)} does not fit ${which}`;
   if (rest === '') return `the text ends before ${which} does, after ${showEnd(fitting)}`;
   return `the text leaves ${which} at ${showStart(rest)}, after ${showEnd(fitting)}`;
 }
 
 function showStart(text: string): string {
-  return formatShellCommand(truncate(text, SHOWN_CHARACTERS + 1));
+  return formatShellCommand(truncate(showMarks(text), SHOWN_CHARACTERS + 1));
 }
 
 function showEnd(text: string): string {
-  const characters = Array.from(text);
+  const characters = Array.from(showMarks(text));
   const end = characters.slice(-SHOWN_CHARACTERS).join('');
   return formatShellCommand(characters.length > SHOWN_CHARACTERS ? `…${end}` : end);
 }

@@ -1,3 +1,4 @@
+import { MAX_ARGUMENT_CHARACTERS } from '../credentials/redaction.ts';
 import { MAX_PATH_TEXT_CHARACTERS } from '../paths/executable-path.ts';
 import { EXEC_ORIGINS } from './exec-origin.ts';
 import { FILE_FACT_FIELDS, type FileUse } from './file-state.ts';
@@ -146,9 +147,6 @@ const MAX_DISPLAY_CHARACTERS = MAX_PATH_TEXT_CHARACTERS + 16;
 /** The agent cuts a longer path, so that callers cannot fill a status. */
 export const MAX_CALLER_CHARACTERS = 512;
 
-/** The kernel reports at most 1 KiB of arguments, and an escaped byte takes four characters. */
-const MAX_ARGUMENT_CHARACTERS = 4096;
-
 const name = text({ max: 253 });
 
 const required = {
@@ -171,7 +169,7 @@ const facts = {
   caller: text({ max: MAX_CALLER_CHARACTERS }),
   /** The caller's file is in `allowedInScripts`, but was changed in the container, and `drift` is `Deny`. */
   callerChanged: flag,
-  /** The argument vector, each argument escaped like a path. Only with `violationArguments: Record`. */
+  /** The argument vector, each argument escaped like a path, with a mark for each credential. Only with `violationArguments: Record`. */
   arguments: list(text({ max: MAX_ARGUMENT_CHARACTERS }), { max: MAX_COMMAND_ARGUMENTS }),
   /** The exec had more arguments, or the last one was longer. */
   argumentsTruncated: flag,

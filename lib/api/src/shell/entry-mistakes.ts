@@ -1,5 +1,5 @@
 // Entries that fit another text than their author means: copied from a web page, a template or a pod's spec.
-import { HOLE } from './holes.ts';
+import { HOLE, WIDE_HOLE } from './holes.ts';
 
 const TYPOGRAPHIC = /[\u00a0\u2010-\u2015\u2018\u2019\u201c-\u201e\u2212]/;
 /** As in PostgreSQL's `archive_command` and in format strings. */
@@ -13,6 +13,8 @@ const TAKES_BRACES = /\b(?:g?awk|docker|e?grep|jq|kubectl|sed)\b/;
 
 /** Why an entry probably fits no text of its application, and what to write instead. As a clause about the entry. */
 export function findEntryMistake(entry: string): string | undefined {
+  if (entry.includes('\\{redacted'))
+    return `has the mark of a redacted value, which fits only these very characters; write ${WIDE_HOLE} for the value`;
   // An application takes a text of several lines from a block of YAML or Python, with the white space around it.
   const isBlock = entry.trim().includes('\n');
   if (!isBlock && entry.endsWith('\n'))

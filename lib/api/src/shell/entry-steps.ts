@@ -3,6 +3,7 @@
  * symbol, from a set of positions to the next. The kernel walks the same steps as a table.
  */
 import type { Hole, Quoting } from './holes.ts';
+import type { RedactionMark } from './redaction-mark.ts';
 import { BYTE_CLASS, CLASS_SYMBOL_BASE, classOf, DIGITS, NOT_AT_WORD_START } from './symbols.ts';
 import { advanceInWord, canEndWord, listSymbolsInWord, type WideWord } from './wide-word.ts';
 
@@ -16,6 +17,8 @@ const CLASSES_OF: Readonly<Record<Quoting, readonly number[]>> = {
   single: [BYTE_CLASS.plain, BYTE_CLASS.doubleQuoted, BYTE_CLASS.singleQuoted, BYTE_CLASS.nonAscii],
 };
 const SINGLE_QUOTE = 0x27;
+const PLUS = 0x2b;
+const ZERO = 0x30;
 
 /**
  * How the value of a hole ends so far. Characters of four bytes begin in GB18030 with a byte above 127 and a digit, and in
@@ -56,6 +59,37 @@ export function advance(steps: readonly EntryStep[], positions: readonly number[
     }
   }
   return next.length < 2 ? next : [...new Set(next)].sort((one, other) => one - other);
+}
+
+/** The positions that every value with this mark leads to. A class fits no constant byte, so only a hole takes a value. */
+export function advanceOverMark(
+  steps: readonly EntryStep[],
+  positions: readonly number[],
+  { fit, isSigned }: RedactionMark,
+): number[] {
+  if (fit === 'unfit') return [];
+  const byteClass = fit === 'quoted' ? BYTE_CLASS.doubleQuoted : BYTE_CLASS.plain;
+  // Some places refuse a value for its first byte: a sign at the start of a word, and a digit after a byte above 127.
+  const firstByte = isSigned ? PLUS : ZERO;
+  const reached = positions.flatMap((position) => {
+    if (fit === 'wide' && !isWord(steps[Math.floor(position / PLACES)])) return [];
+    const afterFirst = advance(steps, [position], firstByte);
+    return advance(steps, [position], CLASS_SYMBOL_BASE + byteClass).filter((next) =>
+      afterFirst.includes(next),
+    );
+  });
+  return [...new Set(reached)];
+}
+
+/** The positions that any text leads to. */
+export function advanceOverAny(steps: readonly EntryStep[], positions: readonly number[]): number[] {
+  // The loop also visits the positions that it adds.
+  const reached = new Set(positions);
+  for (const position of reached) {
+    for (const symbol of symbolsAt(steps, [position]))
+      for (const next of advance(steps, [position], symbol)) reached.add(next);
+  }
+  return [...reached];
 }
 
 function takes({ quoting }: Hole, symbol: number): boolean {

@@ -6,6 +6,7 @@ import { parse, type AndOr, type Command, type PipelineNode, type Redirection } 
 import type { Assignment, Statement, Word, WordPart } from 'unbash';
 import { quote } from '../schema/field-error.ts';
 import type { Operand } from './code-operands.ts';
+import { isCredentialName } from './credential-names.ts';
 import { HoleFindings, REACH, Refusal } from './hole-findings.ts';
 import { choosesOption, CommandReview } from './hole-programs.ts';
 import { HOLE, MAY_BE_EMPTY, MAY_BE_NEGATIVE, WIDE_HOLE, type Hole, type Quoting } from './holes.ts';
@@ -44,6 +45,9 @@ const FILE_OPERATORS = new Set(['<', '>', '>>', '>|', '&>', '&>>']);
 const KEEPS_VARIABLES = new Set([':', 'break', 'continue', 'set', 'times']);
 /** bash opens a connection for a redirection to /dev/tcp. */
 const DEVICES = '/dev/';
+/** These clients can run their other operands, but not the value that is attached to their password option. */
+const DATABASE_CLIENT = /(?:^|\/)(?:mariadb|mongo|mongosh|mysql)$/;
+const PASSWORD_OPTION = /^['"]?(?:-p|--password=)/;
 
 /** A part of a word. A pattern is a glob or a brace expansion. */
 type Piece =
@@ -71,6 +75,8 @@ class HoleFinder {
   private readonly findings = new HoleFindings();
   /** The constant operands and targets of the commands that have a hole or follow one. */
   private readonly touchedFiles = new Set<string>();
+  /** The words that pass a credential, which no program runs or passes on. */
+  private readonly credentials: Range[] = [];
   /** The command gets its input from a pipe or a redirection of its group. */
   private hasInput = false;
   /** The command is in the background, where it can read the values that follow it. */
@@ -176,11 +182,13 @@ class HoleFinder {
     if (both !== undefined && (command.args.at(-1) ?? command.name ?? both).pos > both.pos)
       throw new Refusal('shells differ in how they read a word after &>');
 
+    this.credentials.push(...this.findCredentials(command));
     const operands = [...words.slice(1), ...targets];
     const place = {
       followsHole:
         followsHole || assigned.length > 0 || targets.some(({ beforeHole }) => beforeHole !== undefined),
       reach: this.findReach(command, operands),
+      isCredential: (name: string) => this.isCredential(name),
     };
     const review = new CommandReview(place, this.findings);
     if (assigned.length > 0 && KEEPS_VARIABLES.has(words[0]?.constant ?? ':'))
@@ -195,6 +203,28 @@ class HoleFinder {
       if (constant !== undefined && !review.files.includes(constant))
         this.touchedFiles.add(toFileName(constant));
     }
+  }
+
+  private findCredentials({ prefix, name, args }: Command): Range[] {
+    const variables: Range[] = prefix.filter((item) => item.type === 'Assignment');
+    const nameOf = (word: Range): string => /^\w+(?==)/.exec(this.textOf(word))?.[0] ?? '';
+    for (const word of name?.value === 'env' ? args : []) {
+      if (nameOf(word) === '') break;
+      variables.push(word);
+    }
+    const credentials = variables.filter((word) => this.isCredential(nameOf(word)));
+    if (!DATABASE_CLIENT.test(name?.value ?? '')) return credentials;
+    // After an option without `=`, the word may be that option's value.
+    const mayBeValue = (at: number): boolean =>
+      /^(?:-[a-zA-Z]*e|--(?:e|init)[\w-]*)$/.test(args[at - 1]?.text ?? '');
+    return [...credentials, ...args.filter((word, at) => PASSWORD_OPTION.test(word.text) && !mayBeValue(at))];
+  }
+
+  /** An entry that names the variable again, or that prints the environment, can pass its value on. */
+  private isCredential(variable: string): boolean {
+    if (!isCredentialName(variable) || /printenv|environ|\bENV|\benv\b(?! \w+=)/.test(this.entry))
+      return false;
+    return this.entry.split(variable).length === this.entry.split(`${variable}=`).length;
   }
 
   /** The widest hole whose value gets to a command: as an operand, as input, or in a file or directory. */
@@ -214,6 +244,7 @@ class HoleFinder {
     for (const hole of this.holes) {
       if (outputs.some((output) => overlaps(hole, output)) || !(readsEarlier || overlaps(hole, command)))
         continue;
+      if (this.credentials.some((word) => overlaps(hole, word))) continue;
       const isPlain = hole.step.kind === 'hole' && hole.step.quoting === 'none';
       reach = Math.max(reach, isPlain ? REACH.plain : REACH.wide);
     }

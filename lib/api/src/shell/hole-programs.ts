@@ -15,6 +15,8 @@ export interface CommandPlace {
   readonly followsHole: boolean;
   /** The widest hole in the command, or before it on a way to its input or its files. One of `REACH`. */
   readonly reach: number;
+  /** Whether a variable only passes a credential to its program. */
+  readonly isCredential: (name: string) => boolean;
 }
 
 /** The builtins of dash, busybox, bash, ksh and zsh that can run a text, or change what a later word means. */
@@ -103,7 +105,8 @@ export class CommandReview {
   readVariable(name: string): void {
     this.findings.isNewer = true;
     if (CODE_VARIABLE.test(name)) throw new Refusal(`a value in the variable ${name} could choose what runs`);
-    if (!DATA_VARIABLE.test(name)) this.addRisk(`a program can take code from the variable ${name}`);
+    if (!DATA_VARIABLE.test(name) && !this.place.isCredential(name))
+      this.addRisk(`a program can take code from the variable ${name}`);
   }
 
   /** Returns false for a program that is no builtin, or that is safe with any operand, such as `echo` and `kill`. */

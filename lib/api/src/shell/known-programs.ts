@@ -269,3 +269,25 @@ export function parseWrapperCall([program = '', ...words]: readonly string[]): W
   }
   return { options, operands, variables, command: words, changesRoot: known.changesRoot === true };
 }
+
+const BEFORE_PROGRAM = new Set('! { do elif else exec if then time until while'.split(' '));
+
+/** Whether a word of the shell's grammar, or a builtin, is followed by a command. */
+export function precedesProgram(word: string): boolean {
+  return BEFORE_PROGRAM.has(word);
+}
+
+/** Which words of a simple command name a program: the first after its variables, and those that wrappers start. */
+export function findProgramWords(words: readonly string[]): number[] {
+  const indexes: number[] = [];
+  for (let at = 0; at < words.length; at++) {
+    const word = words[at] ?? '';
+    if (/^\w+=/.test(word)) continue;
+    indexes.push(at);
+    if (precedesProgram(word) || isMultiCall(word)) continue;
+    const wrapped = parseWrapperCall(words.slice(at))?.command.length ?? 0;
+    if (wrapped === 0 || wrapped >= words.length - at) break;
+    at = words.length - wrapped - 1;
+  }
+  return indexes;
+}

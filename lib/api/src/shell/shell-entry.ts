@@ -2,14 +2,16 @@
 import { setNewest } from '../base/bounded-map.ts';
 import { quote } from '../schema/field-error.ts';
 import { findEntryMistake } from './entry-mistakes.ts';
-import { advance, positionBefore, type EntryStep } from './entry-steps.ts';
+import { advance, advanceOverAny, advanceOverMark, positionBefore, type EntryStep } from './entry-steps.ts';
 import { placeHoles, type HolePlaces } from './hole-places.ts';
 import { HOLE } from './holes.ts';
+import { hasMark, marksOf, splitAtMarks } from './redaction-mark.ts';
 import { END_OF_TEXT, toBytes } from './symbols.ts';
 
 /** With `/bin/sh -c --` before it, such a text fits the arguments that the kernel reads. */
 export const MAX_SHELL_ENTRY_BYTES = 1000;
 
+const MAX_SEARCHED_MARKS = 8;
 const CACHED_ENTRIES = 1024;
 const placesByEntry = new Map<string, HolePlaces>();
 const encoder = new TextEncoder();
@@ -114,19 +116,44 @@ export interface Mismatch {
 }
 
 /** How many UTF-16 units of a text follow an entry, and whether the whole text fits. */
-function follow(entry: string, text: string): { length: number; fits: boolean } {
+function follow(entry: string, text: string, passMark = advanceOverMark): { length: number; fits: boolean } {
   const steps = toSteps(entry);
   let positions = [positionBefore(0)];
   let length = 0;
-  for (const character of text) {
-    if (character === '\0') return { length, fits: false };
-    for (const byte of encoder.encode(character)) positions = advance(steps, positions, byte);
-    if (positions.length === 0) return { length, fits: false };
-    length += character.length;
+  for (const part of splitAtMarks(text)) {
+    if (typeof part !== 'string') {
+      positions = passMark(steps, positions, part);
+      if (positions.length === 0) return { length, fits: false };
+      length = text.indexOf('}', length) + 1;
+      continue;
+    }
+    for (const character of part) {
+      if (character === '\0') return { length, fits: false };
+      for (const byte of encoder.encode(character)) positions = advance(steps, positions, byte);
+      if (positions.length === 0) return { length, fits: false };
+      length += character.length;
+    }
   }
   return { length, fits: advance(steps, positions, END_OF_TEXT).length > 0 };
 }
 
+/** Whether only the redacted values of a text show if it fits, as against an entry that has a constant in their place. */
+export function dependsOnRedacted(entry: string, text: string): boolean {
+  if (!hasMark(text) || fitsShellEntry(entry, text)) return false;
+  // Each mark costs a search of the whole entry.
+  if (marksOf(text).length > MAX_SEARCHED_MARKS) return follow(entry, text).length >= text.indexOf('\0');
+  // If the entry has holes for the values, then the marks show that one of them does not fit.
+  const isMisfit = follow(entry, text, (steps, positions, mark) =>
+    advanceOverMark(steps, positions, {
+      ...mark,
+      fit: mark.fit === 'wide' ? 'wide' : 'plain',
+      isSigned: false,
+    }),
+  ).fits;
+  return !isMisfit && follow(entry, text, advanceOverAny).fits;
+}
+
+/** A text with redacted values fits only if it does with all values that its marks can stand for. */
 export function fitsShellEntry(entry: string, text: string): boolean {
   return follow(entry, text).fits;
 }

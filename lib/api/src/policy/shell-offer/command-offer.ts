@@ -1,13 +1,16 @@
 // What is offered for the commands with which one program has started a shell. The offer of a trial, promotion, `explain`
 // and the browser page all get their answer here.
+import { redactShellEntry } from '../../credentials/redaction.ts';
 import { findCommandProblem, uniqueCommands, type AllowedCommand } from '../../resources/allowed-command.ts';
 import type { Settings } from '../../resources/rule-settings.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
 import { HOLE } from '../../shell/holes.ts';
 import { toUsualName } from '../../shell/operand-use.ts';
+import { hasMark, marksOf, replaceMarks, showMarks } from '../../shell/redaction-mark.ts';
 import { findEntryProblem, fitsShellEntry, shellTextOf } from '../../shell/shell-entry.ts';
 import { findShellText } from '../matcher.ts';
 import { kindOfCommand } from '../shell-command.ts';
+import { findChosenCode, listApplicationCommands } from '../shell-scripts.ts';
 import { SAMPLE_OF_SHAPE } from './command-sample.ts';
 import {
   type CommandStructure,
@@ -23,6 +26,14 @@ export interface SeenCommand extends ShellCommand {
   readonly count: number;
 }
 
+/** An entry that fits, at a cost that needs a decision of its own. */
+export interface WiderEntry {
+  /** For display. */
+  readonly entry: string;
+  readonly settings: Settings;
+  readonly costs: readonly string[];
+}
+
 /** `why` and each caveat is a clause. */
 export type Answer =
   /** The settings allow the commands, and their successors. `text` is the entry, or the constant command. */
@@ -36,14 +47,14 @@ export type Answer =
   | { readonly kind: 'leftOut'; readonly why: string }
   /**
    * No entry can list the commands, and none of them is stored. `varies`: the next one will differ. `openShell`: the
-   * arguments do not show what runs. `tooLong`: the kernel cannot compare them.
+   * arguments do not show what runs. `tooLong`: the kernel cannot compare them. `credential`: no plain entry
+   * can stand for a redacted value. `chosenCode`: the application can choose what the shell runs.
    */
   | {
       readonly kind: 'unlistable';
-      readonly cause: 'varies' | 'openShell' | 'tooLong';
+      readonly cause: 'varies' | 'openShell' | 'tooLong' | 'credential' | 'chosenCode';
       readonly why: string;
-      /** An entry that fits, and whose program can run a value. */
-      readonly wider?: { readonly entry: string; readonly costs: readonly string[] };
+      readonly wider?: WiderEntry;
     };
 
 export type CommandOffer<Seen extends SeenCommand> = Answer & { readonly seen: readonly Seen[] };
@@ -51,6 +62,9 @@ export type CommandOffer<Seen extends SeenCommand> = Answer & { readonly seen: r
 /** With so many different numbers of arguments, the application passes a list. */
 const LIST_LENGTHS = 3;
 const ANY_HOLE = /(?:-\?)?(?:\{\})+\??/g;
+const PASS_OTHERWISE = 'pass the credential by the environment or a file';
+const RUNS_ANYTHING = 'the application can run any command, so SHELL says allowed';
+const MAY_BE_ANYTHING = 'its placeholder takes any value, which the program may use as a host or a file';
 
 interface KnownCommand {
   readonly structure: CommandStructure;
@@ -76,7 +90,9 @@ export function offerCommands<Seen extends SeenCommand>(
   const byShape = Map.groupBy(seen, (each) => structureOf(each).shape);
   const evidence = collectEvidence(seen, rules);
   const offers = [...byShape.values()].flatMap((similar) => offerShape(similar, evidence));
-  return offers.toSorted((one, other) => Number(one.kind === 'leftOut') - Number(other.kind === 'leftOut'));
+  return withCosts(offers, rules).toSorted(
+    (one, other) => Number(one.kind === 'leftOut') - Number(other.kind === 'leftOut'),
+  );
 }
 
 /** The answer of {@link offerCommands} for one of the commands. If that is left out, the answer for its shape alone. */
@@ -84,7 +100,7 @@ export function answerFor(command: SeenCommand, others: readonly SeenCommand[], 
   const { shape } = structureOf(command);
   const similar = [command, ...others.filter((each) => structureOf(each).shape === shape)];
   const pick = (evidence: Evidence) =>
-    offerShape(similar, evidence).find(({ seen }) => seen.includes(command));
+    withCosts(offerShape(similar, evidence), rules).find(({ seen }) => seen.includes(command));
   const answer = pick(collectEvidence([command, ...others], rules));
   if (answer !== undefined && answer.kind !== 'leftOut') return answer;
   return pick({ listed: [], all: [] }) ?? toConstant([command]);
@@ -100,14 +116,19 @@ export function listedTexts({ allowedCommands = [], allowedShellCommands = [] }:
 
 /** The text of `sh -c TEXT`, or else all arguments. */
 export function showCommand({ command }: ShellCommand): string {
-  return shellTextOf(command) ?? command.join(' ');
+  return showMarks(shellTextOf(command) ?? command.join(' '));
 }
 
 function collectEvidence(seen: readonly SeenCommand[], rules: Settings | undefined): Evidence {
-  const listed = listedTexts(rules).map((shown) => {
-    const command = ['sh', '-c', shown.replaceAll(ANY_HOLE, 'x')];
-    return { shown, structure: structureOf({ executablePath: '/bin/sh', command, isCut: false }) };
-  });
+  const listed = listedTexts(rules)
+    .map(redactShellEntry)
+    .map((entry) => {
+      const command = ['sh', '-c', replaceMarks(entry, 'x').replaceAll(ANY_HOLE, 'x')];
+      return {
+        shown: showMarks(entry),
+        structure: structureOf({ executablePath: '/bin/sh', command, isCut: false }),
+      };
+    });
   return {
     listed,
     all: [...listed, ...seen.map((each) => ({ shown: showCommand(each), structure: structureOf(each) }))],
@@ -147,13 +168,48 @@ function offerShape<Seen extends SeenCommand>(
   return text === undefined ? offerPrefix(similar, structure) : offerHoles(similar, structures, patterns);
 }
 
+/** Judges each entry by what it permits, together with the others and with those that the rules have. */
+function withCosts<Seen extends SeenCommand>(
+  offers: readonly CommandOffer<Seen>[],
+  rules: Settings | undefined,
+): CommandOffer<Seen>[] {
+  const commandsOf = (offer: Answer) =>
+    offer.kind === 'listed' ? listApplicationCommands(offer.settings) : [];
+  const listed = listApplicationCommands(rules);
+  const all = [...listed, ...offers.flatMap(commandsOf)];
+  const harmless = listed.filter((command) => findChosenCode(command, listed) === undefined);
+  return offers.map((offer) => {
+    if (offer.kind !== 'listed') return offer;
+    const own = commandsOf(offer);
+    const reasons = [
+      ...own.map((each) => findChosenCode(each, all)),
+      ...harmless.map((each) => findChosenCode(each, own)),
+    ];
+    const reason = reasons.find((each) => each !== undefined);
+    if (reason === undefined) return withCostOfRedaction(offer);
+    const why = `with an entry for it, ${reason}; put the script into the image`;
+    const wider = { entry: offer.text, settings: offer.settings, costs: [RUNS_ANYTHING, ...offer.caveats] };
+    return { kind: 'unlistable', cause: 'chosenCode', why, wider, seen: offer.seen };
+  });
+}
+
+/** Only its place shows that a program takes a value for a credential, so any other hole needs a decision of its own. */
+function withCostOfRedaction<Seen extends SeenCommand>(offer: CommandOffer<Seen>): CommandOffer<Seen> {
+  const { seen } = offer;
+  const isByValue = seen.some(({ command }) => command.flatMap(marksOf).some((mark) => mark.isByValue));
+  if (offer.kind !== 'listed' || !isByValue) return offer;
+  const why = `it has a credential of the container's environment in a place that is not known to take one; ${PASS_OTHERWISE}`;
+  const wider = { entry: offer.text, settings: offer.settings, costs: [MAY_BE_ANYTHING, ...offer.caveats] };
+  return { kind: 'unlistable', cause: 'credential', why, wider, seen };
+}
+
 function offerHoles<Seen extends SeenCommand>(
   similar: readonly Seen[],
   structures: readonly CommandStructure[],
   patterns: readonly (ValuePattern | undefined)[],
 ): CommandOffer<Seen>[] {
   const result = toShellEntry(structures, patterns);
-  if (!result.ok) return [{ ...toVarying(result.why), seen: similar }];
+  if (!result.ok) return [toUnlistable(similar, result.why)];
   const { entry, caveats, widerEntry } = result;
   const fits = (some: string, { executablePath, command }: SeenCommand) =>
     fitsShellEntry(some, findShellText(executablePath, command) ?? '');
@@ -168,15 +224,21 @@ function offerHoles<Seen extends SeenCommand>(
       seen: fitting,
     });
   if (others === undefined) return offers;
-  if (widerEntry === undefined || !others.every((each) => fits(widerEntry, each)))
-    return [...offers, { ...toVarying(`a value does not fit \`${entry}\``), seen: others }];
+  if (widerEntry === undefined || others.some(isRedacted) || !others.every((each) => fits(widerEntry, each)))
+    return [...offers, toUnlistable(others, `a value does not fit \`${entry}\``)];
   const why = 'these texts vary, and only wide holes fit their quoted values';
   const costs = [
     'the program can run a value as a command, so SHELL says allowed; a command that is added to the text stays denied',
   ];
   return [
     ...offers,
-    { kind: 'unlistable', cause: 'varies', why, wider: { entry: widerEntry, costs }, seen: others },
+    {
+      kind: 'unlistable',
+      cause: 'varies',
+      why,
+      wider: { entry: widerEntry, settings: { allowedShellCommands: [widerEntry] }, costs },
+      seen: others,
+    },
   ];
 }
 
@@ -188,7 +250,7 @@ function offerPrefix<Seen extends SeenCommand>(
     seen.map(({ command }) => command),
     textIndex,
   );
-  if (!result.ok) return [{ ...toVarying(result.why), seen }];
+  if (!result.ok) return [toUnlistable(seen, result.why)];
   const { entry, caveats } = result;
   return [
     {
@@ -206,6 +268,7 @@ export function toConstant(equal: readonly SeenCommand[]): Answer {
   const [first] = equal;
   if (first === undefined || equal.some(({ isCut, command }) => isCut || findCommandProblem({ command })))
     return toTooLong();
+  if (equal.some(isRedacted)) return toCredential('only a constant entry could list the command');
   const kind = kindOfCommand(first, first.executablePath);
   if (kind !== 'fixed') {
     const why =
@@ -259,6 +322,22 @@ function deletesAnywhere(structure: CommandStructure, holes: readonly ValuePatte
     programsOf(structure).some((program) => toUsualName(program) === 'rm') &&
     holes.some(({ prefix }) => prefix === '')
   );
+}
+
+function isRedacted({ command }: ShellCommand): boolean {
+  return command.some(hasMark);
+}
+
+function toUnlistable<Seen extends SeenCommand>(seen: readonly Seen[], why: string): CommandOffer<Seen> {
+  return { ...(seen.some(isRedacted) ? toCredential(why) : toVarying(why)), seen };
+}
+
+function toCredential(why: string): Answer {
+  return {
+    kind: 'unlistable',
+    cause: 'credential',
+    why: `it has a credential, which no entry may hold, and ${why}; ${PASS_OTHERWISE}`,
+  };
 }
 
 function toVarying(why: string): Answer {

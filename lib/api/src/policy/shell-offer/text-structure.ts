@@ -2,11 +2,12 @@
 // be cut, and the agent reads every one, so this is one pass that accepts any text. Whether an entry is safe, and
 // whether a text fits it, is decided in shell/.
 import { setNewest } from '../../base/bounded-map.ts';
-import { unescapeArgument } from '../../paths/executable-path.ts';
+import { redactCommand } from '../../credentials/redaction.ts';
 import { withoutGeneratedNames } from '../../paths/generated-name.ts';
 import type { ExecFacts } from '../../resources/violation.ts';
-import { isMultiCall, isShell, parseWrapperCall } from '../../shell/known-programs.ts';
+import { findProgramWords, isMultiCall, isShell, precedesProgram } from '../../shell/known-programs.ts';
 import { operandUseOf, toSet, toUsualName } from '../../shell/operand-use.ts';
+import { parseRecordedArgument } from '../../shell/redaction-mark.ts';
 
 /** A word, an operator, or the blanks between them. */
 export interface Piece {
@@ -60,7 +61,6 @@ const QUOTATION = new RegExp(QUOTED, 'gs');
 const EXPANSION = /\$\{?\w*|[`*?[]|^~/g;
 /** `--name=`, a letter with its value attached, or a character that no hole takes at the start of a word. */
 const OPTION_WITH_VALUE = /^(?:--?[\w.-]+=|-[a-zA-Z](?![a-zA-Z-]*$)|[+@=])/;
-const BEFORE_PROGRAM = toSet('! { do elif else exec if then time until while');
 /** Their first word chooses what they do, as a program's name does. */
 const WITH_SUBCOMMANDS = toSet(
   'apt-get aws cargo docker gcloud git go helm hg kubectl npm openssl pip podman svn systemctl yarn',
@@ -69,18 +69,24 @@ const CODE_OPTION = /^-[a-zA-Z]*[ceEpr]$/;
 
 const CACHED_COMMANDS = 512;
 const structures = new Map<string, CommandStructure>();
+/** Advice compares each record with all others of its caller. */
+const redactedCommands = new WeakMap<readonly string[], readonly string[]>();
 
-/** Undefined if the arguments were not recorded. One that is not text counts as cut. */
+/**
+ * Undefined if the arguments were not recorded. One that is not text counts as cut. The credentials that an earlier
+ * release has recorded are redacted by their place.
+ */
 export function toShellCommand(
   exec: Pick<ExecFacts, 'arguments' | 'argumentsTruncated'> & { readonly executablePath: string },
 ): ShellCommand | undefined {
-  if (exec.arguments === undefined) return undefined;
-  const texts = exec.arguments.map(unescapeArgument);
-  return {
-    executablePath: exec.executablePath,
-    command: exec.arguments.map((escaped, index) => texts[index] ?? escaped),
-    isCut: exec.argumentsTruncated === true || texts.includes(undefined),
-  };
+  const { executablePath, arguments: recorded } = exec;
+  if (recorded === undefined) return undefined;
+  const texts = recorded.map(parseRecordedArgument);
+  const isCut = exec.argumentsTruncated === true || texts.includes(undefined);
+  const given = recorded.map((escaped, index) => texts[index] ?? escaped);
+  const command = redactedCommands.get(recorded) ?? redactCommand(given, { executablePath, isCut });
+  redactedCommands.set(recorded, command);
+  return { executablePath, command, isCut };
 }
 
 export function structureOf({ executablePath, command, isCut }: ShellCommand): CommandStructure {
@@ -174,20 +180,12 @@ function removeQuotes(raw: string): string {
 
 /** The words of a simple command that choose what runs: the program, that of a wrapper, a script or a subcommand. */
 function* findPrograms(words: readonly string[]): Generator<[index: number, kind: 'program' | 'subcommand']> {
-  for (let at = 0; at < words.length; at++) {
-    const word = words[at] ?? '';
-    if (/^\w+=/.test(word)) continue;
-    yield [at, 'program'];
-    if (BEFORE_PROGRAM.has(word) || isMultiCall(word)) continue;
-    const wrapped = parseWrapperCall(words.slice(at))?.command.length ?? 0;
-    if (wrapped > 0 && wrapped < words.length - at) {
-      at = words.length - wrapped - 1;
-      continue;
-    }
-    const operand = findChoosingOperand(word, words.slice(at + 1));
-    if (operand >= 0) yield [at + 1 + operand, operandUseOf(word) === 'script' ? 'program' : 'subcommand'];
-    return;
-  }
+  const programs = findProgramWords(words);
+  for (const at of programs) yield [at, 'program'];
+  const last = programs.at(-1) ?? words.length;
+  const program = words[last] ?? '';
+  const operand = findChoosingOperand(program, words.slice(last + 1));
+  if (operand >= 0) yield [last + 1 + operand, operandUseOf(program) === 'script' ? 'program' : 'subcommand'];
 }
 
 function findChoosingOperand(program: string, operands: readonly string[]): number {
@@ -202,7 +200,7 @@ function findChoosingOperand(program: string, operands: readonly string[]): numb
 /** The programs that a command names. */
 export function programsOf({ pieces }: CommandStructure): string[] {
   const programs = pieces.filter(({ kind }) => kind === 'program').map(({ raw }) => removeQuotes(raw));
-  return programs.filter((program) => !BEFORE_PROGRAM.has(program));
+  return programs.filter((program) => !precedesProgram(program));
 }
 
 /**
@@ -210,8 +208,7 @@ export function programsOf({ pieces }: CommandStructure): string[] {
  * cut off the rest of the structure.
  */
 export function findAddition(structure: CommandStructure, base: CommandStructure): string | undefined {
-  if (base.isCut || structure.pieces[0]?.name !== base.pieces[0]?.name || structure.shape === base.shape)
-    return undefined;
+  if (base.isCut || !beginsAlike(structure, base) || structure.shape === base.shape) return undefined;
   const wanted = base.named;
   const added: Piece[] = [];
   let found = 0;
@@ -229,6 +226,14 @@ export function findAddition(structure: CommandStructure, base: CommandStructure
   const swallowed = base.pieces.flatMap(wordsIn);
   if (added.every(({ raw }) => swallowed.includes(raw))) return undefined;
   return describeAddition(added);
+}
+
+/** A substitution in the value of a leading variable changes the name of the first piece. */
+function beginsAlike({ pieces: [first] }: CommandStructure, { pieces: [ofBase] }: CommandStructure): boolean {
+  const [assignment] = /^\w+=/.exec(ofBase?.raw ?? '') ?? [];
+  return (
+    first?.name === ofBase?.name || (assignment !== undefined && first?.raw.startsWith(assignment) === true)
+  );
 }
 
 /** An injected quotation mark can turn the structure that follows it into a part of a value. */

@@ -2,12 +2,15 @@
 // stays, so an argument that varies, or that holds a date or a generated name, becomes one hole.
 import { withoutGeneratedNames } from '../../paths/generated-name.ts';
 import { toSet, toUsualName } from '../../shell/operand-use.ts';
+import { hasMark, marksOf, mayStandFor, replaceMarks } from '../../shell/redaction-mark.ts';
 import { type CommandStructure, NUMBER, type Piece, PLAIN_WORD, programsOf } from './text-structure.ts';
 
 /** The place of a hole. */
 export interface ValuePattern {
   /** The start of the word that all texts share, and that is worth keeping. It needs no quotes. */
   readonly prefix: string;
+  /** If the word varies only in its credentials: the constant parts around them, after quote removal. */
+  readonly aroundCredentials: readonly string[] | undefined;
   /** A value holds a date or a generated name, so it will not come again. */
   readonly isGenerated: boolean;
   readonly mayBeEmpty: boolean;
@@ -54,7 +57,7 @@ export function findPatterns(similar: readonly CommandStructure[]): (ValuePatter
     const isProcessId =
       takesProcessIds && piece.kind === 'operand' && values.every((each) => /^\d+$/.test(each));
     const isGenerated = isProcessId || pieces.some(isGeneratedPiece);
-    if (!isGenerated && pieces.every(({ raw }) => raw === piece.raw)) return undefined;
+    if (!isGenerated && !hasMark(piece.raw) && pieces.every(({ raw }) => raw === piece.raw)) return undefined;
 
     const kept = findSharedPrefix(values);
     const rests = values.map((value) => value.slice(kept.length));
@@ -71,12 +74,19 @@ export function findPatterns(similar: readonly CommandStructure[]): (ValuePatter
     };
     return {
       prefix: piece.name + kept,
+      aroundCredentials: isGenerated ? undefined : findPartsAroundCredentials(piece, values),
       isGenerated,
       mayBeEmpty: seen.empty || (isFreeText && !/^-.$/.test(piece.name)),
       mayBeNegative: seen.negative || (isWholeWord && isOfOption),
       seen,
     };
   });
+}
+
+function findPartsAroundCredentials({ kind, name }: Piece, values: readonly string[]): string[] | undefined {
+  const redacted = values.find(hasMark);
+  if (redacted === undefined || !values.every((value) => mayStandFor([redacted], [value]))) return undefined;
+  return replaceMarks(kind === 'option' ? name + redacted : redacted, '\0').split('\0');
 }
 
 function isGeneratedPiece(piece: Piece): boolean {
@@ -86,7 +96,7 @@ function isGeneratedPiece(piece: Piece): boolean {
 }
 
 export function holdsGeneratedName(value: string): boolean {
-  const name = value.replaceAll('*', '');
+  const name = replaceMarks(value, '').replaceAll('*', '');
   return DATE.test(name) || PROCESS_FILE.test(name) || withoutGeneratedNames(name, '') !== name;
 }
 
@@ -102,8 +112,11 @@ function findSharedPrefix(values: readonly string[]): string {
   return prefix;
 }
 
-function unusualCharactersOf({ raw }: Piece): string[] {
+/** For example, `a'b c'!` has `'` and `!`. The mark of a redacted value counts as one character. */
+function unusualCharactersOf(piece: Piece): string[] {
+  const raw = replaceMarks(piece.raw, 'x');
   const unquoted = raw.replaceAll(/'[^']*'|"(?:[^"\\]|\\.)*"|\\./gs, "'").replaceAll(/\P{ASCII}/gu, 'é');
   const characters = Array.from(unquoted).filter((character) => !PLAIN_WORD.test(character));
+  for (const mark of marksOf(piece.raw)) characters.push(JSON.stringify(mark));
   return /[^\P{Cc}\t\n]/u.test(raw) ? [...characters, '\0'] : characters;
 }

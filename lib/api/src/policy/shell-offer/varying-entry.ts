@@ -3,9 +3,10 @@ import { type AllowedCommand } from '../../resources/allowed-command.ts';
 import { MAX_PREFIX_ARGUMENTS } from '../../resources/limits.ts';
 import { escapeUnprintable } from '../../schema/printable-text.ts';
 import { HOLE, WIDE_HOLE } from '../../shell/holes.ts';
+import { hasMark, replaceMarks } from '../../shell/redaction-mark.ts';
 import { describeUnknownPrograms, findEntryProblem, reviewEntry } from '../../shell/shell-entry.ts';
 import { kindOfCommand } from '../shell-command.ts';
-import { type CommandStructure, type Piece, quoteWord } from './text-structure.ts';
+import { type CommandStructure, type Piece, PLAIN_WORD, quoteWord } from './text-structure.ts';
 import { holdsGeneratedName, type ValuePattern } from './value-patterns.ts';
 
 /** All texts are clauses. */
@@ -22,6 +23,10 @@ export type VaryingEntry<Entry> =
 const PLAIN_ONLY =
   'only letters, digits and _./:,=+@%- fit {}, and a value with quotes or any other character will be denied';
 const UNCONFINED = 'a value can contain ../, so a hole after a directory or a redirection can name any file';
+const UNQUOTED_CREDENTIAL =
+  'the credential has no quotes, so a new one with a space or one of !"#$&\'()*;<>?[\\]^`{|}~ will be denied';
+const SIGNED_CREDENTIAL = 'a new credential that begins with one of -+@= will be denied';
+const CREDENTIAL_IN_URL = 'the password of a URL can contain @ and /, so it can name another host';
 /** A path below a variable, as in `"$PGDATA/log/a.log"`. */
 const BELOW_VARIABLE = /^("?\$\{?\w+\}?"?\/)[\w./:,=+@%-]+("?)$/;
 /** A value that begins with a program and continues with its arguments is meant for a second shell. */
@@ -34,7 +39,11 @@ export function toShellEntry(
   patterns: readonly (ValuePattern | undefined)[],
 ): VaryingEntry<string> {
   const pieces = similar[0]?.pieces ?? [];
-  const constant = pieces.map(({ raw }, index) => (patterns[index] === undefined ? raw : '')).join('');
+  const constant = pieces
+    .map(({ raw }, index) =>
+      patterns[index] === undefined ? raw : (patterns[index].aroundCredentials?.join(' ') ?? ''),
+    )
+    .join('');
   if (constant.includes(HOLE)) return refuse(`they have a literal ${HOLE}, which an entry reads as a hole`);
   const oneLine = constant.replaceAll(/[\n\t]/g, ' ');
   if (escapeUnprintable(oneLine) !== oneLine) return refuse('they have an unprintable character');
@@ -44,6 +53,7 @@ export function toShellEntry(
   const widerWords = [...words];
   let hasPlainHole = false;
   let namesFile = false;
+  const ofCredentials = new Set<string>();
   for (const [index, piece] of pieces.entries()) {
     const pattern = patterns[index];
     if (pattern === undefined) continue;
@@ -57,6 +67,8 @@ export function toShellEntry(
     words[index] = word;
     widerWords[index] = wide ?? word;
     hasPlainHole ||= !isWide;
+    for (const caveat of describeCredential(piece, pattern)) ofCredentials.add(caveat);
+    if (pattern.aroundCredentials !== undefined) continue;
     const previous = pieces.slice(0, index).findLast(({ kind }) => kind !== 'blank');
     namesFile ||= word.includes('/') || previous?.kind === 'redirection';
   }
@@ -68,17 +80,34 @@ export function toShellEntry(
   if (problem !== undefined) return refuse(problem.message);
   if (review.opensShell) return refuse(review.risks.join('; '));
   const caveats = [...review.risks, describeUnknownPrograms(entry) ?? [], namesFile ? UNCONFINED : []].flat();
+  caveats.push(...ofCredentials);
   if (!hasPlainHole) return { ok: true, entry, caveats };
   const plain = { ok: true, entry, caveats: [...caveats, PLAIN_ONLY] } as const;
   const widerEntry = widerWords.join('');
   return widerEntry !== entry && reviewEntry(widerEntry).ok ? { ...plain, widerEntry } : plain;
 }
 
-function toWideWord({ prefix, mayBeEmpty, mayBeNegative }: ValuePattern): string {
+/** What a user must know before the credential in a word is rotated. */
+function* describeCredential({ raw }: Piece, { prefix, aroundCredentials }: ValuePattern): Generator<string> {
+  if (!hasMark(raw)) return;
+  const [before = prefix] = aroundCredentials ?? [];
+  if (!/['"]/.test(raw)) yield UNQUOTED_CREDENTIAL;
+  if (/^(?:[A-Z\d_]+=)?$/.test(before)) yield SIGNED_CREDENTIAL;
+  if (/:\/\/[^/]*:$/.test(before)) yield CREDENTIAL_IN_URL;
+}
+
+function toWideWord({ prefix, aroundCredentials, mayBeEmpty, mayBeNegative }: ValuePattern): string {
+  if (aroundCredentials !== undefined) {
+    const word = aroundCredentials.join(WIDE_HOLE);
+    // With quotes around its name, a word is no assignment.
+    const [name = ''] = /^[\w-]+=/.exec(word) ?? [];
+    return PLAIN_WORD.test(aroundCredentials.join('x')) ? word : name + quoteWord(word.slice(name.length));
+  }
   return `${prefix}${mayBeNegative ? '-?' : ''}${WIDE_HOLE}${mayBeEmpty ? '?' : ''}`;
 }
 
-function toPlainWord({ kind, raw }: Piece, { prefix }: ValuePattern): string | undefined {
+function toPlainWord({ kind, raw }: Piece, { prefix, aroundCredentials }: ValuePattern): string | undefined {
+  if (aroundCredentials !== undefined && hasMark(raw)) return replaceMarks(raw, HOLE);
   if (kind !== 'expansion') return prefix + HOLE;
   return BELOW_VARIABLE.test(raw) ? raw.replace(BELOW_VARIABLE, `$1${HOLE}$2`) : undefined;
 }
@@ -98,7 +127,8 @@ export function toPrefixEntry(
 ): VaryingEntry<AllowedCommand> {
   const [first = []] = commands;
   const varying = first.findIndex(
-    (argument, index) => holdsGeneratedName(argument) || commands.some((each) => each[index] !== argument),
+    (argument, index) =>
+      hasMark(argument) || holdsGeneratedName(argument) || commands.some((each) => each[index] !== argument),
   );
   const command = first.slice(0, Math.min(varying < 0 ? first.length : varying, MAX_PREFIX_ARGUMENTS));
   const text = command[textIndex ?? -1];

@@ -1,0 +1,194 @@
+import { inspect } from 'node:util';
+import { describe, expect, it } from 'vitest';
+import { hasMark, parseRecordedArgument, replaceMarks } from '../shell/redaction-mark.ts';
+import { ContainerCredentials } from './container-credentials.ts';
+import { describeListedCredentials } from './listed-credentials.ts';
+import { redactArguments } from './redaction.ts';
+
+const TOKEN = 'tk9Xq2LmVb77';
+
+function toKnown(...variables: readonly string[]): ContainerCredentials {
+  return new ContainerCredentials(variables.map((each) => Buffer.from(each)));
+}
+
+function record(command: readonly string[], { known = toKnown(), isCut = false } = {}): readonly string[] {
+  const exec = { executablePath: `/usr/bin/${command[0]}`, isCut, known };
+  return redactArguments(Buffer.from(`${command.join('\0')}\0`), exec).arguments ?? [];
+}
+
+/** In the examples, «…» encloses what must be hidden. */
+function expectHidden(example: string | readonly string[], options?: Parameters<typeof record>[1]): void {
+  const marked = typeof example === 'string' ? ['sh', '-c', example] : example;
+  const recorded = record(
+    marked.map((each) => each.replaceAll(/[«»]/g, '')),
+    options,
+  );
+  expect(recorded.map((each) => replaceMarks(parseRecordedArgument(each) ?? '', '█'))).toEqual(
+    marked.map((each) => each.replaceAll(/«.*?»/gs, '█')),
+  );
+}
+
+describe('a credential by its place', () => {
+  it.each([
+    'PGPASSWORD=«x» pg_dump -h db shop | gzip > /tmp/a.gz',
+    `env MYSQL_PWD='«a b;c»' AWS_SECRET_ACCESS_KEY=«/Ab+c» SECRET_KEY_BASE="«a»" DB_PASSWORD_2=«b» tool`,
+    'export STRIPE_KEY=«sk»; tool',
+    'tool --password=«a» --api-key «b» --clientSecret «-Zx9» -Ddb.password=«d» --env=TOKEN=«e» -storepass «f» --v',
+    `curl -H 'Authorization: Bearer «a.b»' -H "X-Api-Key: «c»" -HX-Token:«d» --header='Cookie: «a=b; c=d»' h`,
+    `curl 'https://h/p?user=me&access_token=«a»&x=1&key=«b»' -d 'password=«c»&user=me'`,
+    String.raw`curl -d '{"user":"me","password":"«a\"b»","auth":{"token": "«c»"},"n":1}' h`,
+    String.raw`curl -d "{\"apiKey\": \"«a b»\", \"n\": 1}" h`,
+    'psql postgres://app:«p@ss»@db:5432/shop redis://:«a/b»@cache',
+    `tool 'app:«pw»@tcp(db)/shop' 'Server=db;PWD=«a»;Uid=me' "host=db password='«a b»' user=me"`,
+    `mysql -uroot -p«a» -P 3306 -e "create user a identified by '«b»'"`,
+    'redis-cli -h mongo -p 6379 -a «a» ping; mongodump -p «b»; sqlcmd -P «c»; ldapsearch -w «d»',
+    'curl -sSu me:«a» h; curl --user=me:«b» h; docker login -u me -p «c»; kubectl exec db -- mysql -p«d»',
+    'sshpass -p «a» ssh -p 22 host',
+    'cat <<E\npassword: «a»\n{"token":"«b»"}\nE',
+    '# token=«a»\ntool --token «b»',
+  ])('is hidden in %s', (example) => expectHidden(example));
+
+  it.each([
+    'ssh -p 22 mongo; ssh mongo -p 22; psql -p 5432 --password shop; mysql -p shop; mkdir -p a; sort --key 2,2',
+    'PASSWORD_FILE=a SSH_ASKPASS=b PWD=c OLDPWD=d PGPASSFILE=e TOKEN_URL=f GPG_KEY=g tool',
+    'restic --password-command cat --password-file a --password-stdin b --no-password c --token --verbose',
+    'GOOGLE_APPLICATION_CREDENTIALS=/var/run/key.json ALLOW_EMPTY_PASSWORD=yes ffmpeg -pass 1 -af lowpass=300',
+    'curl http://auth:8080/a@b https://me@host/ ssh://git@host:22/a registry/token:latest -u me',
+    'PGPASSWORD=$PW tool --token "${TOKEN}" --password= --secret "$(cat /run/a)"',
+  ])('is not found in %s', (example) => expectHidden(example));
+
+  it('is a whole argument of a program that is no shell', () => {
+    expectHidden([
+      'env',
+      'PGPASSWORD=«a;b c»',
+      'curl',
+      '-H',
+      'Authorization: Basic «YQ==»',
+      '--token',
+      '«$(a b)»',
+    ]);
+  });
+});
+
+it.each([
+  'PGPASSWORD=«x»;id',
+  'tool --password=$(id) --token=«a»`id`«b» --secret="«a»$(id -u)" --pass «a»|id',
+  String.raw`tool --password='«a»'«\'»'«b»' --token=«a\ b\;c» --secret "«a\"b\$c»"`,
+  'tool --password=${PW:-«a»} --token=«a»>out',
+  'nice --password id; tool --password; id',
+  `su app -c 'PGPASSWORD=«x»;id'; ssh host "mysql -p'«a;b»' shop; id"`,
+  String.raw`bash -lc "sh -c \"tool --token='«a b»' && id\""`,
+  `python3 -c 'token=«f»("id")'`,
+  // In each of these, a shell runs `id`, although it seems to stand in the quotes of a value.
+  "tool # TOKEN='\nid\n'",
+  "cat <<E\nTOKEN='\nE\nid\n'",
+  String.raw`tool --token=$'\'';id;'`,
+  "echo `tool TOKEN='`;id;`'`",
+  'echo `tool TOKEN=\\`id\\``',
+  'echo "$(case a in a) TOKEN=«x»;id;; esac)"',
+  "echo $((TOKEN='$(id)'))",
+  'tool --token="$\\\n(id)"',
+])('syntax and programs stay in %s', (example) => expectHidden(example));
+
+describe('a credential by its value', () => {
+  const known = toKnown(
+    `API_TOKEN=${TOKEN}\n`,
+    "DB_PASSWORD=it's a secret",
+    'DATABASE_URL=postgres://application:Url%40Pass1@database.shop/shop',
+    'JAVA_OPTS=-Dssl.password=JavaPass99 -Xmx1g',
+    'POSTGRES_PASSWORD=postgres',
+    'PIN_SECRET=Ab1234',
+    'TOKEN_FILE=Token-File.txt',
+    'BUCKET=Backups-2024',
+  );
+
+  it.each([
+    `notify «${TOKEN}» https://h/bot«${TOKEN}»/send > «${TOKEN}»`,
+    String.raw`notify '«it»'«\'»'«s a secret»' "«it's a secret»"`,
+    'notify «Url@Pass1» «Url%40Pass1» «JavaPass99» application database.shop',
+    'notify postgres Ab1234 Token-File.txt Backups-2024',
+    `${TOKEN} a; env ${TOKEN}; ssh host notify «${TOKEN}»`,
+  ])('is hidden in %s', (example) => expectHidden(example, { known }));
+
+  it('is hidden where an application has not quoted it', () => {
+    expectHidden('notify «open» «sesame»', { known: toKnown('PASSWORD=open sesame') });
+  });
+
+  it.each([
+    `notify «${TOKEN.slice(0, 5)}»`,
+    "tool --token '«a b»",
+    'psql postgres://app:«pa»',
+    `curl -d '{"token":"«a»`,
+  ])('is hidden at the cut of %s', (example) => expectHidden(example, { known, isCut: true }));
+
+  it('is in no log and no JSON', () => {
+    expect(JSON.stringify(known) + inspect(known, { showHidden: true })).not.toContain(TOKEN);
+  });
+
+  it.each([
+    ['values', 65, (index: number) => `TOKEN_${index}=Secret-${index}`],
+    ['variables', 4097, (index: number) => `A${index}=a`],
+    ['URLs', 400, () => 'URL=https://user:Secret-1@example.org/'],
+  ])('is incomplete with too many %s, and keeps the first', (_, length, create) => {
+    const large = toKnown(`API_TOKEN=${TOKEN}`, ...Array.from({ length }, (_each, index) => create(index)));
+    expect([known.isComplete, large.isComplete]).toEqual([true, false]);
+    expectHidden(`notify «${TOKEN}»`, { known: large });
+  });
+});
+
+describe('the mark', () => {
+  it.each([
+    ['--token=a', String.raw`--token=\{redacted}`],
+    ["--token='a b'", String.raw`--token='\{redacted:quoted}'`],
+    ['--token="a!b"', String.raw`--token="\{redacted:wide}"`],
+    ['--token=a!b', String.raw`--token=\{redacted:unfit}`],
+    ['--token=+a', String.raw`--token=\{redacted:signed}`],
+    [TOKEN, String.raw`\{redacted:env}`],
+    [`--token=${TOKEN}`, String.raw`--token=\{redacted}`],
+  ])('of %s is %s', (word, recorded) => {
+    expect(record(['sh', '-c', `tool ${word}`], { known: toKnown(`TOKEN=${TOKEN}`) })[2]).toBe(
+      `tool ${recorded}`,
+    );
+  });
+
+  it.each([String.raw`\{redacted}`, String.raw`\\{redacted}`, String.raw`\x00{redacted}`])(
+    'is not forged by %s',
+    (text) => {
+      const [, forged = '', real = ''] = record(['tool', text, '--token=a']).map(parseRecordedArgument);
+      expect([forged, hasMark(forged), hasMark(real)]).toEqual([text, false, true]);
+    },
+  );
+});
+
+it('redacts bytes that are not UTF-8, and keeps the others', () => {
+  const bytes = Buffer.from('tool\0\xff\0--token=a\xc3\0', 'latin1');
+  expect(redactArguments(bytes, { executablePath: '/tool', isCut: true, known: toKnown() })).toEqual({
+    arguments: ['tool', String.raw`\xff`, String.raw`--token=\{redacted:wide}`],
+  });
+});
+
+it('withholds the arguments if the environment is not known, or if their marks fit no record', () => {
+  const exec = { executablePath: '/bin/sh', isCut: false, known: 'unknown' } as const;
+  expect(redactArguments(Buffer.from('sh\0-c\0a\0'), exec)).toEqual({ argumentsTruncated: true });
+  expect(redactArguments(Buffer.from('sh\0'), exec)).toEqual({ arguments: ['sh'] });
+  expect(record(['sh', '-c', `a --token=${"!' '".repeat(240)}`])).toEqual([]);
+});
+
+it('names the entries that hold a credential, and none with a placeholder or a reference', () => {
+  const executables = {
+    allowedShellCommands: ['PGPASSWORD={}{} psql', 'tool --token=$T', 'PGPASSWORD=hunter2 psql {}'],
+    allowedCommands: [
+      { command: ['redis-cli', '-a', '$(PASSWORD)'] },
+      { command: ['redis-cli', '-a', 'hunter2'] },
+    ],
+  };
+  const spec = { rulesByContainer: new Map([['app', { executables }]]), exceptions: [{}, { executables }] };
+  const clauses = [...describeListedCredentials(spec)];
+  expect(clauses.map((clause) => clause.split(' ')[0])).toEqual([
+    'spec.rulesByContainer.app.executables.allowedShellCommands[2]',
+    'spec.rulesByContainer.app.executables.allowedCommands[1]',
+    'spec.exceptions[1].executables.allowedShellCommands[2]',
+    'spec.exceptions[1].executables.allowedCommands[1]',
+  ]);
+  expect(clauses.join()).not.toContain('hunter2');
+});

@@ -1,0 +1,270 @@
+import { execFileSync } from 'node:child_process';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { ContainerCredentials } from '../../credentials/container-credentials.ts';
+import { redactArguments } from '../../credentials/redaction.ts';
+import { escapeArgument, unescapeArgument } from '../../paths/executable-path.ts';
+import type { Settings } from '../../resources/rule-settings.ts';
+import { replaceMarks } from '../../shell/redaction-mark.ts';
+import { reviewEntry } from '../../shell/shell-entry.ts';
+import { toProtectingRules } from '../effective-rules.ts';
+import { decideRecorded, isHiddenByRedaction, type RecordedExec } from '../recorded-exec.ts';
+import { shellAccessOf } from '../shell-access.ts';
+import { offerCommands } from './command-offer.ts';
+import { quoteWord, toShellCommand } from './text-structure.ts';
+
+const SEED = Number(process.env['SEED'] ?? 1);
+const START = {
+  containerName: 'app',
+  executablePath: '/usr/bin/dash',
+  caller: '/app',
+  reason: 'Caller',
+} as const;
+
+/** As release 0.6.0 records it. */
+function toPlainRecord(text: string): RecordedExec {
+  return { ...START, arguments: ['sh', '-c', escapeArgument(text)] };
+}
+
+function toRecord(text: string, token = 'tk9Xq2LmVb77', { isCut = false } = {}): RecordedExec {
+  const known = new ContainerCredentials([Buffer.from(`API_TOKEN=${token}`)]);
+  return { ...START, ...redactArguments(Buffer.from(`sh\0-c\0${text}\0`), { ...START, isCut, known }) };
+}
+
+function toRules(settings: Settings) {
+  return toProtectingRules({
+    allowed: [],
+    otherMountNamespaces: 'deny',
+    imageFiles: 'All',
+    shells: 'Deny',
+    ...settings,
+  });
+}
+
+function isAllowed(entry: string, record: RecordedExec): boolean {
+  return decideRecorded(toRules({ allowedShellCommands: [entry] }), record).outcome === 'allowed';
+}
+
+function offersFor(records: readonly RecordedExec[], rules?: Settings) {
+  const commands = records.flatMap((record) => toShellCommand(record) ?? []);
+  return offerCommands(
+    commands.map((command) => ({ ...command, count: 1 })),
+    rules,
+  );
+}
+
+it.each([
+  [
+    'PGPASSWORD=PW pg_dump -h db shop | gzip > /tmp/a.gz',
+    'PGPASSWORD={}{} pg_dump -h db shop | gzip > /tmp/a.gz',
+  ],
+  ["env PGPASSWORD='PW' psql -f a.sql", 'env PGPASSWORD={}{} psql -f a.sql'],
+  ["mysql -uroot -p'PW' shop", 'mysql -uroot -p{}{} shop'],
+  ['curl -H "Authorization: Bearer PW" http://h/', "curl -H 'Authorization: Bearer {}{}' http://h/"],
+  ["curl 'http://h/?token=PW&a=b'", "curl 'http://h/?token={}{}&a=b'"],
+  [`curl -d '{"password":"PW"}' h`, `curl -d '{"password":"{}{}"}' h`],
+  ['pg_dump postgres://app:PW@db/shop', 'pg_dump postgres://app:{}{}@db/shop'],
+  ['git clone https://app:PW@h/a.git', 'git clone https://app:{}@h/a.git'],
+  ['tool "redis://:PW@$HOST"', 'tool "redis://:{}@$HOST"'],
+  ['redis-cli -a PW ping', 'redis-cli -a {}{} ping'],
+])('%s gets an entry that outlasts a rotation, also from an older record', (form, entry) => {
+  const withValue = (value: string) => form.replace('PW', () => value);
+  for (const record of [toRecord(withValue('first')), toPlainRecord(withValue('first'))]) {
+    expect(offersFor([record])).toMatchObject([
+      { kind: 'listed', settings: { allowedShellCommands: [entry] } },
+    ]);
+    expect(isAllowed(entry, record)).toBe(true);
+  }
+  expect(isAllowed(entry, toPlainRecord(withValue('Second.2')))).toBe(true);
+  expect(isAllowed(entry, toPlainRecord(withValue(`'$(id)'"$(id)"`)))).toBe(false);
+  expect(shellAccessOf([toRules({ allowedShellCommands: [entry] })])).toBe('limited');
+});
+
+it.each([
+  'OTHER={}{} psql',
+  "PGPASSWORD={}{} perl -e 'system $ENV{PGPASSWORD}'",
+  'PGPASSWORD={}{} ssh -o SendEnv=PGPASSWORD host',
+  'PGPASSWORD={}{} printenv | psql',
+  'ssh host mysql -p{}{}',
+  'mysql -e -p{}{}',
+])('a value can still be run in %s', (entry) => {
+  expect(reviewEntry(entry)).toMatchObject({ opensShell: true });
+});
+
+it('names the characters that do not fit, for a value without quotes', () => {
+  const caveatsOf = (text: string) => JSON.stringify(offersFor([toRecord(text)]));
+  expect(caveatsOf('tool --token=a')).toContain('has no quotes, so a new one with a space or one of !');
+  expect(caveatsOf("tool --token='a'")).not.toContain('has no quotes');
+});
+
+it('offers a placeholder that was found by value alone only with its cost', () => {
+  expect(offersFor([toRecord('echo tk9Xq2LmVb77 a')])).toMatchObject([
+    {
+      kind: 'unlistable',
+      wider: { entry: 'echo {}{} a', costs: { 0: expect.stringContaining('a host or a file') as string } },
+    },
+  ]);
+});
+
+it.each(['PGPASSWORD=ab!cd psql', 'PGPASSWORD=-ab psql', 'export TOKEN=a; tool', "su app -c 'mysql -pa'"])(
+  'has no entry for %s',
+  (text) => {
+    for (const [offer] of [offersFor([toRecord(text)]), offersFor([toPlainRecord(text)])]) {
+      expect(offer).toMatchObject({
+        kind: 'unlistable',
+        why: expect.stringContaining('environment or a file') as string,
+      });
+      expect(offer).not.toHaveProperty('wider');
+    }
+  },
+);
+
+it('does not repeat the credential of an entry that a command adds to', () => {
+  const [offer] = offersFor([toRecord('PGPASSWORD=x psql; id')], {
+    allowedShellCommands: ['PGPASSWORD=old psql'],
+  });
+  expect(offer).toMatchObject({ why: 'it adds a command to `PGPASSWORD=\\{redacted} psql`' });
+});
+
+it.each<[Settings, string, boolean]>([
+  [{ allowedShellCommands: ['date', 'PGPASSWORD=a psql'] }, 'PGPASSWORD=a psql', true],
+  [{ allowedShellCommands: ['tool http://a:b@{}{}'] }, 'tool http://a:b@h', true],
+  [{ allowedCommands: [{ command: ['sh', '-c', 'mysql -pa'], startedBy: 'Anyone' }] }, 'mysql -pa', true],
+  [{ allowedCommands: [{ command: ['sh', '-c', 'mysql -pa'] }] }, 'mysql -pa', false],
+  [{ allowedShellCommands: ['PGPASSWORD=a psql'] }, 'PGPASSWORD=a psql; id', false],
+  [{ allowedShellCommands: ['PGPASSWORD={}{} psql'] }, 'PGPASSWORD=a!b psql', false],
+])('under %j, a redacted value decides about %s: %s', (settings, text, isHidden) => {
+  expect(isHiddenByRedaction(settings, toRecord(text))).toBe(isHidden);
+  expect(decideRecorded(toRules(settings), toRecord(text)).outcome).toBe('violation');
+});
+
+describe('for any form, quoting and secret', () => {
+  const QUOTINGS: readonly ((word: string) => string)[] = [
+    quoteWord,
+    (word) => `'${word.replaceAll("'", `'"'"'`)}'`,
+    (word) => `"${word.replaceAll(/["$`\\]/g, '\\$&')}"`,
+    (word) => word.replaceAll(/[^\w\n]/gu, '\\$&').replaceAll('\n', "'\n'"),
+  ];
+  /** No form has a Q, a Z or a 7, so any of these in a record is a part of the secret. */
+  const SECRET_LETTERS = /[QZ7ж]/;
+  const unit = fc.constantFrom(...Array.from('QQQZZ77ж-+@=/ \n\t\x01!#$&\'"\\`()*;<|{}'));
+  const secrets = fc.array(unit, { maxLength: 6 }).map((units) => `${units.join('')}QZ7QZ7QZ`);
+  const forms = fc.constantFrom(
+    'PGPASSWORD=% tool a',
+    'env TOKEN=% tool a',
+    'tool --password=% a',
+    'tool --token % a',
+    'mysqldump -p% a',
+    'curl -u me:% a',
+    "tool -H 'Authorization: Bearer '% a",
+    'tool % a',
+    'tool a-% a',
+  );
+  const quotings = fc.constantFrom(...QUOTINGS);
+  const fill = (form: string, word: string) => form.replace('%', () => word);
+  const textOf = (record: RecordedExec) => toShellCommand(record)?.command[2] ?? '';
+
+  it('no part of the secret stays, also within a second shell and at any cut', () => {
+    const property = fc.property(
+      forms,
+      quotings,
+      secrets,
+      fc.option(quotings),
+      fc.nat(),
+      (form, quote, secret, outer, cut) => {
+        const inner = fill(form, quote(secret));
+        const text = outer === null ? inner : `bash -c ${outer(inner)}`;
+        expect(textOf(toRecord(text, secret))).not.toMatch(SECRET_LETTERS);
+        // By its value alone, a secret is known from its third byte.
+        const shown = textOf(toRecord(text.slice(0, cut % text.length), secret, { isCut: true }));
+        expect(shown.split(SECRET_LETTERS).length - 1).toBeLessThan(3);
+      },
+    );
+    fc.assert(property, { seed: SEED, numRuns: 2000 });
+  });
+
+  it('an injection stays visible, and is an addition', () => {
+    const injections = fc.constantFrom(';id', '$(id)', '`id`', '|id', '\nid', '"$(id)"', '&&id');
+    const property = fc.property(forms, quotings, secrets, injections, (form, quote, secret, injection) => {
+      const honest = toRecord(fill(form, quote(secret)), secret);
+      const injected = toRecord(fill(form, quote(secret) + injection), secret);
+      expect(textOf(injected)).toContain(injection);
+      expect(offersFor([honest, injected]).at(-1)).toMatchObject({
+        kind: 'leftOut',
+        seen: [toShellCommand(injected)],
+      });
+    });
+    fc.assert(property, { seed: SEED, numRuns: 500 });
+  });
+
+  it.each(['dash', 'bash'])('what %s runs of a value is never hidden', (shell) => {
+    const syntax = fc.constantFrom(
+      ...Array.from('\'\'""\\` \n;#)}'),
+      '$(',
+      "$'",
+      '${a:-',
+      ' TOKEN=',
+      ';run;',
+      '$(run)',
+      '`run`',
+    );
+    const texts = fc
+      .sample(fc.array(syntax, { maxLength: 9 }), { seed: SEED, numRuns: 400 })
+      .map((parts) => `: --token=${parts.join('')}`);
+    const script =
+      'run() { printf x >&3; }; PATH=/none; for text; do (eval "$text") 3>&1 >/dev/null 2>&1; echo; done';
+    const runs = execFileSync(shell, ['-c', script, shell, ...texts], { encoding: 'utf8' }).split('\n');
+    const countShown = (text: string) => textOf(toRecord(text)).split('run').length - 1;
+    expect(texts.filter((text, index) => countShown(text) < (runs[index] ?? '').length)).toEqual([]);
+    expect(runs.filter(Boolean).length).toBeGreaterThan(20);
+  });
+
+  it('a redacted record is allowed only if the real command is, and otherwise denied or not judged', () => {
+    const placeholders = fc.constantFrom(
+      '{}',
+      "'{}'",
+      '"{}"',
+      '{}{}',
+      '{}{}?',
+      '-?{}{}',
+      'Q{}',
+      '{}Z',
+      "'{}{}'Z",
+      'x',
+      undefined,
+    );
+    const anyQuoting = fc.constantFrom(
+      ...QUOTINGS,
+      (word: string) => word,
+      (word: string) => `"${word}"`,
+    );
+    let allowed = 0;
+    const property = fc.property(
+      forms,
+      anyQuoting,
+      secrets,
+      placeholders,
+      (form, quote, secret, placeholder) => {
+        const text = fill(form, quote(secret));
+        const entry = placeholder === undefined ? text : fill(form, placeholder);
+        const record = toRecord(text, secret);
+        const isReallyAllowed = isAllowed(entry, toPlainRecord(text));
+        if (isAllowed(entry, record)) {
+          allowed++;
+          expect(isReallyAllowed).toBe(true);
+        } else if (isReallyAllowed)
+          expect(isHiddenByRedaction({ allowedShellCommands: [entry] }, record)).toBe(true);
+        // Release 0.6.0 reads an argument with this function, and never allows an unknown one.
+        if (replaceMarks(textOf(record), '') !== text)
+          expect(unescapeArgument(record.arguments?.[2] ?? '')).toBeUndefined();
+        for (const offer of offersFor([record])) {
+          if (offer.kind !== 'listed') continue;
+          expect(JSON.stringify(offer.settings)).not.toContain('redacted');
+          expect(decideRecorded(toRules(offer.settings), toPlainRecord(text)).outcome).toBe('allowed');
+        }
+      },
+    );
+    fc.assert(property, { seed: SEED, numRuns: 2000 });
+    expect(allowed).toBeGreaterThan(200);
+  });
+});
