@@ -1,4 +1,5 @@
 import { writeFile } from 'node:fs/promises';
+import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
 import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -66,6 +67,11 @@ export const check: RunCommand = async ({ terminal, flags }, _operands, options)
   }));
   terminal.screen?.keepWhole(manifests.map(({ data }) => data));
   const [policies, workloads] = [findPolicies(manifests), findWorkloads(manifests)];
+  // These are no findings, so that `--strict` passes the files that it has passed before.
+  for (const policy of [...policies.namespaced, ...policies.cluster]) {
+    for (const clause of describeListedCredentials(policy.spec))
+      terminal.note(escapeUnprintable(`warning: ${titleOf(policy)}: ${clause}`));
+  }
   const passedOver = findPassedOver(manifests);
   const ofExceptions = checkExceptions(policies);
   if (image === undefined && workloads.length === 0) {

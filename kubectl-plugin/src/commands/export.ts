@@ -2,6 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError } from '@runtime-enforcer/api/base/errors';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
+import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
 import { promote, shortName } from '@runtime-enforcer/api/learning/promotion';
 import { POLICY_NAME_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
 import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
@@ -95,10 +96,14 @@ export const exportPolicies: RunCommand = async ({ terminal, connect }, operands
       'a proposal needs --proposals; managed policies are not exported',
     );
   }
-  const files = all
-    .filter((object) =>
-      names.length === 0 ? isUnmanaged(terminal, object) : names.includes(object.metadata.name),
-    )
+  const exported = all.filter((object) =>
+    names.length === 0 ? isUnmanaged(terminal, object) : names.includes(object.metadata.name),
+  );
+  for (const object of exported) {
+    for (const clause of describeListedCredentials(object['spec']))
+      terminal.note(escapeUnprintable(`warning: ${titleOf(object)}: ${clause}`));
+  }
+  const files = exported
     .map(withoutMarks)
     .map((object) => ({ file: fileNameOf(object), text: escapeInQuotes(yamlText(toExported(object))) }))
     .sort((one, other) => compareText(one.file, other.file));
@@ -138,10 +143,15 @@ async function addClusterPolicies(
 function isUnmanaged({ note }: Terminal, object: KubeObject): boolean {
   const tool = findTool(object);
   if (tool === undefined) return true;
-  const { kind = '', metadata } = object;
-  const title = metadata.namespace === undefined ? metadata.name : objectKey(object);
-  note(escapeUnprintable(`warning: ${kind} ${title} is left out: ${tool} manages it; name it to export it`));
+  note(
+    escapeUnprintable(`warning: ${titleOf(object)} is left out: ${tool} manages it; name it to export it`),
+  );
   return false;
+}
+
+function titleOf(object: KubeObject): string {
+  const { kind = '', metadata } = object;
+  return `${kind} ${metadata.namespace === undefined ? metadata.name : objectKey(object)}`;
 }
 
 /** A proposal goes by its own name, and by that of its policy. */

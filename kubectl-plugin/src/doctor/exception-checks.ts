@@ -1,3 +1,4 @@
+import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findTemporaryProblem } from '@runtime-enforcer/api/policy/cluster-policy';
 import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
@@ -41,6 +42,7 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
     const grants = new Grants(policy);
     findings.push(
       ...checkStored(policy),
+      ...checkCredentials(policy),
       ...current.filter(isOpening).map((each) => describeOpening(policy, each, nowMs)),
       ...current.flatMap((each) => checkEnd(policy, each, grants, nowMs)),
     );
@@ -102,13 +104,27 @@ function checkEnd(policy: Policy, exception: ListedException, grants: Grants, no
 function checkStored(policy: Policy): Finding[] {
   const message = isNamespaced(policy) ? policy.exceptionProblem : findTemporaryProblem(policy);
   if (message === undefined) return [];
-  const target = isNamespaced(policy)
-    ? `workloadpolicy ${targetOf(policy)}`
-    : `clusterworkloadpolicy ${policy.metadata.name}`;
   const removal = { [TEMPORARY_EXCEPTIONS_KEY]: null };
   const patch = JSON.stringify({ metadata: { labels: removal, annotations: removal } });
-  const repair = `${KUBECTL} patch ${target} --type merge -p ${shellWord(patch)}`;
+  const repair = `${KUBECTL} patch ${operandsOf(policy)} --type merge -p ${shellWord(patch)}`;
   return [{ check: 'invalid-exceptions', severity: 'error', subject: subjectOf(policy), message, repair }];
+}
+
+/** Notes, because enforcement works, and the exit code stays. */
+function checkCredentials(policy: Policy): Finding[] {
+  return Array.from(describeListedCredentials(policy.spec), (message) => ({
+    check: 'credentials',
+    severity: 'note',
+    subject: subjectOf(policy),
+    message,
+    repair: `${KUBECTL} edit ${operandsOf(policy)}`,
+  }));
+}
+
+function operandsOf(policy: Policy): string {
+  return isNamespaced(policy)
+    ? `workloadpolicy ${targetOf(policy)}`
+    : `clusterworkloadpolicy ${policy.metadata.name}`;
 }
 
 function subjectOf(policy: Policy): string {
