@@ -120,10 +120,7 @@ export class InitHistory {
     this.#containers.set(container, atMs);
     // A run must not continue after a start that it may lack.
     if (!this.#isWatched && atMs >= spanOfRun(starts).untilMs) return false;
-    // In a repeated run, the leading sidecars have started before the agent knew of the run.
-    const opening = layout === undefined ? [] : listOpeningContainers(layout);
-    const started = container === opening.at(-1) ? opening : [container];
-    this.#keep({ sandboxId, starts: joinRuns(starts, toStarts(started, atMs)) }, starts);
+    this.#keep({ sandboxId, starts: joinRuns(starts, [{ container, atMs }]) }, starts);
     return true;
   }
 
@@ -145,7 +142,10 @@ export class InitHistory {
       if (!isOfSandbox || untilMs < spanOfRun(known.starts).fromMs) return;
     }
     const exact = sandboxId === ENDED_SANDBOX ? [] : this.#startsBefore(untilMs);
-    const begin = toStarts(listOpeningContainers(initLayout), initBeginMs ?? fromMs);
+    const begin = listOpeningContainers(initLayout).map((container) => ({
+      container,
+      atMs: initBeginMs ?? fromMs,
+    }));
     this.#keep(
       { sandboxId, starts: joinRuns(shown, [...begin, ...exact, ...(known?.starts ?? [])]) },
       known?.starts,
@@ -186,8 +186,4 @@ export class InitHistory {
     const first = this.#runs.find(({ starts }) => starts !== replaced && starts.length > 1);
     this.#runs = first === undefined ? [run] : [first, run];
   }
-}
-
-function toStarts(containers: readonly string[], atMs: number): ContainerStart[] {
-  return containers.map((container) => ({ container, atMs }));
 }
