@@ -41,6 +41,22 @@ describe('runPolicyTest', () => {
     ]);
   });
 
+  it.each([
+    [{}, { loadedAs: 'Library', sharedMapping: true }, undefined],
+    [{ denied: ['/usr/bin/apt*'] }, { loadedAs: 'Library', sharedMapping: true }, undefined],
+    [{ memoryFiles: 'Allow' }, { loadedAs: 'Library' }, undefined],
+    [{ memoryFiles: 'Deny' }, { loadedAs: 'Library', sharedMapping: true }, 'Memfd'],
+    [{}, { loadedAs: 'Library' }, 'Memfd'],
+    [{ memoryFiles: 'Allow' }, {}, 'Memfd'],
+  ])('decides a memory file under %j with %j', (settings, facts, reason) => {
+    const executables = { imageFiles: 'All', drift: 'Deny', ...settings };
+    const execs = [{ container: 'app', path: '/memfd:doublemapper', expect: 'allow', ...facts }];
+    const failures = run({ execs }, { rulesByContainer: { app: { executables } } }).map(
+      ({ failure }) => failure,
+    );
+    expect(failures).toEqual([reason && `execs[0]: the exec is a violation (${reason})`]);
+  });
+
   it('decides denied, read-only volumes and entries that extend the default rules', () => {
     const spec = {
       defaultRules: { executables: { imageFiles: 'All', denied: ['/usr/bin/apt*'] } },

@@ -2,6 +2,7 @@ import { POLICY_MODES, type PolicyMode } from '../resources/container-rules.ts';
 import { formatCommand } from '../resources/allowed-command.ts';
 import { describeCaller, execCaller } from '../resources/exec-origin.ts';
 import { executablePath } from '../resources/rule-settings.ts';
+import { type ExecutablePath, MAX_PATH_BYTES } from '../paths/executable-path.ts';
 import { formatFieldPath, type Parsed } from '../schema/field-error.ts';
 import { FILE_FACT_FIELDS } from '../resources/file-state.ts';
 import { API_VERSION } from '../resources/api-names.ts';
@@ -32,6 +33,8 @@ export const POLICY_TEST_KIND = 'PolicyTest';
 
 /** `deny`: not on the allow-list, so denied in protect mode and reported in monitor mode. */
 export type ExpectedAnswer = 'allow' | 'deny';
+
+type MemoryFile = `/memfd:${string}`;
 
 export type ExpectedExec = ValueOf<typeof expectedExec>;
 
@@ -74,10 +77,19 @@ const CIRCUMSTANCE_FIELDS = {
 };
 const circumstances = object({}, CIRCUMSTANCE_FIELDS);
 
+const memoryFile = mapped(text({ max: MAX_PATH_BYTES }), (path) => path as MemoryFile);
+/** No rule can list a memory file, but a test can name one. */
+const testedPath: Check<ExecutablePath | MemoryFile> = (input, at, findings) =>
+  isMemoryFile(input) ? memoryFile(input, at, findings) : executablePath(input, at, findings);
+
+function isMemoryFile(path: unknown): path is MemoryFile {
+  return typeof path === 'string' && path.startsWith('/memfd:');
+}
+
 /** `foreignRoot`: the path names a host file. */
 const expectedExec = mapped(
   object(
-    { container: dnsLabel, path: executablePath, expect: oneOf(['allow', 'deny']) },
+    { container: dnsLabel, path: testedPath, expect: oneOf(['allow', 'deny']) },
     {
       mountNamespace: oneOf(['own', 'other']),
       foreignRoot: flag,
@@ -187,7 +199,9 @@ function describeExpectation(
 
 /** The actual result, if it is not the expected one. */
 function findFailure(exec: ExpectedExec, rules: EffectiveRules): string | undefined {
-  const decision = decidePath(rules, exec.path, exec);
+  const decision = isMemoryFile(exec.path)
+    ? decidePath(rules, undefined, { ...exec, kind: 'memfd' })
+    : decidePath(rules, exec.path, exec);
   const answer: ExpectedAnswer = decision.outcome === 'violation' ? 'deny' : 'allow';
   if (answer !== exec.expect) {
     const exceptions = rules.exceptions.slice(0, SHOWN_EXCEPTIONS).map(describeException);
@@ -205,7 +219,7 @@ function describeDecision(
 ): string {
   switch (decision.outcome) {
     case 'allowed':
-      return isCovered(executables, path) || isRestrictedPath(executables, path)
+      return !isMemoryFile(path) && (isCovered(executables, path) || isRestrictedPath(executables, path))
         ? 'the path is on the allow-list'
         : 'the rules allow such a file without listing its path';
     case 'unrestricted':
