@@ -45,11 +45,13 @@ export interface Behaviour {
 }
 
 /** The file in which record.ts keeps what a release did. */
-export function recordingPath({ name }: UntaggedRelease, topic: 'commands' | 'values'): string {
+export type RecordedTopic = 'commands' | 'values' | 'reports';
+
+export function recordingPath({ name }: UntaggedRelease, topic: RecordedTopic): string {
   return join(import.meta.dirname, 'recorded', `${name}.${topic}.jsonl`);
 }
 
-export function readRecording<Entry>(release: UntaggedRelease, topic: 'commands' | 'values'): Entry[] {
+export function readRecording<Entry>(release: UntaggedRelease, topic: RecordedTopic): Entry[] {
   const lines = readFileSync(recordingPath(release, topic), 'utf8').trim().split('\n');
   return lines.map((line) => JSON.parse(line) as Entry);
 }

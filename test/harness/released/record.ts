@@ -4,20 +4,22 @@ import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { registerHooks } from 'node:module';
 import { join } from 'node:path';
+import type { reportCodec } from '@runtime-enforcer/rpc/report-codec';
 import { parse } from 'yaml';
 import { HostCommandError } from '../../../tools/host/host-command.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { UNTAGGED_RELEASES, type UntaggedRelease } from '../../../tools/release/version.ts';
 import type { ValueCase } from '../chart/component-values.ts';
 import { renderChart } from '../chart/render-chart.ts';
-import { commandLinesOf, readRecording, recordingPath } from './command-behaviour.ts';
+import { commandLinesOf, readRecording, type RecordedTopic, recordingPath } from './command-behaviour.ts';
 import { startCommandRunner } from './command-runner.ts';
+import { FULL_REPORT, toPlainReport } from './full-report.ts';
 import { releasedPlugin } from './released-programs.ts';
 import { releasedSources } from './released-sources.ts';
 
 async function save(
   release: UntaggedRelease,
-  topic: 'commands' | 'values',
+  topic: RecordedTopic,
   entries: readonly object[],
 ): Promise<void> {
   await writeFile(
@@ -92,6 +94,31 @@ async function recordValues(release: UntaggedRelease): Promise<void> {
   await save(release, 'values', accepted);
 }
 
+/** With their first versions. An earlier codec would pass them on in its JSON, although no agent sent them. */
+const NESTED_FIELDS = { scripts: '0.3.0', initFile: '0.6.0', sharedMapping: '0.6.0' };
+
+async function recordReport(release: UntaggedRelease): Promise<void> {
+  if (existsSync(recordingPath(release, 'reports'))) return;
+  const library = join(await releasedSources(release), release.name === '0.1.0' ? 'rpc' : 'lib/rpc');
+  const { reportCodec: codec } = (await import(join(library, 'src/report-codec.ts'))) as {
+    reportCodec: typeof reportCodec;
+  };
+  const isLater = (field: string): boolean =>
+    Object.entries(NESTED_FIELDS).some(([name, since]) => name === field && release.version < since);
+  const known = JSON.stringify(FULL_REPORT.observations, (field, value: unknown) =>
+    isLater(field) ? undefined : value,
+  );
+  const offered = codec.encode({
+    ...FULL_REPORT,
+    observations: JSON.parse(known) as NonNullable<typeof FULL_REPORT.observations>,
+  });
+  // Reading drops the features that the release does not have.
+  const bytes = codec.encode(codec.decode(offered));
+  await save(release, 'reports', [
+    { sent: Buffer.from(bytes).toString('base64'), read: toPlainReport(codec.decode(bytes)) },
+  ]);
+}
+
 async function recordStored(release: UntaggedRelease): Promise<void> {
   const directory = join(import.meta.dirname, 'stored', release.name);
   if (existsSync(directory)) return;
@@ -116,6 +143,6 @@ const names = process.argv.slice(2);
 const unknown = names.find((name) => !UNTAGGED_RELEASES.some((release) => release.name === name));
 if (unknown !== undefined) throw new Error(`unknown release ${unknown}; see tools/release/version.ts`);
 const releases = UNTAGGED_RELEASES.filter(({ name }) => names.length === 0 || names.includes(name));
-for (const record of [recordStored, recordCommands, recordValues]) {
+for (const record of [recordStored, recordReport, recordCommands, recordValues]) {
   for (const release of releases) await record(release);
 }
