@@ -2,6 +2,7 @@
 
 import { API_VERSION, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
@@ -9,6 +10,7 @@ import { DEPLOYMENTS } from '../harness/memory-cluster/workload-objects.ts';
 import type { Finding } from '../harness/plugin/doctor-findings.ts';
 
 const ONLY_IMAGES = { defaultRules: { executables: { imageFiles: 'All', drift: 'Deny' } } };
+const POD_PATH = '/api/v1/namespaces/shop/pods';
 const OF_ARGO = { 'argocd.argoproj.io/tracking-id': 'shop' };
 
 async function applyPolicy(cluster: MemoryCluster, name: string, binding: object = {}): Promise<void> {
@@ -103,4 +105,20 @@ it('reports the pods that autoBind has missed, and the next step replaces them',
   await patchWeb(cluster, { spec: { replicas: 0 } });
   expect(await findingsOf(cluster, 'auto-bind')).toEqual([]);
   expect(await readRows()).toContainEqual(expect.objectContaining({ name: 'web', nextStep: '' }));
+});
+
+it('asks for no replacement of a missed pod that is terminating', async () => {
+  const cluster = await startCluster();
+  await cluster.deploy('web');
+  await patchWeb(cluster, { metadata: { annotations: OF_ARGO } });
+  await applyPolicy(cluster, 'deploy-web', { autoBind: true });
+  const { items } = (await cluster.request({ path: POD_PATH })) as { items: KubeObject[] };
+  const path = `${POD_PATH}/${items[0]?.metadata.name ?? ''}`;
+  const body = { metadata: { finalizers: ['example.org/keep'] } };
+  await cluster.request({ method: 'PATCH', path, patchType: 'application/merge-patch+json', body });
+  await cluster.request({ method: 'DELETE', path });
+
+  expect(await cluster.request({ path: POD_PATH })).toHaveProperty('items.0.metadata.deletionTimestamp');
+  expect(await findingsOf(cluster, 'auto-bind')).toEqual([]);
+  expect(await cluster.run('workloads')).not.toContain('kubectl rollout restart');
 });
