@@ -139,16 +139,21 @@ function bindNative(addon: Addon): Native {
     pinnedProgram: (path) =>
       toKernelProgram(addon.pinnedProgramInfo(path), () => addon.pinnedProgramInfo(path)),
     startReader: (buffers, onBatch, { maxBatch }) => {
+      let handling: unknown;
       const handle = addon.startReader(
         buffers.map(handleOfMap),
         (buffer, data, offsets) => {
-          setImmediate(() => addon.batchTaken(handle));
-          onBatch(buffer, { data, offsets });
+          setImmediate(() => void Promise.resolve(handling).then(() => addon.batchTaken(handle)));
+          handling = onBatch(buffer, { data, offsets });
         },
         maxBatch,
       );
       let stopped: Promise<void> | undefined;
-      return { stop: () => (stopped ??= addon.stopReader(handle)) };
+      const stop = async (): Promise<void> => {
+        await addon.stopReader(handle);
+        await handling;
+      };
+      return { stop: () => (stopped ??= stop()) };
     },
     cgroupId: (path) => addon.cgroupId(path),
     waitForReaders: () => addon.waitForReaders(),

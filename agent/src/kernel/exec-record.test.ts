@@ -1,9 +1,11 @@
+import { ContainerCredentials } from '@runtime-enforcer/api/credentials/container-credentials';
 import { describe, expect, it, vi } from 'vitest';
-import type { ContainerPolicy } from '../base/bound-container.ts';
-import { fakeContainer } from '../testing/fake-kernel.ts';
+import type { BoundContainer, ContainerPolicy } from '../base/bound-container.ts';
+import { fakeContainer, fakeReporting } from '../testing/fake-kernel.ts';
 import { createBootClock } from './boot-clock.ts';
 import { decodeExecEvents, readExecEvents, seenEntryAt } from './exec-record.ts';
 import {
+  CALL_LAYOUT,
   Caller,
   EventFlag,
   EventKind,
@@ -12,6 +14,7 @@ import {
   SEEN_VALUE_LAYOUT,
 } from './gen/abi.ts';
 import type { KernelMaps } from './maps.ts';
+import type { ExecEventHandlers } from './enforcer.ts';
 import type { Native } from './native.ts';
 
 const clock = createBootClock({ uptime: () => 100, now: () => 1_000_000 });
@@ -201,6 +204,54 @@ describe('counts of records', () => {
 });
 
 describe('readExecEvents', () => {
+  async function readShellCommands(texts: readonly string[], credentials: BoundContainer['credentials']) {
+    const startReader = vi.fn<Native['startReader']>();
+    const countFailure = vi.fn<(place: string) => void>();
+    const handlers = {
+      violation: vi.fn<ExecEventHandlers['violation']>(),
+      learned: vi.fn(),
+      failed: vi.fn(),
+    };
+    const native = { startReader } as unknown as Native;
+    const parts = { native, maps: {} as KernelMaps, log: fakeReporting().log, countFailure };
+    readExecEvents(parts, clock, () => fakeContainer({ credentials }), handlers);
+    const records = texts.map((text) => {
+      const [header, call, vector] = [
+        record(),
+        Buffer.alloc(CALL_LAYOUT.size),
+        Buffer.from(`sh\0-c\0${text}\0`),
+      ];
+      header.writeUInt32LE(EventFlag.EVENT_HAS_CALL, AT.flags);
+      call.writeUInt16LE(vector.length, CALL_LAYOUT.offsets.arguments_bytes);
+      return Buffer.concat([header, call, vector]);
+    });
+    let end = 0;
+    const offsets = Uint32Array.of(0, ...records.map(({ length }) => (end += length)));
+    await startReader.mock.lastCall?.[1](0, { data: Buffer.concat(records), offsets });
+    const slices = handlers.violation.mock.calls.map(([events]) => events.map((each) => each.arguments?.[2]));
+    return { slices, failures: countFailure.mock.calls.flat() };
+  }
+
+  it('delivers long arguments in slices, in order', async () => {
+    const long = 'a'.repeat(1000);
+    const { slices } = await readShellCommands(['b', long, long, 'c', 'd'], undefined);
+    expect(slices).toEqual([['b', long], [long], ['c', 'd']]);
+  });
+
+  it('counts the arguments that it withholds, or cannot search for every credential', async () => {
+    const many = new ContainerCredentials(
+      Array.from({ length: 99 }, (_, index) => Buffer.from(`TOKEN=Secret-${index}`)),
+    );
+    expect(await readShellCommands(['a Secret-0'], 'unknown')).toEqual({
+      slices: [[undefined]],
+      failures: ['arguments_withheld'],
+    });
+    expect(await readShellCommands(['a Secret-0'], many)).toEqual({
+      slices: [['a \\{redacted:env}']],
+      failures: ['credentials_over_limit'],
+    });
+  });
+
   it('counts the records that a handler fails on, and delivers the next batch by kind', () => {
     const startReader = vi.fn<Native['startReader']>();
     const countFailure = vi.fn<(place: string) => void>();

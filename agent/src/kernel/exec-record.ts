@@ -15,6 +15,7 @@ import {
 import type { ViolationReason } from '@runtime-enforcer/api/resources/violation';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { policyAt, type BoundContainer } from '../base/bound-container.ts';
+import { forEachPaced } from '../base/pacer.ts';
 import type { BootClock } from './boot-clock.ts';
 import { viewOf } from './bytes.ts';
 import type { ContainerLookup, ExecEvent, ExecEventHandlers, KernelOrigin, SeenEntry } from './enforcer.ts';
@@ -42,6 +43,8 @@ import { recordKey } from './record-key.ts';
 
 /** Further records wait in the ring buffer. */
 const EVENTS_PER_BATCH_MAX = 512;
+/** A tenant can choose so many bytes of arguments that their redaction and sampling take about 10 ms. */
+const ARGUMENT_BYTES_PER_SLICE = 1000;
 
 const REASONS: ReadonlyMap<number, ViolationReason> = new Map([
   [Reason.REASON_UNLISTED, 'Unlisted'],
@@ -84,20 +87,56 @@ export function readExecEvents(
   lookup: ContainerLookup,
   handlers: ExecEventHandlers,
 ): RecordReader {
-  const { native, maps, log, countFailure } = parts;
+  const { native, maps } = parts;
   return native.startReader(
     [maps.violationEvents, maps.learningEvents],
-    (_index, batch) => {
-      try {
-        deliverExecEvents(decodeExecEvents(batch, clock, lookup, countFailure), handlers);
-      } catch (error) {
-        countFailure('event_handler');
-        handlers.failed(batch.offsets.length - 1);
-        log.error({ err: error }, 'failed to handle a batch of exec records');
-      }
-    },
+    (_index, batch) => handleBatch(batch, { ...parts, clock, lookup, handlers }),
     { maxBatch: EVENTS_PER_BATCH_MAX },
   );
+}
+
+/** Decodes and delivers a batch. One with many arguments takes several turns of the event loop. Never rejects. */
+export async function handleBatch(
+  batch: RecordBatch,
+  parts: {
+    clock: BootClock;
+    lookup: ContainerLookup;
+    handlers: ExecEventHandlers;
+    log: Logger;
+    countFailure: CountFailure;
+  },
+): Promise<void> {
+  const { clock, lookup, handlers, log, countFailure } = parts;
+  await forEachPaced(splitByArguments(batch), (slice) => {
+    try {
+      deliverExecEvents(decodeExecEvents(slice, clock, lookup, countFailure), handlers);
+    } catch (error) {
+      countFailure('event_handler');
+      handlers.failed(slice.offsets.length - 1);
+      log.error({ err: error }, 'failed to handle a batch of exec records');
+    }
+  });
+}
+
+function* splitByArguments({ data, offsets }: RecordBatch): Generator<RecordBatch> {
+  const view = viewOf(data);
+  let first = 0;
+  let bytes = 0;
+  for (let next = 1; next < offsets.length; next++) {
+    bytes += countArgumentBytes(view, offsets[next - 1] ?? 0, Math.min(offsets[next] ?? 0, data.length));
+    if (bytes < ARGUMENT_BYTES_PER_SLICE && next < offsets.length - 1) continue;
+    yield { data, offsets: offsets.subarray(first, next + 1) };
+    first = next;
+    bytes = 0;
+  }
+}
+
+function countArgumentBytes(view: DataView, start: number, end: number): number {
+  const pathStart = start + EXEC_EVENT_LAYOUT.size;
+  if (pathStart > end || (view.getUint32(start + EVENT.flags, true) & EventFlag.EVENT_HAS_CALL) === 0)
+    return 0;
+  const callStart = pathStart + view.getUint32(start + EVENT.path_bytes, true);
+  return callStart + CALL_LAYOUT.size > end ? 0 : view.getUint16(callStart + CALL.arguments_bytes, true);
 }
 
 /** Passes each record to the handler of its kind. Errors of a handler propagate. */

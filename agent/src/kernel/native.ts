@@ -152,10 +152,11 @@ export interface Native {
    * Reads the ring buffers in turn on a thread of its own and calls `onBatch` with the ring buffer's index and at most
    * `maxBatch` records (1 to 65,536). At most one batch comes in a turn of the loop; until it was taken, records
    * wait in the ring buffer. Keeps the process alive until `stop()`. A ring buffer must have one reader only.
+   * If `onBatch` returns a promise, which must not reject, the next batch and `stop()` wait for it.
    */
   startReader(
     buffers: readonly NativeMap[],
-    onBatch: (buffer: number, batch: RecordBatch) => void,
+    onBatch: (buffer: number, batch: RecordBatch) => unknown,
     options: { readonly maxBatch: number },
   ): RecordReader;
   /** The id by which the kernel program knows the cgroup. Blocks for one system call. */
