@@ -144,6 +144,8 @@ function remarksOn(entry: OfferedEntry): readonly string[] {
     case 'unlistable':
       return [
         `WILL BE DENIED: ${entry.why}${entry.wider === undefined && entry.cause !== 'credential' ? `; ${LAST_RESORT_PAGE}` : ''}`,
+        // The first cost stands above the command.
+        ...(entry.wider?.costs.slice(1) ?? []).map((caveat) => `with an entry, ${caveat}`),
       ];
     case 'notKept':
       return [
@@ -190,7 +192,7 @@ function adviseOnKind(
     .flatMap((step) => listPrinted(step.options, place))
     .filter((option) => option.kind === kind);
   if (options[0] === undefined) return [];
-  const cost = options[0].costs.join(' and ');
+  const cost = kind === 'wideText' ? (options[0].costs[0] ?? '') : options[0].costs.join(' and ');
   const command = grantCommand(
     policy,
     container,
