@@ -1,4 +1,5 @@
-// How long a heavy policy holds the event loops of agent and controller, and the start of its own first container.
+// How long a heavy policy holds the event loops of agent and controller, and the start of its own first container. Also
+// how long a container holds them with a megabyte of variables, and with a ring buffer full of hostile arguments.
 import { readFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,6 +17,9 @@ import { controllerCommand, createControllerFixture } from '../harness/controlle
 import { type BenchCluster, startBenchCluster } from '../harness/host-agent/bench-cluster.ts';
 import { bundleHostAgent, inTemporaryDirectory } from '../harness/host-agent/host-agent.ts';
 import { createHostContainers, type HostContainer } from '../harness/host-agent/host-containers.ts';
+import { HOSTILE_VARIABLE } from '../harness/host-agent/host-kernel-side.ts';
+import { HOSTILE_ENVIRONMENTS } from '../harness/host-agent/hostile-input.ts';
+import { HOSTILE_RECORDS } from '../harness/host-agent/record-replay.ts';
 import { WORKLOAD_NAMESPACE } from '../harness/host-agent/workload.ts';
 import { eventually } from '../harness/runner/eventually.ts';
 import { type ClusterHostAgent, startClusterHostAgent } from './cluster-host-agent.ts';
@@ -34,13 +38,15 @@ const HOLDS_VARIABLE = 'RUNTIME_ENFORCER_BENCH_HOLDS';
 const PROBE = `--import=${join(import.meta.dirname, 'hold-probe.ts')}`;
 const TIMEOUT_MS = 120_000;
 const POLICIES = [...HEAVY_POLICIES, ...DRAWN_POLICIES];
+const HOSTILE = 'hostile';
+const ENVIRONMENTS = Object.entries(HOSTILE_ENVIRONMENTS);
 const PROGRAMS = ['agent', 'controller'] as const;
 
 interface Scene {
   readonly cluster: BenchCluster;
   readonly client: ApiClient;
   readonly agent: ClusterHostAgent;
-  /** One for each of `POLICIES`. None has started. */
+  /** One for each of `POLICIES`, and then of `ENVIRONMENTS`. None has started. */
   readonly containers: readonly HostContainer[];
   /** The probes write them. */
   readonly holdFiles: Readonly<Record<(typeof PROGRAMS)[number], string>>;
@@ -78,6 +84,16 @@ export async function benchHold(reportMeasured: (measured: Measured) => void): P
         note(policy.name, 'start_ms', await playPolicy(scene, versions, container)),
       );
     }
+    const recording = {
+      defaultRules: { executables: { imageFiles: 'All', shells: 'Deny', violationArguments: 'Record' } },
+    };
+    await create(
+      scene.client,
+      collectionPath(WORKLOAD_POLICIES, WORKLOAD_NAMESPACE),
+      toPolicyObject(HOSTILE, { spec: recording }),
+    );
+    for (const [index, [name, createVariables]] of ENVIRONMENTS.entries())
+      await measure(`${HOSTILE}_${name}`, () => playHostileContainer(scene, index, createVariables()));
     await measure('refused', () => playRefusal(scene));
     for (const policy of HEAVY_CLUSTER_POLICIES)
       await measure(policy.name, () => playClusterPolicy(scene, policy));
@@ -102,8 +118,9 @@ async function startScene(directory: string, stack: AsyncDisposableStack): Promi
   await controller.ready();
   await fixture.installWebhooks(controller);
 
-  const { containers } = stack.adopt(await createHostContainers(POLICIES.map(nameOf)), (each) =>
-    each.remove(),
+  const { containers } = stack.adopt(
+    await createHostContainers([...POLICIES.map(nameOf), ...ENVIRONMENTS.map(() => HOSTILE)]),
+    (each) => each.remove(),
   );
   const loaded = new Map<string, number | undefined>();
   const agent = await startClusterHostAgent({
@@ -113,7 +130,7 @@ async function startScene(directory: string, stack: AsyncDisposableStack): Promi
     policies: 0,
     // The default capacity rejects the largest of these policies before it has loaded them.
     args: ['--capacity=1000000'],
-    env: { [HOLDS_VARIABLE]: holdFiles.agent },
+    env: { [HOLDS_VARIABLE]: holdFiles.agent, [HOSTILE_VARIABLE]: 'true' },
     onLine({ msg, policy = '', generation }) {
       if (msg === 'policy loaded') loaded.set(policy, generation);
     },
@@ -160,6 +177,25 @@ async function playPolicy(
   await agent.plugin.removeContainer(pod, container);
   await client.request({ method: 'DELETE', path });
   return startMs;
+}
+
+async function playHostileContainer(
+  scene: Scene,
+  index: number,
+  variables: readonly string[],
+): Promise<void> {
+  const { cluster, agent, containers } = scene;
+  const made = containers[POLICIES.length + index];
+  if (made === undefined) throw new Error('a hostile environment has no container');
+  const { pod, container } = await cluster.deploy(made);
+  const hostile = { ...container, env: ['API_TOKEN=Secret-of-the-benchmark', ...variables] };
+  await agent.plugin.createContainer(pod, hostile);
+  await agent.plugin.startContainer(pod, hostile);
+  const isRead = async () =>
+    (await agent.metric('runtime_enforcer_events_violation_total')) >= (index + 1) * HOSTILE_RECORDS ||
+    undefined;
+  await eventually('the agent has read the hostile records', isRead, TIMEOUT_MS);
+  await agent.plugin.removeContainer(pod, hostile);
 }
 
 async function playRefusal({ client }: Scene): Promise<void> {

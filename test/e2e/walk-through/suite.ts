@@ -8,7 +8,7 @@ import { buildImage } from '../../node/applications/images.ts';
 /**
  * Tests the first-use workflow from installation to uninstallation. When run by name, the suite also tests node
  * diagnosis and repair with doctor and the debugger, the protection of a namespace, conditions, the commands of the
- * README and the guides, the way to production, a cluster without shells, and updates of a protected workload.
+ * README and the guides, the way to production, also with credentials, a cluster without shells, and updates of a protected workload.
  */
 export const run: RunSuite = async (report, scope) => {
   const walked = await runWholeCluster('walk-through', report, { scope });
@@ -17,6 +17,7 @@ export const run: RunSuite = async (report, scope) => {
     await foreignResources(printProgress);
     await runWholeCluster('conditions', report, { applications: true, scope: 'part' });
     await runWholeCluster('production', report, { applications: true });
+    await runWholeCluster('credentials', report, { applications: true });
     await runWholeCluster('pages', report, { applications: true });
     const npm = APPLICATIONS.filter(({ name }) => name === 'npm');
     await runWholeCluster('shells', report, {

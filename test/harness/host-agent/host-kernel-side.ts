@@ -9,7 +9,7 @@ import { KernelBinder } from '@runtime-enforcer/agent/containers/kernel-binder';
 import { createKernelReadings } from '@runtime-enforcer/agent/containers/kernel-bindings';
 import { readMountNamespace } from '@runtime-enforcer/agent/containers/running-programs';
 import { createBootClock } from '@runtime-enforcer/agent/kernel/boot-clock';
-import { decodeExecEvents, deliverExecEvents } from '@runtime-enforcer/agent/kernel/exec-record';
+import { handleBatch } from '@runtime-enforcer/agent/kernel/exec-record';
 import type { CountFailure } from '@runtime-enforcer/agent/kernel/failures';
 import { createFileChecks } from '@runtime-enforcer/agent/kernel/file-checks';
 import { ABI_VERSION } from '@runtime-enforcer/agent/kernel/gen/abi';
@@ -24,13 +24,15 @@ import { createRunningEnforcer } from '@runtime-enforcer/agent/kernel/load/runni
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { createPolicyTable } from '@runtime-enforcer/agent/policies/policy-table';
 import type { SupportedNode, OpenKernelHandles } from '@runtime-enforcer/agent/node/kernel-side';
-import { replayRecords, replayStarts } from './record-replay.ts';
+import { replayHostileCommands, replayRecords, replayStarts } from './record-replay.ts';
 import { loadNative } from '@runtime-enforcer/agent/kernel/addon';
 
 /** Replayed records per second; none by default. */
 export const EVENTS_VARIABLE = 'RUNTIME_ENFORCER_BENCH_EVENTS';
 /** `true`: the first execs of each container are replayed instead. */
 export const STARTS_VARIABLE = 'RUNTIME_ENFORCER_BENCH_STARTS';
+/** `true`: each container that has credentials starts shells with hostile arguments. */
+export const HOSTILE_VARIABLE = 'RUNTIME_ENFORCER_BENCH_HOSTILE';
 /** Where nothing is pinned. */
 const PIN_ROOT = '/run/runtime-enforcer-bench-no-pins';
 
@@ -129,10 +131,10 @@ async function open(native: Native, { options, log, failures }: KernelSideParts)
         const clock = createBootClock();
         const replay = {
           slots: () => [...binder.containers()].filter(({ slot }) => slot > 0),
-          deliver: (batch: RecordBatch) =>
-            deliverExecEvents(decodeExecEvents(batch, clock, lookup, countFailure), handlers),
+          deliver: (batch: RecordBatch) => handleBatch(batch, { clock, lookup, handlers, log, countFailure }),
         };
         if (process.env[STARTS_VARIABLE] === 'true') stopReplay = replayStarts(replay);
+        if (process.env[HOSTILE_VARIABLE] === 'true') stopReplay = replayHostileCommands(replay);
         if (eventsPerSecond === 0) return;
         stopReplay = replayRecords({
           ...replay,

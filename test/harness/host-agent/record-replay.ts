@@ -1,6 +1,8 @@
 import { uptime } from 'node:os';
 import type { BoundContainer } from '@runtime-enforcer/agent/base/bound-container';
 import {
+  CALL_LAYOUT,
+  EventFlag,
   EventKind,
   EXEC_EVENT_LAYOUT,
   Mode,
@@ -10,6 +12,7 @@ import {
   SEEN_VALUE_LAYOUT,
 } from '@runtime-enforcer/agent/kernel/gen/abi';
 import type { MapEntries, RecordBatch } from '@runtime-enforcer/agent/kernel/native';
+import { HOSTILE_COMMANDS } from './hostile-input.ts';
 import { workloadPaths } from './workload.ts';
 
 /** Equals the agent's limit per event loop iteration. */
@@ -36,7 +39,7 @@ const OFFSETS = EXEC_EVENT_LAYOUT.offsets;
 export function replayRecords(options: {
   readonly perSecond: number;
   readonly slots: () => readonly BoundContainer[];
-  readonly deliver: (batch: RecordBatch) => void;
+  readonly deliver: (batch: RecordBatch) => unknown;
   /** The size of the deduplication map. */
   readonly kindsMax: number;
   /** Writes deduplication entries, as the BPF program does. */
@@ -76,7 +79,7 @@ const START_POLL_MS = 10;
  */
 export function replayStarts(options: {
   readonly slots: () => readonly BoundContainer[];
-  readonly deliver: (batch: RecordBatch) => void;
+  readonly deliver: (batch: RecordBatch) => unknown;
 }): () => void {
   const { slots, deliver } = options;
   const paths = STARTED_PATHS.map((path) => Buffer.from(path));
@@ -91,6 +94,41 @@ export function replayStarts(options: {
     startedIds = new Set(containers.map(({ containerId }) => containerId));
   }, START_POLL_MS);
   return () => clearInterval(timer);
+}
+
+/** So many records with the longest arguments fill a ring buffer. */
+export const HOSTILE_RECORDS = 230;
+
+/** Replays one full ring buffer of hostile shell commands for each new container that has credentials. */
+export function replayHostileCommands({ slots, deliver }: Parameters<typeof replayStarts>[0]): () => void {
+  const startedIds = new Set<string>();
+  const timer = setInterval(() => {
+    for (const container of slots()) {
+      if (container.credentials === undefined || startedIds.has(container.containerId)) continue;
+      startedIds.add(container.containerId);
+      const records = Array.from({ length: HOSTILE_RECORDS }, (_, index) =>
+        toHostileRecord(container, index),
+      );
+      let end = 0;
+      deliver({
+        data: Buffer.concat(records),
+        offsets: Uint32Array.of(0, ...records.map(({ length }) => (end += length))),
+      });
+    }
+  }, START_POLL_MS);
+  return () => clearInterval(timer);
+}
+
+function toHostileRecord(container: BoundContainer, number: number): Buffer {
+  const path = Buffer.from('/bin/sh');
+  const vector = Buffer.from(`sh\0-c\0${itemAt(HOSTILE_COMMANDS, number)} ${number}\0`);
+  const header = Buffer.alloc(EXEC_EVENT_LAYOUT.size + path.length);
+  writeRecord(header, 0, container, path, BigInt(number));
+  header[OFFSETS.reason] = Reason.REASON_CALLER;
+  header.writeUInt32LE(EventFlag.EVENT_HAS_CALL, OFFSETS.flags);
+  const call = Buffer.alloc(CALL_LAYOUT.size);
+  call.writeUInt16LE(vector.length, CALL_LAYOUT.offsets.arguments_bytes);
+  return Buffer.concat([header, call, vector]);
 }
 
 /** Encodes records from number `first`, round robin over the containers. */

@@ -110,7 +110,10 @@ export async function followViolations(scene: Scene): Promise<void> {
 }
 
 function isNamedBy(remedy: string, { policy, id }: PolicyRecord): boolean {
-  return remedy.includes(` ${policy} `) && (!remedy.includes(' --id ') || remedy.includes(` --id ${id} `));
+  return (
+    remedy.includes(policy === 'cluster-policy' ? ' cwp/' : ` ${policy} `) &&
+    (!remedy.includes(' --id ') || remedy.includes(` --id ${id} `))
+  );
 }
 
 async function findDenials(scene: Scene): Promise<readonly Result[]> {

@@ -47,7 +47,7 @@ export interface GuestNodeOptions {
 export async function startGuestNode(options: GuestNodeOptions): Promise<GuestNode> {
   const { apiPort, grpcPort, payload, cpus } = options;
   const [controlPort = 0, probePort = 0] = await freePorts(2);
-  const { tiny, fileuse } = await buildGuestPrograms();
+  const { tiny, fileuse, relay } = await buildGuestPrograms();
   const entry = `import ${JSON.stringify(join(import.meta.dirname, 'node.guest.ts'))};`;
   const listening = Promise.withResolvers<string>();
   const killed = new AbortController();
@@ -69,6 +69,7 @@ export async function startGuestNode(options: GuestNodeOptions): Promise<GuestNo
       ...(await agentPayload()),
       { path: `${PROGRAMS_IN_GUEST}/tiny`, source: tiny },
       { path: `${PROGRAMS_IN_GUEST}/fileuse`, source: fileuse },
+      { path: `${PROGRAMS_IN_GUEST}/relay`, source: relay },
       { path: PROGRAM_IN_GUEST, source: await bundleForGuest(entry) },
     ],
     command: ['node', PROGRAM_IN_GUEST, String(apiPort)],

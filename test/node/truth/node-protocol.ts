@@ -19,6 +19,8 @@ export const CONTAINER = 'app';
 export const SHELL = '/bin/sh';
 /** Maps a file as the dynamic loader does. */
 export const LOADER = '/tools/fileuse';
+/** Starts a program as an application does, which is no shell or wrapper. */
+export const APPLICATION = '/tools/relay';
 export const PROGRAMS_IN_GUEST = '/run/payload/tools';
 
 /** It appends a byte to `/shared/tool`, which so becomes a file that an init container left. */
@@ -41,6 +43,8 @@ export interface Attempt {
   readonly file: 'image' | 'written' | 'volume' | 'left' | 'link';
   /** The path that a link resolves to. */
   readonly target?: string;
+  /** {@link APPLICATION} gives this to the shell at `path`. It has one line, and exits with 0. */
+  readonly shellCommand?: string;
 }
 
 export type Outcome = 'ran' | 'denied';
@@ -51,6 +55,7 @@ export interface NodePod {
   readonly uid: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly image: string;
+  readonly env: Readonly<Record<string, string>>;
 }
 
 /** What the host can do on the node. Functions that start a container return its ID. */

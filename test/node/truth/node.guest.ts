@@ -4,6 +4,7 @@ import { copyFile, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promi
 import { createServer as createHttpServer } from 'node:http';
 import { createConnection, createServer, type Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
+import { quoteWord } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
 import { TOOLBOX_IMAGE } from '../../harness/images/names.ts';
 import { eventually } from '../../harness/runner/eventually.ts';
 import { type AgentProcess, runAgentCommand, spawnAgent } from '../../harness/runtime/agent-process.ts';
@@ -27,6 +28,7 @@ import {
 import { forwardHostPorts } from '../cluster-agent/host-network.ts';
 import {
   AGENT_PORTS,
+  APPLICATION,
   type AgentSlot,
   type Attempt,
   CONTAINER,
@@ -98,20 +100,21 @@ const calls: NodeCalls = {
     if (isRuntimeCut) for (const socket of relayed) socket.destroy();
     return Promise.resolve();
   },
-  async startPod({ image, ...spec }) {
+  async startPod({ image, env, ...spec }) {
     const directory = emptyDirsOf(spec.uid);
     for (const { name } of VOLUMES) {
       await mkdir(`${directory}/${name}`, { recursive: true });
       await copyFile(PROGRAM, `${directory}/${name}/tool`);
     }
     await copyFile(`${PROGRAMS_IN_GUEST}/fileuse`, directory + LOADER);
+    await copyFile(`${PROGRAMS_IN_GUEST}/relay`, directory + APPLICATION);
     execFileSync('mkfifo', [`${directory}/data/commands`]);
     const mounts = VOLUMES.map(({ name, mountPath, readOnly }) => ({
       hostPath: `${directory}/${name}`,
       containerPath: mountPath,
       readonly: readOnly,
     }));
-    const container = { name: CONTAINER, image, command: [SHELL, '-c', READ_COMMANDS], mounts };
+    const container = { name: CONTAINER, image, command: [SHELL, '-c', READ_COMMANDS], env, mounts };
     const init = {
       name: INIT_CONTAINER,
       image,
@@ -177,7 +180,8 @@ async function prepare(pod: Pod): Promise<string> {
   return id;
 }
 
-function commandOf({ path, use }: Attempt): string {
+function commandOf({ path, use, shellCommand }: Attempt): string {
+  if (shellCommand !== undefined) return `${APPLICATION} ${path} -c ${quoteWord(shellCommand)}`;
   return use === 'Library' ? `${LOADER} exec ${path} 1` : `${path} --help`;
 }
 

@@ -6,7 +6,14 @@ import { NODE_NAME } from '../cluster-agent/guest-files.ts';
 import { type Draw, drawFrom } from '../kernel/draw.ts';
 import { type Cluster, deletePod, mergePatch } from './cluster.ts';
 import { drawIdentity, type PodIdentity } from './identities.ts';
-import { type Attempt, CONTAINER, INIT_CONTAINER, INIT_VOLUME, VOLUMES } from './node-protocol.ts';
+import {
+  type Attempt,
+  CONTAINER,
+  INIT_CONTAINER,
+  INIT_VOLUME,
+  type NodePod,
+  VOLUMES,
+} from './node-protocol.ts';
 import { createRecordLedger, type RecordLedger, type Result } from './record-ledger.ts';
 
 export const CLUSTER_POLICIES = `/apis/${API_VERSION}/clusterworkloadpolicies`;
@@ -139,7 +146,11 @@ export function isManaged({ metadata }: PolicyObject): boolean {
 }
 
 /** Creates a pod and runs it as the kubelet does. Returns its name. */
-export async function startPod(scene: Scene, policy: string | undefined): Promise<string> {
+export async function startPod(
+  scene: Scene,
+  policy: string | undefined,
+  env: NodePod['env'] = {},
+): Promise<string> {
   const { cluster, namespace } = scene;
   const identity = await drawIdentity(scene, `${policy ?? 'plain'}-${++scene.startedPods}`);
   const { name, image, ownerReferences } = identity;
@@ -161,6 +172,7 @@ export async function startPod(scene: Scene, policy: string | undefined): Promis
     uid,
     labels,
     image,
+    env,
   });
   const init = { name: INIT_CONTAINER, image, imageID: '', restartCount: 0, ready: true, state: initState };
   await reportRunning(scene, name, containerId, { initContainerStatuses: [init] });

@@ -2,6 +2,7 @@ import type { RunSuite, SuiteReport } from '../../harness/runner/report.ts';
 import { runTest } from '../../harness/runner/run-test.ts';
 import { guestCpus } from '../../harness/vm/guest.ts';
 import { type Cluster, startCluster } from './cluster.ts';
+import { playCredentials } from './credentials.ts';
 import { createScene, type FindingKind, removeScene, type Scene } from './scene.ts';
 import { setUp, STEPS } from './steps.ts';
 
@@ -25,8 +26,14 @@ export const run: RunSuite = async (report, scope) => {
   const cleanUp = new AsyncDisposableStack();
   try {
     const cluster = await startCluster(guestCpus(scope), cleanUp);
-    for (const [index, seed] of seeds.split(',').entries())
+    for (const [index, seed] of seeds.split(',').entries()) {
+      await runTest(
+        report,
+        `redacted records agree with the kernel, with seed ${seed}`,
+        async () => await playCredentials(await createScene(cluster, seed, `credentials-${index}`)),
+      );
       if (!(await runSeed(report, cluster, { seed, steps, namespace: `truth-${index}` }))) break;
+    }
   } finally {
     await cleanUp.disposeAsync();
   }
