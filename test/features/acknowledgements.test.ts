@@ -108,3 +108,39 @@ it('silences no interpreter whose arguments are unknown', async () => {
   await cluster.untilQuiet();
   expect(await cluster.alerts()).toHaveLength(1);
 });
+
+it.each([
+  ['/usr/bin/env', 'Omit', ['env', 'sh', '-c', 'id'], 1],
+  ['/usr/lib/ld-linux-x86-64.so.2', 'Omit', ['ld.so', '/bin/sh'], 1],
+  ['/usr/bin/env', 'Record', ['env', 'sh'], 1],
+  ['/usr/bin/env', 'Record', ['env', 'date'], 0],
+])(
+  'after an acknowledgement, %s under %s with %j raises %i alerts',
+  async (path, recording, command, count) => {
+    const { cluster, web } = await startRestricted();
+    await cluster.run(`policy set only-images '*' violationArguments=${recording} -A --wait`);
+    for (let repeat = 0; repeat < 3; repeat++) web.exec(path, { command });
+    await cluster.untilQuiet();
+    await cluster.run(ACK);
+    await web.rollOut();
+    expect(web.exec(path, { command })).toBe('denied');
+    await cluster.untilQuiet();
+    expect(await cluster.alerts()).toHaveLength(count);
+  },
+);
+
+it('joins generated names into one alert, and silences no new name', async () => {
+  const { cluster, web } = await startRestricted();
+  const alertsAfter = async (...paths: string[]) => {
+    for (const path of paths) web.exec(path, { fileState: 'Created' });
+    await cluster.untilQuiet();
+    return (await cluster.alerts()).map(({ executable }) => executable);
+  };
+  const script = (run: number) => `/tmp/jenkins804217359616878${run}.sh`;
+  expect(await alertsAfter(script(1), script(1), script(1))).toEqual([script(1)]);
+  expect(await alertsAfter(script(2), script(3))).toEqual([script(1)]);
+  expect(await alertsAfter('/tmp/miner', '/tmp/jenkins*.sh')).toHaveLength(3);
+  await cluster.run(ACK);
+  expect(await alertsAfter(script(1))).toEqual([]);
+  expect(await alertsAfter(script(4))).toEqual([script(4)]);
+});

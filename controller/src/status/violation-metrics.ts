@@ -11,6 +11,7 @@ import { recentlyDisplaced } from '@runtime-enforcer/api/status/displaced-violat
 import {
   type AlertSeverity,
   isRecent,
+  modeOf,
   NamespaceAlerts,
   type PolicyViolations,
 } from '@runtime-enforcer/api/status/violation-alerts';
@@ -124,7 +125,7 @@ class ViolationReader {
         // The status keeps no mode of what it displaced. Single containers can be protected under a policy in monitor mode.
         const isMonitored =
           policy.policy?.spec.mode === 'monitor' &&
-          violations.violations.every(({ action }) => action === 'monitor');
+          violations.violations.every((record) => modeOf(record, violations) === 'monitor');
         const mode = isMonitored ? 'monitor' : 'protect';
         for (const { severity, count } of violations.displaced)
           omitted.push({ namespace, severity: violations.isTrial ? 'warning' : severity, mode, count });
@@ -162,6 +163,7 @@ class ViolationReader {
     return {
       name: known.object.metadata.name,
       isTrial: known.policy !== undefined && isTrial(known.policy),
+      spec: known.policy?.spec,
       violations,
       acknowledgedViolations,
       displaced,
@@ -170,5 +172,5 @@ class ViolationReader {
 }
 
 function toOmission({ namespace, alert }: NamespacedAlert): Omission {
-  return { namespace, severity: alert.severity, mode: alert.record.action, count: 1 };
+  return { namespace, severity: alert.severity, mode: alert.mode, count: 1 };
 }

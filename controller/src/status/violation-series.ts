@@ -95,7 +95,7 @@ export class ViolationSeries {
       const scopes = scopesOf(each);
       counts.add(scopes);
       // The alerts that come first may be unable to begin a series.
-      const hasBegun = this.#reservations.has(keyOf(each)) || this.#previous.has(keyOf(each));
+      const hasBegun = this.#reservations.has(reservationKeyOf(each)) || this.#previous.has(keyOf(each));
       return hasBegun || counts.of(scopes.workload) <= SERIES_LIMITS.workload;
     };
     return selectKept(alerts, { describe: (each) => this.#toCandidate(each), take, nowMs });
@@ -113,12 +113,12 @@ export class ViolationSeries {
       const key = keyOf(each);
       const scopes = scopesOf(each);
       if (!shown.hasRoom(scopes)) return false;
-      let labels = (this.#reservations.get(key) ?? this.#previous.get(key))?.labels;
+      let labels = (this.#previous.get(key) ?? this.#reservations.get(reservationKeyOf(each)))?.labels;
       if (labels === undefined) {
         if (!begun.hasRoom(scopes, begun.of(scopes.cause) < FIRST_SERIES ? 2 : 1)) return false;
         labels = toLabels(each);
         begun.add(scopes);
-        this.#reservations.set(key, { labels, scopes, untilMs: nowMs + ALERT_WINDOW_MS });
+        this.#reservations.set(reservationKeyOf(each), { labels, scopes, untilMs: nowMs + ALERT_WINDOW_MS });
       }
       shown.add(scopes);
       selected.set(key, { labels, lastMs: each.alert.lastMs });
@@ -135,7 +135,7 @@ export class ViolationSeries {
 
   #toCandidate(each: NamespacedAlert): Candidate {
     const { record, firstMs, lastMs } = each.alert;
-    const precedenceMs = this.#reservations.get(keyOf(each))?.untilMs ?? firstMs;
+    const precedenceMs = this.#reservations.get(reservationKeyOf(each))?.untilMs ?? firstMs;
     return { namespace: each.namespace, violation: record, lastMs, precedenceMs };
   }
 }
@@ -166,6 +166,11 @@ function keyOf({ namespace, alert, opening }: NamespacedAlert): string {
   return `${namespace}/${alert.key}${opening === undefined ? '' : JSON.stringify(opening)}`;
 }
 
+/** An alert that has ended, and returns with another generated name, must not have the previous name as its label. */
+function reservationKeyOf(each: NamespacedAlert): string {
+  return keyOf(each) + each.alert.record.executablePath;
+}
+
 function scopesOf({ namespace, alert: { severity, cause, record } }: NamespacedAlert): Scopes {
   const workload = `${severity}/${namespace}/${workloadKey(record)}`;
   return {
@@ -191,7 +196,7 @@ function toLabels({ namespace, alert, opening }: NamespacedAlert): ViolationLabe
     file_state: record.fileState ?? '',
     loaded_as: fileUseOf(record),
     outcome: alert.outcome,
-    mode: record.action,
+    mode: alert.mode,
     cause: alert.cause,
     severity: alert.severity,
     open: opening === undefined ? '' : 'true',

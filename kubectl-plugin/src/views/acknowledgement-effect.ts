@@ -22,6 +22,7 @@ const UNSEEN: Readonly<Record<UnseenPart, string>> = {
   arguments: 'the arguments were cut',
   shellText: "the shell's text is unknown",
   code: "the interpreter's arguments are unknown",
+  command: 'the command that it starts is unknown',
 };
 
 export function describeAcknowledgementEffect(
@@ -36,7 +37,7 @@ export function describeAcknowledgementEffect(
     notes.push(
       `The alert on ${listPrograms(own)} will return at the next occurrence: ${UNSEEN[part]}, so it can be another exec.`,
     );
-    if (part === 'shellText') notes.push(...describeTextRecording(policy, own));
+    if (part === 'shellText' || part === 'command') notes.push(...describeTextRecording(policy, own));
   }
   if (silenced.length > 0) {
     const end = describeEnd(toTimestamp(new Date(untilMs)), nowMs);

@@ -2,14 +2,18 @@
  * Decides which violations raise an alert, and with which severity. The result depends only on the statuses of a
  * namespace and on the time, so a new leader finds the same alerts as the previous one.
  */
+import { generatedPattern } from '../paths/generated-name.ts';
 import { dangerOf } from '../policy/dangerous-executables.ts';
-import { mayBeDropped } from '../policy/recorded-exec.ts';
+import { rulesForRecord, type WrittenRules } from '../policy/effective-rules.ts';
+import { isOnWritableVolume, listablePath, mayBeDropped } from '../policy/recorded-exec.ts';
+import { kindOfCommand } from '../policy/shell-command.ts';
 import { structureOf, toShellCommand } from '../policy/shell-offer/text-structure.ts';
+import type { PolicyMode } from '../resources/container-rules.ts';
 import { FIRST_PROGRAM, RUNTIME } from '../resources/exec-origin.ts';
 import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../resources/pod-workload.ts';
 import { fileUseOf, isConditionReason, type ViolationRecord } from '../resources/violation.ts';
 import type { AcknowledgedViolation } from '../resources/workload-policy-status.ts';
-import { isMultiCall, isShell } from '../shell/known-programs.ts';
+import { hasShellName, isMultiCall, isShell } from '../shell/known-programs.ts';
 import { findAlarmSigns } from './violation-rank.ts';
 import { STATUS_LAG_MS } from './violation-rows.ts';
 
@@ -47,13 +51,18 @@ export type ViolationFacts = Omit<
 export interface PolicyViolations {
   readonly name: string;
   readonly isTrial: boolean;
+  /** Undefined if the policy cannot be read. */
+  readonly spec?: WrittenRules | undefined;
   readonly violations: readonly ViolationRecord[];
   readonly acknowledgedViolations: readonly AcknowledgedViolation[];
 }
 
 type RecordLists = Pick<PolicyViolations, 'violations' | 'acknowledgedViolations'>;
 
-/** One program in one container of a workload, in however many pods. Pods that run once count by their image. */
+/**
+ * One program in one container of a workload, in however many pods and under however many generated names. Pods that run
+ * once count by their image.
+ */
 export interface ViolationAlert {
   /** Identifies the alert within its namespace. */
   readonly key: string;
@@ -63,6 +72,7 @@ export interface ViolationAlert {
   /** Set for pods that run once. It has no tag. */
   readonly image: string | undefined;
   readonly outcome: ExecOutcome;
+  readonly mode: PolicyMode;
   readonly cause: AlertCause;
   readonly severity: AlertSeverity;
   /** The earliest of its recent records. */
@@ -88,11 +98,17 @@ export function outcomeOf({ action, origin }: Pick<ViolationRecord, 'action' | '
   return action === 'protect' && origin !== 'snapshot' ? 'denied' : 'ran';
 }
 
+/** The `action` of a program that was found running is always `monitor`, so only the rules show its mode. */
+export function modeOf(record: ViolationRecord, { spec, isTrial }: PolicyViolations): PolicyMode {
+  if (record.origin !== 'snapshot' || isTrial) return record.action;
+  return spec === undefined ? 'protect' : rulesForRecord(spec, record, lastMsOf(record)).mode;
+}
+
 export function severityOf(record: ViolationFacts, { isTrial } = { isTrial: false }): AlertSeverity {
   const cause = causeOf(record);
   // A trial is expected to report what its rules would break.
   if (isTrial || cause === 'session') return 'warning';
-  if (cause === 'other' && outcomeOf(record) === 'ran') return 'warning';
+  if (cause === 'other' && record.action === 'monitor') return 'warning';
   return 'critical';
 }
 
@@ -142,20 +158,22 @@ export class NamespaceAlerts {
   alertsOf(policy: PolicyViolations): ViolationAlert[] {
     const alerts: ViolationAlert[] = [];
     const unsilenced = withoutAcknowledgedRepeats(policy);
-    for (const [key, records] of Map.groupBy(unsilenced, alertKey)) {
+    for (const [key, records] of Map.groupBy(unsilenced, (each) => alertKey(each) + modeOf(each, policy))) {
       const open = records.filter(
         (record) => isRecent(record, this.#nowMs) && !this.#isReportedElsewhere(record, policy),
       );
       const [record] = open;
       if (record === undefined) continue;
+      const mode = modeOf(record, policy);
       alerts.push({
         key: `${policy.name}${key}`,
         policyName: policy.name,
         workload: workloadOf(record),
         image: imageOfRun(record),
         outcome: outcomeOf(record),
+        mode,
         cause: causeOf(record),
-        severity: severityOf(record, policy),
+        severity: severityOf({ ...record, action: mode }, policy),
         record,
         firstMs: firstMsOf(record),
         lastMs: Math.max(...open.map(lastMsOf)),
@@ -236,7 +254,7 @@ function findSilences(acknowledged: readonly AcknowledgedViolation[]): Map<strin
 }
 
 /** What a record does not show of its execs. The next one may then be any other, so no acknowledgement covers it. */
-export type UnseenPart = 'program' | 'arguments' | 'shellText' | 'code';
+export type UnseenPart = 'program' | 'arguments' | 'shellText' | 'code' | 'command';
 
 export function findUnseenPart(record: ViolationRecord): UnseenPart | undefined {
   const { executablePath } = record;
@@ -245,9 +263,12 @@ export function findUnseenPart(record: ViolationRecord): UnseenPart | undefined 
   const command = toShellCommand(record);
   if (command === undefined && dangerOf(executablePath)?.class === 'interpreter') return 'code';
   const applet = isMultiCall(executablePath) ? command?.command[0]?.replace(/^-/, '') : undefined;
-  if (!isShell(applet ?? executablePath)) return undefined;
   // Without -c, a shell reads its text from a file or from its input.
-  return command === undefined || structureOf(command).textIndex === undefined ? 'shellText' : undefined;
+  if (isShell(applet ?? executablePath))
+    return command === undefined || structureOf(command).textIndex === undefined ? 'shellText' : undefined;
+  // A wrapper or the loader can start any program, also a shell.
+  if (!hasShellName(executablePath, 'restricted')) return undefined;
+  return command !== undefined && kindOfCommand(command, executablePath) === 'fixed' ? undefined : 'command';
 }
 
 /** What acknowledging some records of a policy now does to its alerts. */
@@ -290,13 +311,25 @@ export function alertKey(record: ViolationRecord): string {
   return JSON.stringify([
     workloadKey(record),
     record.containerName,
-    record.executablePath,
+    findGeneratedName(record) ?? record.executablePath,
     fileUseOf(record),
     record.action,
     outcomeOf(record),
     causeOf(record),
     isConditionReason(record.reason) ? record.caller : undefined,
   ]);
+}
+
+/** A tenant can name a file like a pattern, so the result is no string. */
+function findGeneratedName(record: ViolationRecord): { readonly pattern: string } | undefined {
+  const path = mayBeDropped(record) ? listablePath(record) : undefined;
+  if (path === undefined) return undefined;
+  const pattern = generatedPattern(path, {
+    isCreated: record.fileState === 'Created',
+    hasSiblings: record.loadedAs === 'Library',
+    isOnWritableVolume: isOnWritableVolume(record),
+  });
+  return pattern === undefined ? undefined : { pattern };
 }
 
 /**
@@ -307,7 +340,13 @@ function repeatKey(record: ViolationRecord): string {
   const isOfPod = ['droppedProgram', 'applicationShell'].includes(causeOf(record));
   const keepsName = ['StatefulSet', 'Pod'].includes(workloadOf(record).kind);
   const pod = isOfPod ? [record.podName, keepsName && record.containerId] : [];
-  return JSON.stringify([alertKey(record), pod, record.arguments, record.argumentsTruncated === true]);
+  return JSON.stringify([
+    alertKey(record),
+    record.executablePath,
+    pod,
+    record.arguments,
+    record.argumentsTruncated === true,
+  ]);
 }
 
 /** Equal for the pods of a workload, and for the pods of an image that run once. */

@@ -91,6 +91,8 @@ export function withRecordedArguments(
 
 /** Records whose latest occurrences differ describe different execs, one of which the other policy let pass. */
 function mayBeSameExec(one: ViolationRecord, other: ViolationRecord): boolean {
+  // A process that was found running is no exec that another policy has denied.
+  if ((one.origin === 'snapshot') !== (other.origin === 'snapshot')) return false;
   const areBothRecorded = one.arguments !== undefined && other.arguments !== undefined;
   if (areBothRecorded && !isDeepStrictEqual(one.arguments, other.arguments)) return false;
   return (
