@@ -20,6 +20,7 @@ it('names the policies whose advice it leaves out, and finds an intruder among t
     web.exec(SHELL, UPTIME);
     await cluster.advance('2s');
   }
+  workloads.at(-1)?.exec('/tmp/libjna.so', { fileState: 'Created', loadedAs: 'Library' });
   await cluster.untilQuiet();
 
   const output = await cluster.run('violations -A');

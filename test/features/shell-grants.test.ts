@@ -100,6 +100,16 @@ it.each<[string, (web: MemoryWorkload, cluster: MemoryCluster) => unknown, strin
   expect(web.exec('/tmp/miner', { fileState: 'Created' })).toBe('reported');
 });
 
+it('serves a workload that unpacks a library, and does not allow the library', async () => {
+  const { cluster, web } = await startMonitoring();
+  const load = () => web.exec('/tmp/libjna.so', { fileState: 'Created', loadedAs: 'Library' });
+  load();
+  shell(web, 'uptime');
+  await cluster.untilQuiet();
+  expect(await cluster.run(`${GRANT} --yes --wait`)).toContain('only shell commands: 1 other violation');
+  expect([shell(web, 'uptime'), load()]).toEqual(['allowed', 'reported']);
+});
+
 it('grants nothing to a workload that has been protected since', async () => {
   const { cluster, web } = await startMonitoring();
   shell(web, 'id');

@@ -1,11 +1,13 @@
 // Records Events on pods: refused, unenforced and late containers, and violations. Events are rate limited for each pod
 // and for the node, and never block the caller.
 
+import { createTokenBucket } from '@runtime-enforcer/api/base/token-bucket';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import {
   AGENT_COMPONENT,
   CONTAINER_EVENT,
   containerFieldPath,
+  describeUncheckedStart,
 } from '@runtime-enforcer/api/resources/container-event';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
@@ -27,6 +29,8 @@ const BOUNDED_EVENTS = {
   ofNode: { burst: 8, refillMs: 15_000 },
   ofPod: { burst: 3, refillMs: 60_000 },
 };
+/** Enough for the containers of a full node. Kubelet writes three Events for each of their starts. */
+const UNCHECKED_START_EVENTS = { burst: 250, refillMs: 15_000 };
 /** The API server deletes an Event one hour after its last update. */
 const RENEW_AFTER_MS = 1_800_000;
 const MAX_RENEWALS = 4;
@@ -80,6 +84,7 @@ export function createPodNotices(parts: {
   };
 
   const hasBudget = createEventBudget(BOUNDED_EVENTS);
+  const uncheckedStarts = createTokenBucket(UNCHECKED_START_EVENTS);
   let rateLimited = 0;
   const takeToken = ({ namespace, podName }: Pick<BoundContainer, 'namespace' | 'podName'>): boolean => {
     const isAllowed = hasBudget(`${namespace}/${podName}`, performance.now());
@@ -112,11 +117,15 @@ export function createPodNotices(parts: {
       const text = `starts unchecked because of ${chartValue}: ${reason}`;
       noteContainer(pod, name, CONTAINER_EVENT.unenforced, text);
     },
-    boundLate(container) {
-      if (container.state !== 'enforced' || !takeToken(container)) return;
+    boundLate(container, unchecked) {
+      if (container.state !== 'enforced') return;
+      // Only this Event shows an unchecked start, and a reboot causes one for many containers at once.
+      const isOwed = unchecked !== undefined && uncheckedStarts.take(performance.now());
+      if (!isOwed && !takeToken(container)) return;
       renewAt.delete(container.containerId);
-      const text = 'ran before it was bound to its policy; it is checked from now on';
-      noteRunning(container, CONTAINER_EVENT.boundLate, text);
+      const what =
+        unchecked === undefined ? 'ran before it was bound to its policy' : describeUncheckedStart(unchecked);
+      noteRunning(container, CONTAINER_EVENT.boundLate, `${what}; it is checked from now on`);
     },
     notEnforceable(container) {
       if (takeToken(container)) noteNotEnforceable(container);

@@ -3,6 +3,7 @@ import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import type { BoundContainer, ContainerIdentity, IdentifiedContainer } from '../base/bound-container.ts';
 import type { SandboxedRuntimeError } from './sandboxed-runtime.ts';
 import type { ImplicitPolicies } from './policy-choice.ts';
+import type { ProcessStart } from './first-process.ts';
 import type { RunningPrograms } from './running-programs.ts';
 
 /** A policy that applies to a container is not loaded. */
@@ -29,6 +30,8 @@ export interface BindResult {
 export interface LateContainer extends BoundContainer {
   /** The policies that did not check it until now. */
   readonly latePolicies: readonly PolicyKey[];
+  /** Its first process, just after it was bound. Undefined if that is not known. */
+  readonly start?: ProcessStart | undefined;
 }
 
 /** What a comparison of containers with the BPF maps has found and changed. */

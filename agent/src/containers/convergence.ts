@@ -19,6 +19,7 @@ import {
 } from './binding-transition.ts';
 import { PolicyNotReadyError, type ReconcileReport } from './container-binder.ts';
 import type { ContainerLocator } from './container-locator.ts';
+import { readProcessStart } from './first-process.ts';
 import type { InheritedSlots } from './inherited-slots.ts';
 import { choosePolicies, releaseRules, type ImplicitPolicies } from './policy-choice.ts';
 import { isProcessPresent, NotEnforceableError } from './sandboxed-runtime.ts';
@@ -173,7 +174,7 @@ export class Convergence {
       replaced === undefined && this.#parts.boundBefore?.has(container.cgroupId) === true;
     const ranUnchecked = phase === 'running' && !wasCheckedByPreviousAgent;
     if (ranUnchecked && (latePolicies.length > 0 || beginsLearning))
-      report.boundLate.push({ ...container, latePolicies });
+      report.boundLate.push({ ...container, latePolicies, start: readProcessStart(container.pid) });
     else if (hadSlot && state !== 'waiting' && !hasFailed) report.kept++;
   }
 }

@@ -4,7 +4,7 @@ import { uptime } from 'node:os';
 import { readMounts } from '../kernel/mount-info.ts';
 import type { Slot } from './slot-entry.ts';
 import { isProcessPresent } from './sandboxed-runtime.ts';
-import { isGone, processesBelow, readMountNamespace } from './running-programs.ts';
+import { isGone, PF_FORKNOEXEC, processesBelow, readMountNamespace } from './running-programs.ts';
 
 /** Search limit for the first process. crun with the systemd driver creates one child cgroup. */
 const STARTING_CGROUPS_MAX = 16;
@@ -12,6 +12,9 @@ const STARTING_CGROUPS_MAX = 16;
 const TICK_MS = 10;
 /** The index of `starttime` among the fields of /proc/PID/stat that follow the task's name. */
 const START_TIME_FIELD = 19;
+
+/** Likewise, the index of `flags`. */
+const FLAGS_FIELD = 6;
 
 /** The first process of a container, in the host's pid namespace. */
 export interface ContainerProcess {
@@ -81,15 +84,29 @@ export function isFirstProcessOf({
  * its first process. Without that process, it is a moment ago, which holds for a container that has not started yet.
  */
 export function readStartTime(pid: number): number {
+  const latestMs = Date.now() - 2 * TICK_MS;
+  return Math.min(readProcessStart(pid)?.startedMs ?? latestMs, latestMs);
+}
+
+export interface ProcessStart {
+  /** Milliseconds since 1970, up to two ticks too early. */
+  readonly startedMs: number;
+  /** False while a container's first process is still the runtime's, which waits to execute the entrypoint. */
+  readonly hasExecuted: boolean;
+}
+
+/** Undefined if the process has ended. Synchronous, because /proc is in memory. */
+export function readProcessStart(pid: number): ProcessStart | undefined {
   const nowMs = Date.now();
-  const latestMs = nowMs - 2 * TICK_MS;
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    const ticks = Number(text.slice(text.lastIndexOf(')') + 2).split(' ')[START_TIME_FIELD]);
-    const startedMs = Math.floor(nowMs - uptime() * 1_000 + ticks * TICK_MS) - TICK_MS;
-    return startedMs > 0 ? Math.min(startedMs, latestMs) : latestMs;
+    const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
+    const startedMs =
+      Math.floor(nowMs - uptime() * 1_000 + Number(fields[START_TIME_FIELD]) * TICK_MS) - TICK_MS;
+    const hasExecuted = (Number(fields[FLAGS_FIELD]) & PF_FORKNOEXEC) === 0;
+    return startedMs > 0 ? { startedMs, hasExecuted } : undefined;
   } catch {
-    return latestMs;
+    return undefined;
   }
 }
 

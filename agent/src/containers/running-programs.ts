@@ -20,7 +20,7 @@ const MEMFD = Buffer.from('/memfd:');
 const DOTTED = Buffer.from('/..');
 const SLASH = 0x2f;
 /** The kernel's flag of a task that has not executed anything since it was forked. */
-const PF_FORKNOEXEC = 0x40;
+export const PF_FORKNOEXEC = 0x40;
 
 /** The executable of one process of a container. */
 export interface RunningProgram {

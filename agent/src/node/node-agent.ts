@@ -31,7 +31,7 @@ import type { NriContainer, NriPodSandbox } from '../nri/messages.ts';
 import { createNriPlugin, type NriPlugin } from '../nri/plugin.ts';
 import type { ViolationTracker } from '../violations/violation-tracker.ts';
 import type { AgentStatus } from './agent-status.ts';
-import type { ContainerNotices } from './binding-reporter.ts';
+import { type ContainerNotices, findUncheckedStart, hasRunUnchecked } from './binding-reporter.ts';
 import { ContainerWatch, type PodSource } from './container-watch.ts';
 import { CounterReading } from './counter-reading.ts';
 import { createEnforcementWatch, type EnforcementWatch } from './enforcement-watch.ts';
@@ -240,7 +240,9 @@ export class NodeAgent {
   }
 
   #onBoundLate(container: LateContainer): void {
-    this.#parts.notices?.boundLate?.(container);
+    const { notices, policies } = this.#parts;
+    const unchecked = findUncheckedStart(container, (key) => policies.policy(key));
+    if (hasRunUnchecked(container)) notices?.boundLate?.(container, unchecked);
     void this.#checkVolumes(container);
     this.#processCheck.add(container);
   }

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { isImplicit, isProductPod, isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findDebugAccess } from '@runtime-enforcer/api/policy/debug-container';
+import { readLatestInitStart } from '@runtime-enforcer/api/policy/init-runs';
 import { describeLink, recordsOf } from '@runtime-enforcer/api/policy/links';
 import { toCallFacts, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
@@ -13,7 +14,7 @@ import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { describeVerdict, type ExecVerdict, judgeExec } from '@runtime-enforcer/api/status/exec-verdict';
-import { imagesOf, otherImageName } from '@runtime-enforcer/api/status/pod-containers';
+import { type ContainerEvent, imagesOf, otherImageName } from '@runtime-enforcer/api/status/pod-containers';
 import type { PodWorkload, WorkloadReference } from '@runtime-enforcer/api/resources/workload';
 import type { JudgedExec, PodVolume } from '@runtime-enforcer/api/status/known-file';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
@@ -42,6 +43,7 @@ import { findInitFilling, mountOf } from '../views/pod-volumes.ts';
 import { findAgents, findContainerEvents, listPodsByName, listPolicies } from '../views/protection-facts.ts';
 import { formatAdvice, formatBranches } from '../output/advice.ts';
 import type { NamespacePods } from '../views/attack-response.ts';
+import { describeFoundRunning, describeGaps } from '../views/undenied-runs.ts';
 import { formatEvidence } from '../views/violation-evidence.ts';
 import { adviseOnNeed, listAllowCommands, toBranches } from '../views/next-steps.ts';
 import { describeDebugAccess, guide } from '../views/violation-remedies.ts';
@@ -71,6 +73,8 @@ interface Question extends ExplainedPod {
 interface Explanation {
   readonly exec: JudgedExec;
   readonly verdict: ExecVerdict;
+  /** Sentences about the past, in which the program ran or could run. */
+  readonly undenied: readonly string[];
   /** Undefined unless the exec is a violation, and one is stored. */
   readonly evidence: ViolationEvidence | undefined;
   /** Only if there is evidence. */
@@ -92,14 +96,24 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
   const connection = await context.connect();
   const found = await findPod(connection, note);
   const container = containerOf(found.pod, options.text('container'), terminal.note);
-  const exec = await readExec(context, connection, { ...found, container, path, caller, command });
+  const { exec, events } = await readExec(context, connection, {
+    ...found,
+    container,
+    path,
+    caller,
+    command,
+  });
   // Applications unpack new libraries, and rarely change those of the image.
   if (options.flag('changed')) exec.fileState = options.flag('library') ? 'Created' : 'Modified';
   if (options.flag('library')) exec.loadedAs = 'Library';
   const verdict = judgeExec(exec);
   const isViolation = verdict.outcome === 'denied' || verdict.outcome === 'reported';
   const response = isViolation ? await findNextSteps(connection, exec, verdict) : NOTHING_TO_DO;
-  const explanation = { exec, verdict, ...response };
+  const undenied = [
+    ...describeFoundRunning(exec, verdict.resolvedPath),
+    ...(await describeGaps(connection, exec, found.pod, events)),
+  ];
+  const explanation = { exec, verdict, undenied, ...response };
   for (const line of describeRecentlyDisplaced(verdict.basis.objecting, exec.nowMs)) note(`warning: ${line}`);
 
   if (isDataFormat(format)) {
@@ -109,7 +123,7 @@ export const explain: RunCommand = async (context, [operand = '', pathText = '',
     printLine(terminal, paintVerdict(verdict, terminal.colors));
     const evidence = response.evidence === undefined ? [] : ['', ...formatEvidence(response.evidence)];
     const steps = isWide ? ['', ...verdict.steps.map(({ question, answer }) => `${question} ${answer}`)] : [];
-    for (const line of [...evidence, ...steps]) printLine(terminal, escapeLine(line));
+    for (const line of [...undenied, ...evidence, ...steps]) printLine(terminal, escapeLine(line));
     if (!isWide) note('To see each step of the decision, add -o wide.');
     for (const line of adviceOn(explanation, found.pod, connection.namespace)) note(line);
     for (const line of adviceOnProblem(verdict, nodeOf(found.pod))) note(line);
@@ -128,7 +142,7 @@ async function readExec(
   { terminal, now }: CommandContext,
   connection: Connection,
   { pod, podWorkload, workload, container, path, caller, command }: Question,
-): Promise<Writable<JudgedExec>> {
+): Promise<{ exec: Writable<JudgedExec>; events: readonly ContainerEvent[] | undefined }> {
   const { client, namespace } = connection;
   const labels = labelsOf(pod);
   const nodeName = nodeOf(pod);
@@ -140,7 +154,7 @@ async function readExec(
   const running = pod.status?.containerStatuses?.find(
     ({ name, state }) => name === container && state?.running,
   );
-  return {
+  const exec = {
     labels,
     isProductPod: isProductPod({ namespace, labels }, productNamespaces),
     nowMs: now().getTime(),
@@ -161,15 +175,17 @@ async function readExec(
     volume: volumeOf(pod, container, path),
     policies,
   };
+  return { exec, events };
 }
 
-function volumeOf({ spec }: Pod, container: string, path: string): PodVolume | undefined {
+function volumeOf({ spec, status }: Pod, container: string, path: string): PodVolume | undefined {
   const mount = mountOf(spec, container, path);
   if (mount === undefined) return undefined;
   const filling = findInitFilling(spec, mount)?.kind;
   return {
     isReadOnly: mount.isReadOnly,
     initMedium: filling && (filling === 'inMemory' ? 'memory' : 'disk'),
+    initStartedMs: readLatestInitStart(spec ?? {}, status ?? {}),
   };
 }
 
@@ -177,7 +193,7 @@ async function findNextSteps(
   { client, namespace }: Connection,
   { podName, path, policies: neighbours }: JudgedExec,
   { basis, resolvedPath }: ExecVerdict,
-): Promise<Omit<Explanation, 'exec' | 'verdict'>> {
+): Promise<Omit<Explanation, 'exec' | 'verdict' | 'undenied'>> {
   const { file, objecting, subject, callRecord } = basis;
   const exec = {
     ...pickOccurrence(callRecord),
@@ -213,7 +229,7 @@ function pickOccurrence(record: ViolationRecord | undefined) {
   return { firstObservedTimestamp, lastObservedTimestamp, matchedUsers };
 }
 
-function toData({ exec, verdict, allowCommands }: Explanation): Record<string, unknown> {
+function toData({ exec, verdict, undenied, allowCommands }: Explanation): Record<string, unknown> {
   const { basis, ...fields } = verdict;
   return {
     pod: exec.podName,
@@ -222,6 +238,7 @@ function toData({ exec, verdict, allowCommands }: Explanation): Record<string, u
     ...fields,
     violates: basis.objecting.map(({ metadata }) => metadata.name),
     remedies: allowCommands,
+    warnings: undenied.length > 0 ? undenied : undefined,
   };
 }
 

@@ -17,7 +17,7 @@ import {
 } from '../output/workload-row.ts';
 import { listWorkloadSteps } from '../plans/next-commands.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
-import { UNLISTABLE_NOTE } from '../views/workload-rows.ts';
+import { UNCHECKED_NOTE, UNLISTABLE_NOTE } from '../views/workload-rows.ts';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 
 /** No policy applies to an exempt workload. */
@@ -58,6 +58,8 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const rows = states.flatMap((state) => found.filter((row) => row.state === state));
   for (const row of rows.filter(({ note }) => note.includes(UNLISTABLE_NOTE)))
     terminal.note(escapeUnprintable(`warning: ${row.kind} ${row.namespace}/${row.name}: ${UNLISTABLE_NOTE}`));
+  for (const row of rows.filter(({ note }) => note.includes(UNCHECKED_NOTE)))
+    terminal.note(escapeUnprintable(`warning: ${row.kind} ${row.namespace}/${row.name}: ${row.note}`));
   for (const row of rows.filter(({ pods, state }) => pods === 0 && state === 'notEnforceable'))
     terminal.note(
       escapeUnprintable(

@@ -3,7 +3,11 @@
 import { type ExclusionReason, findPlatformExclusion } from '@runtime-enforcer/api/status/agent-placement';
 import { isProductPod, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
-import { containerFieldPath } from '@runtime-enforcer/api/resources/container-event';
+import {
+  containerFieldPath,
+  describeUncheckedStart,
+  parseUncheckedStart,
+} from '@runtime-enforcer/api/resources/container-event';
 import { toPolicyKey, type PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import {
   type ContainerEvent,
@@ -20,6 +24,7 @@ import { findOpeningEnd } from '@runtime-enforcer/api/policy/opening-end';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { isFinished, labelsOf, type Pod, textsOf } from '../base/kube-types.ts';
 import { findWorkloadOf, type PodOwners } from '../cluster/pod-owners.ts';
+import { containerNames } from '../cluster/workloads.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 
 /** A pod and its enforcement state. */
@@ -171,6 +176,25 @@ export function uncheckedReason(pod: Pod, container: string, events: readonly Co
   return eventsOfPod(pod.metadata, pod.spec?.nodeName, events).find(
     (event) => event.fieldPath === containerFieldPath(container) && isUnchecked(event),
   )?.message;
+}
+
+/** A clause for each container of the pods that started unchecked although its policy existed. */
+export function describeUncheckedStarts(
+  pods: readonly Pod[],
+  events: readonly ContainerEvent[] = [],
+  container?: string,
+): string[] {
+  const clauses: string[] = [];
+  for (const pod of pods) {
+    for (const event of eventsOfPod(pod.metadata, pod.spec?.nodeName, events)) {
+      const start = parseUncheckedStart(event);
+      if (start === undefined) continue;
+      const name = containerNames(pod).find((each) => containerFieldPath(each) === event.fieldPath);
+      if (name !== undefined && name === (container ?? name))
+        clauses.push(`container ${name} of pod ${pod.metadata.name} ${describeUncheckedStart(start)}`);
+    }
+  }
+  return clauses;
 }
 
 function enforcementOf(pod: Pod, { state, note }: PodVerdict): Enforcement {

@@ -11,7 +11,12 @@ import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows
 import { leastClosed, leastProtected } from '@runtime-enforcer/api/status/workload-state';
 import type { Pod } from '../base/kube-types.ts';
 import type { WorkloadPolicyUse, WorkloadRow } from '../output/workload-row.ts';
-import { type JudgedPod, judgePods, type ProtectionFacts } from './pod-protection.ts';
+import {
+  describeUncheckedStarts,
+  type JudgedPod,
+  judgePods,
+  type ProtectionFacts,
+} from './pod-protection.ts';
 import { findUnlistable } from './shell-offer.ts';
 import {
   groupByWorkload,
@@ -24,6 +29,8 @@ import {
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
 import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 
+/** Part of the note on a container that started unchecked. */
+export const UNCHECKED_NOTE = ' ran unchecked from ';
 export const UNLISTABLE_NOTE =
   'its shell texts vary, and no entry can list them, so protect mode denies them';
 
@@ -174,6 +181,10 @@ class NamespaceIndex {
       else if (policies.length > 0) note = 'some pods have no policy';
     }
     if (this.#unlistable.has(key)) note = [note, UNLISTABLE_NOTE].filter(Boolean).join('; ');
+    const [gap, ...further] = describeUncheckedStarts(pods, this.#facts.containerEvents);
+    const others =
+      further.length > 0 ? `, and so did ${further.length} more (see the Events ContainerBoundLate)` : '';
+    if (gap !== undefined) note = [note, gap + others].filter(Boolean).join('; ');
     if (this.#facts.pods === undefined) note = 'not verified: you may not see its pods';
 
     const row: WorkloadRow = {

@@ -7,11 +7,11 @@ import { STACK_VALUES } from '../../harness/telemetry/prometheus-stack.ts';
 import { guideBlockWith, startTeamAlerts, type TeamAlerts } from '../../harness/telemetry/team-alerts.ts';
 import { type ControllerScrape, scrapeController } from '../../harness/whole-cluster/controller-scrape.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
-import { CONTROLLERS, install } from '../../harness/whole-cluster/installation.ts';
+import { AGENTS, CONTROLLERS, install } from '../../harness/whole-cluster/installation.ts';
 import { createKubectlUser, STARTS, STARTS_MS } from '../../harness/whole-cluster/kubectl-user.ts';
 import { note } from '../../harness/whole-cluster/notes.ts';
 import { collectorCount, podsOf, waitForAgent } from '../../harness/whole-cluster/product-pods.ts';
-import { deployment, SHELL } from '../../harness/whole-cluster/workload.ts';
+import { deployment, SHELL, SLEEP } from '../../harness/whole-cluster/workload.ts';
 import { printProgress } from '../../../tools/host/progress.ts';
 import { describeDenialGuide } from './denial-guide.ts';
 
@@ -127,3 +127,44 @@ it('ends the alert when the violation is acknowledged', async () => {
 });
 
 describeDenialGuide(() => ({ cluster: started().cluster, messages }));
+
+it('pages for a dropped program that keeps running after a reset, and explains the gap', async () => {
+  const { cluster, operator, tenant } = started();
+  const path = '/tmp/survivor';
+  const script = `/usr/bin/cp ${SLEEP} ${path}; until ${path} 86400; do ${SLEEP} 5; done`;
+  await tenant.kubectl('apply -f -', deployment('worker', 'app', script));
+  await tenant.kubectl(`rollout status deployment/worker ${STARTS}`);
+  const awaitPage = (text: string) =>
+    eventually(`the page "${text}"`, () => pages.find((each) => each.includes(text)), STARTS_MS);
+  await awaitPage(`Denied ${path} in Deployment shop/worker`);
+
+  // Usually the container is faster than the agent. To make that certain, the agent is held back.
+  const holdAgent = (held: string | null) =>
+    operator.kubectl(
+      `patch daemonset ${AGENTS} -p ${JSON.stringify({ spec: { template: { spec: { nodeSelector: { held } } } } })}`,
+    );
+  const nodeTimeMs = async () => Number(await cluster.node.read('date', '+%s')) * 1_000;
+  const isRunning = async () => (await cluster.node.run('pgrep', '-x', 'survivor')).code === 0 || undefined;
+  const resetMs = await nodeTimeMs();
+  await cluster.node.reboot();
+  await holdAgent('true');
+  await eventually('the dropped program runs', isRunning, STARTS_MS);
+  const runningMs = await nodeTimeMs();
+  await holdAgent(null);
+  await waitForAgent(operator);
+  await awaitLeader();
+  await awaitPage(`Ran ${path} in Deployment shop/worker`);
+  expect(await isRunning()).toBe(true);
+
+  const question = `runtime-enforcer explain deploy/worker ${path} -n shop`;
+  const { stdout } = await cluster.user.kubectl(question.split(' '));
+  await note(stdout);
+  expect(stdout).toContain(`${path} was found running in pod worker-`);
+  expect(stdout).toMatch(/Count: .*ran 1 time/);
+  const [, from = '', until = ''] = /ran unchecked from (\S+) to (\S+),/.exec(stdout) ?? [];
+  expect(Date.parse(from)).toBeGreaterThanOrEqual(resetMs);
+  expect(Date.parse(from)).toBeLessThanOrEqual(runningMs);
+  expect(Date.parse(until)).toBeGreaterThan(runningMs);
+  const { stderr } = await cluster.user.kubectl(['runtime-enforcer', 'workloads', '-n', 'shop']);
+  expect(stderr).toMatch(new RegExp(`shop/worker: .* ran unchecked from ${from} to ${until}`));
+});

@@ -3,6 +3,7 @@
 
 import { hash } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { uptime } from 'node:os';
 import { CONTAINER_LOG_DIRECTORY } from '@runtime-enforcer/agent/containers/kubelet-discovery';
 import { type NriContainer, nriCodecs, type NriPodSandbox } from '@runtime-enforcer/agent/nri/messages';
 import {
@@ -19,6 +20,7 @@ import type { ContainerSpec } from './workload-objects.ts';
 
 /** The fields of /proc/PID/stat after the name, up to the bounds of the environment. */
 const STAT_FIELDS = 50;
+const START_TICKS_FIELD = 18;
 
 const GVISOR = '/usr/bin/runsc';
 
@@ -166,7 +168,11 @@ export class MemoryRuntime {
     // The nodes share /proc, and no two cgroups have the same inode number.
     const pid = FIRST_PID + files.inodeOf(cgroup);
     files.write(`${cgroup}/cgroup.procs`, `${pid}\n`);
-    files.write(`/proc/${pid}/stat`, `${pid} (init) S${' 0'.repeat(STAT_FIELDS)}`);
+    const fields = Array.from({ length: STAT_FIELDS }, () => 0).with(
+      START_TICKS_FIELD,
+      Math.floor(uptime() * 100),
+    );
+    files.write(`/proc/${pid}/stat`, `${pid} (init) S ${fields.join(' ')}`);
     files.link(`/proc/${pid}/ns/mnt`, (inode) => `mnt:[${inode}]`);
     if (sandbox.runtimeHandler !== '') files.link(`/proc/${pid}/exe`, () => GVISOR);
     const running = { sandbox, container: { ...created, pid }, pid, cgroupId: BigInt(files.inodeOf(cgroup)) };

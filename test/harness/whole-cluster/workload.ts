@@ -13,8 +13,12 @@ export const LOOP_PATHS = [SHELL, LS, SLEEP];
 /** An in-memory directory of {@link createBoundPod}, unaffected by a full disk. */
 export const COUNTS = '/counts';
 
-/** A Deployment whose container starts two programs over and over, as YAML. */
-export function deployment(name: string, container: string): string {
+/** A Deployment whose container runs a script, as YAML. By default, that starts two programs over and over. */
+export function deployment(
+  name: string,
+  container: string,
+  script = `while true; do ${SLEEP} 2; ${LS} / > /dev/null; done`,
+): string {
   const labels = { app: name };
   return yamlText({
     apiVersion: 'apps/v1',
@@ -31,7 +35,7 @@ export function deployment(name: string, container: string): string {
             {
               name: container,
               image: TOOLBOX_IMAGE,
-              command: [SHELL, '-c', `while true; do ${SLEEP} 2; ${LS} / > /dev/null; done`],
+              command: [SHELL, '-c', script],
             },
           ],
         },

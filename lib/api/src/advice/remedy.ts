@@ -53,7 +53,7 @@ const KNOWN_CAUSES: readonly KnownCause[] = [
   {
     matches: ({ initFile }) => initFile === 'Changed',
     advice:
-      'it was written while another container could write the volume, or by the init container that runs it, so initFiles does not cover it; leave it to an earlier init container',
+      'it was written while another container could write the volume, or by the init container that runs it, so initFiles does not cover it; leave it to an earlier init container, or replace the pod if its init containers have run twice',
   },
   {
     matches: ({ initFile }) => initFile === 'Unknown',

@@ -1,4 +1,9 @@
-import { CONTAINER_EVENT, containerFieldPath, REFUSAL_MARK } from '../resources/container-event.ts';
+import {
+  CONTAINER_EVENT,
+  containerFieldPath,
+  parseUncheckedStart,
+  REFUSAL_MARK,
+} from '../resources/container-event.ts';
 import { MAX_IMAGE_CHARACTERS } from '../resources/limits.ts';
 import { repositoryOf } from '../schema/image-reference.ts';
 import { isObject } from '../schema/validators.ts';
@@ -119,10 +124,11 @@ export function otherImageName(pod: PodWithContainers, container: string): strin
   return repositoryOf(shown) === repositoryOf(written) ? undefined : shown;
 }
 
-/** Keeps the latest of each agent's Events for each container, oldest first. */
+/** Keeps the latest of each agent's Events for each container, oldest first, and before them each earlier unchecked start. */
 export function toContainerEvents(events: readonly AgentEvent[]): readonly ContainerEvent[] {
   const timeOf = ({ lastTimestamp = '' }: AgentEvent): number => Date.parse(lastTimestamp) || 0;
   const newest = new Map<string, ContainerEvent>();
+  const starts: ContainerEvent[] = [];
   for (const event of events.filter(isContainerEvent).sort((one, other) => timeOf(one) - timeOf(other))) {
     const { reason = '', message = '', involvedObject } = event;
     const {
@@ -133,10 +139,12 @@ export function toContainerEvents(events: readonly AgentEvent[]): readonly Conta
     } = involvedObject;
     const nodeName = event.source?.host ?? '';
     const key = JSON.stringify([podNamespace, podName, podUid, fieldPath, nodeName]);
+    const replaced = newest.get(key);
+    if (replaced !== undefined && parseUncheckedStart(replaced) !== undefined) starts.push(replaced);
     newest.delete(key);
     newest.set(key, { podNamespace, podName, podUid, fieldPath, nodeName, reason, message });
   }
-  return [...newest.values()];
+  return [...starts, ...newest.values()];
 }
 
 export function isContainerEvent({ reason = '' }: AgentEvent): boolean {

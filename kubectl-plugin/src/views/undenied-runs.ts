@@ -1,0 +1,53 @@
+// What `explain` adds to its verdict, which is about the next exec: when the program ran, or could run, without a check.
+import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { parseUncheckedStart } from '@runtime-enforcer/api/resources/container-event';
+import { workloadOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
+import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload';
+import type { JudgedExec } from '@runtime-enforcer/api/status/known-file';
+import type { ContainerEvent } from '@runtime-enforcer/api/status/pod-containers';
+import type { Pod } from '../base/kube-types.ts';
+import type { Connection } from '../cluster/connection.ts';
+import { findWorkloadOf, readPodOwners } from '../cluster/pod-owners.ts';
+import { describeUncheckedStarts } from './pod-protection.ts';
+import { listPodsByName } from './protection-facts.ts';
+
+/** Sentences for the container of the question, in its pod or in all pods of its workload. They are not escaped. */
+export async function describeGaps(
+  { client, namespace }: Connection,
+  exec: JudgedExec,
+  pod: Pod,
+  events: readonly ContainerEvent[] = [],
+): Promise<string[]> {
+  let pods = [pod];
+  if (exec.workload !== undefined && events.some((event) => parseUncheckedStart(event) !== undefined)) {
+    const all = [...((await listPodsByName(client, namespace))?.values() ?? pods)];
+    const owners = await readPodOwners(client, all);
+    pods = all.filter((each) => isAskedAbout(findWorkloadOf(each, owners), exec));
+  }
+  return describeUncheckedStarts(pods, events, exec.container).map(
+    (clause) => `Earlier, ${clause}. That policy neither denied nor counted the execs of that time.`,
+  );
+}
+
+/** A sentence for each pod in which an agent found the file running. Such a record has no caller, so it fits every question. */
+export function describeFoundRunning(exec: JudgedExec, path: string): string[] {
+  const records = exec.policies
+    .flatMap(recordsOf)
+    .filter(
+      (each) =>
+        each.origin === 'snapshot' && each.executablePath === path && each.containerName === exec.container,
+    )
+    .filter((each) => each.podName === exec.podName || isAskedAbout(workloadOfRecord(each), exec));
+  const times = new Map(
+    records.map((each) => [each.podName, each.lastObservedTimestamp.replace(/\.\d+/, '')]),
+  );
+  return Array.from(
+    times,
+    ([podName, time]) =>
+      `${path} was found running in pod ${podName} at ${time}. No policy stops a process that already runs.`,
+  );
+}
+
+function isAskedAbout(owner: WorkloadReference | undefined, { workload }: JudgedExec): boolean {
+  return workload !== undefined && owner?.kind === workload.kind && owner.name === workload.name;
+}
