@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import { containersOf } from '@runtime-enforcer/api/learning/hook-command';
 import { isImplicit, isProductPod, isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findDebugAccess } from '@runtime-enforcer/api/policy/debug-container';
@@ -13,6 +12,7 @@ import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
+import { mayStandFor } from '@runtime-enforcer/api/shell/redaction-mark';
 import { describeVerdict, type ExecVerdict, judgeExec } from '@runtime-enforcer/api/status/exec-verdict';
 import { type ContainerEvent, imagesOf, otherImageName } from '@runtime-enforcer/api/status/pod-containers';
 import type { PodWorkload, WorkloadReference } from '@runtime-enforcer/api/resources/workload';
@@ -369,7 +369,10 @@ function parseCaller(text: string | undefined): string | undefined {
 function mayBeKubectlExec(exec: RecordedExec, pod: Pod): boolean {
   const { caller, command } = toCallFacts(exec);
   const handlers = handlerCommandsOf(containersOf(pod.spec).get(exec.containerName));
-  return caller === RUNTIME && !handlers.values().some((each) => isDeepStrictEqual(each, command));
+  return (
+    caller === RUNTIME &&
+    !handlers.values().some((each) => command !== undefined && mayStandFor(command, each))
+  );
 }
 
 /** The policies of the namespace, or only the named one for a user who may not list them. */

@@ -34,6 +34,7 @@ const FOLDERS: Readonly<Record<string, Layers>> = {
     ['schema'],
     ['paths', 'platform'],
     ['shell'],
+    ['credentials'],
     ['resources'],
     ['policy'],
     ['learning'],

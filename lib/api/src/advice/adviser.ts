@@ -162,11 +162,13 @@ function answerForText(each: Case, entry: OfferedEntry): Answer {
   const ofText = isBesideInjection ? 'textBesideInjection' : 'text';
   if (entry.kind === 'listed') return toAnswer(ofText, entry.settings, entry.caveats, 'if intended, ');
   if (entry.kind === 'unlistable' && entry.wider !== undefined) {
-    const { entry: text, costs } = entry.wider;
-    const wider = { allowedShellCommands: [text] };
-    if (passes(restricted, wider, exec))
-      return toAnswer('wideText', wider, costs, 'only wide holes fit, so ');
+    const { settings, costs } = entry.wider;
+    const why =
+      entry.cause === 'varies' ? 'only wide holes fit, so ' : `${entry.why}; to allow it all the same, `;
+    if (passes(restricted, settings, exec)) return toAnswer('wideText', settings, costs, why);
   }
+  if (entry.kind === 'unlistable' && entry.cause === 'credential')
+    return { cause: `${condition}; ${entry.why}`, options: [] };
 
   const answer =
     entry.kind === 'unlistable'

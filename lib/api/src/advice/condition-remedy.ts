@@ -72,10 +72,14 @@ function listCommand(
   const own = toShellCommand(exec);
   if (own === undefined)
     return 'the policy does not record arguments, so give its command to explain after "--", or set violationArguments: Record to see it';
-  const { caller } = toCallFacts(exec);
+  const { caller, command: unredacted = [] } = toCallFacts(exec);
   if (caller === RUNTIME || !hasShellName(exec.executablePath, 'restricted')) {
-    const { command } = own;
-    const constant = toConstant([{ ...own, count: 1 }]);
+    // The command of a probe stands in the pod's spec, and only a constant entry can list it.
+    const isFromSpec = caller === RUNTIME && exec.isCommandGiven === true;
+    const command = isFromSpec ? unredacted : own.command;
+    const constant = toConstant([{ ...own, command, count: 1 }]);
+    if (constant.kind === 'unlistable' && constant.cause === 'credential' && caller === RUNTIME)
+      return `${constant.why}; for a probe or hook, give its command from the pod's spec to explain after "--"`;
     if (constant.kind !== 'listed') return constant.why;
     return { allowedCommands: [caller === RUNTIME ? { command } : { command, startedBy: 'Anyone' }] };
   }

@@ -7,7 +7,7 @@ import type { Settings } from '../resources/rule-settings.ts';
  * - `program`: allow one file. `suspectProgram`: a shell of the application, or a written file, has started it.
  *   `writtenFile`: the container may have written it.
  * - `text`: an entry for a shell's text. `textBesideInjection`: another text of its caller adds to a known one.
- *   `wideText`: the entry's program can run a value.
+ *   `wideText`: the entry has a cost of its own, such as a program that can run a value, or a script that was downloaded.
  * - `injection`: allow a text that adds to a known one, or a program that only such a text names.
  * - `flagged`: allow a changed program, or the host's files. `unchecked`: end a whole check.
  * - `directory`: allow every library beside one that the container wrote.

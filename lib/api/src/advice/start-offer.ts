@@ -132,7 +132,9 @@ function toEntry(
   const isNamed = (path: string) => named.some((word) => path === word || path.endsWith(`/${word}`));
   const children = starts.flatMap((start) => start.children).filter((path) => !isNamed(path));
   const mayBeListed = listedTexts(rules.executables).length > 0;
-  const needsShell = answer.kind === 'unlistable' || (answer.kind === 'unrecorded' && !mayBeListed);
+  const needsShell =
+    (answer.kind === 'unlistable' && answer.cause !== 'credential') ||
+    (answer.kind === 'unrecorded' && !mayBeListed);
   return {
     text: command && showCommand(command),
     ...answer,

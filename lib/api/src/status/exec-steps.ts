@@ -15,7 +15,12 @@ import { managerOf, type AppliedPolicy, type PolicySelection } from '../policy/a
 import { isCanary, monitorWindowOf, readPolicyBinding } from '../policy/binding.ts';
 import type { JudgedExec, KnownFile } from './known-file.ts';
 import type { MatcherStep } from '../policy/matcher.ts';
-import { decideRecorded, toCallFacts, type RecordedExec } from '../policy/recorded-exec.ts';
+import {
+  decideRecorded,
+  isHiddenByRedaction,
+  toCallFacts,
+  type RecordedExec,
+} from '../policy/recorded-exec.ts';
 import { describeShellMismatch } from '../policy/shell-mismatch.ts';
 import { describeException } from '../policy/setting-texts.ts';
 import { resolveRules, type EffectiveRules } from '../policy/effective-rules.ts';
@@ -208,11 +213,12 @@ function answerOf(
 ): string {
   if (pattern !== undefined) return `yes: ${pattern}`;
   if (holds) return 'yes';
+  const isCommandUnknown = file.arguments === undefined || isHiddenByRedaction(rules, file);
   if (setting === 'allowedShellCommands') {
-    if (file.arguments === undefined) return 'assumed not to; give the command after --';
+    if (isCommandUnknown) return 'assumed not to; give the command after --';
     return `no: ${describeShellMismatch(rules, file) ?? 'the entries are too large for the kernel'}`;
   }
-  const isUnknown = setting === 'allowedCommands' && file.arguments === undefined;
+  const isUnknown = setting === 'allowedCommands' && isCommandUnknown;
   return isUnknown ? 'assumed not to be; give the command after --' : 'no';
 }
 

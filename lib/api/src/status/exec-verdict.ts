@@ -17,7 +17,12 @@ import { selectAmong, type AppliedPolicy, type PolicySelection } from '../policy
 import { explainSteps, type ExplainedStep } from './exec-steps.ts';
 import { findKnownFile, type JudgedExec, type KnownFile } from './known-file.ts';
 import { followLink, type Link, recordsOf } from '../policy/links.ts';
-import { toCallFacts, type RecordedExec, decideRecordedUnderAll } from '../policy/recorded-exec.ts';
+import {
+  toCallFacts,
+  type RecordedExec,
+  decideRecordedUnderAll,
+  isHiddenByRedaction,
+} from '../policy/recorded-exec.ts';
 import { provisionalWorkload } from '../resources/pod-workload.ts';
 import { subjectOf, type ExceptionSubject } from '../policy/exceptions.ts';
 import type { JointDecision } from '../policy/matcher.ts';
@@ -90,6 +95,12 @@ export function judgeExec(exec: JudgedExec): ExecVerdict {
   const fileAssumption = findFileAssumption(known, exec, applied);
   const callerAssumption = exec.caller === undefined ? findCallerAssumption(file, applied) : undefined;
   const assumptions = [findLinkAssumption(exec, link, file, applied), fileAssumption, callerAssumption];
+  if (
+    objections.some(
+      ({ rules, reason }) => isConditionReason(reason) && isHiddenByRedaction(rules.executables, file),
+    )
+  )
+    assumptions.push('its redacted value is not the one that an entry lists');
   const answer = toAnswer(byPolicy, nodeEffect, enforcementProblem);
   const laterRun = answer === 'denied' ? describeLaterInitRun(known, exec, applied) : undefined;
   return {

@@ -6,7 +6,8 @@ import { isConditionReason, type ViolationRecord } from '../resources/violation.
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import type { EnforcementFacts } from './confirmation.ts';
 import { recordsOf } from '../policy/links.ts';
-import { listablePath, toRecordedCall, type RecordedExec } from '../policy/recorded-exec.ts';
+import { listablePath, toCallFacts, toRecordedCall, type RecordedExec } from '../policy/recorded-exec.ts';
+import { mayStandFor } from '../shell/redaction-mark.ts';
 import { withRecordedArguments } from './violation-rows.ts';
 import type { PodWorkload } from '../resources/workload.ts';
 import type { Writable } from '../base/writable.ts';
@@ -105,7 +106,10 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
   if (record?.foreignRoot === true) file.foreignRoot = true;
   if (callRecord !== undefined) Object.assign(file, toKnownCall(callRecord, records, exec.policies));
   if (caller !== undefined) file.caller = caller;
-  if (command !== undefined) file.arguments = command.map(escapeArgument);
+  if (command !== undefined) {
+    file.arguments = command.map(escapeArgument);
+    file.isCommandGiven = true;
+  }
   return {
     file,
     records: fitting,
@@ -117,9 +121,9 @@ export function findKnownFile(exec: JudgedExec, path: string): KnownFile {
 
 function isOfCall(record: ViolationRecord, { caller, command }: JudgedExec): boolean {
   if (caller !== undefined && record.caller !== caller) return false;
-  return (
-    command === undefined || JSON.stringify(record.arguments) === JSON.stringify(command.map(escapeArgument))
-  );
+  if (command === undefined) return true;
+  const isEqual = JSON.stringify(record.arguments) === JSON.stringify(command.map(escapeArgument));
+  return isEqual || mayStandFor(toCallFacts(record).command ?? [], command);
 }
 
 /** From a violation, or else from the pod's volumes, or else from the question. */
