@@ -42,7 +42,7 @@ export async function findPolicies(
   const namespaces = new Set(elsewhere.map(({ metadata }) => metadata.namespace ?? ''));
   throw new PluginError(
     `ClusterWorkloadPolicy ${quote(name)} does not apply in namespace ${quote(namespace)}`,
-    `choose one of its namespaces with -n: ${shortList([...namespaces])}`,
+    `choose one of its namespaces with -n: ${shortList([...namespaces], 'policy list -A')}`,
   );
 }
 

@@ -144,9 +144,21 @@ function describeStatus(terminal: Terminal, policy: WorkloadPolicy): void {
     printLine(terminal, `  ${terminal.colors.yellow(escapeUnprintable(`${node}: ${code} ${message}`))}`);
   const lost = status.nodesTransitioning.filter((each) => reasonOf(each) === 'Unreachable');
   if (lost.length > 0)
-    writeLine(terminal, field('Unreachable', shortList(lost.map(({ nodeName }) => nodeName))));
+    writeLine(
+      terminal,
+      field(
+        'Unreachable',
+        shortList(
+          lost.map(({ nodeName }) => nodeName),
+          'policy show -o yaml',
+        ),
+      ),
+    );
   for (const { reason, nodeNames } of status.nodesExcluded ?? [])
-    writeLine(terminal, field('Excluded', `${shortList(nodeNames)}: ${describeExclusion(reason)}`));
+    writeLine(
+      terminal,
+      field('Excluded', `${shortList(nodeNames, 'policy show -o yaml')}: ${describeExclusion(reason)}`),
+    );
   describeConditions(terminal, status.conditions);
 }
 

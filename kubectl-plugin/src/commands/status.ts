@@ -115,7 +115,9 @@ function describeSummary(summary: Summary): Line[] {
   const { all, protect, monitor, ready, failed, notConfirmed } = policies;
   const unseen = 'not visible to you';
   const without =
-    agents === undefined || agents.without.length === 0 ? '' : `, none on ${shortList(agents.without)}`;
+    agents === undefined || agents.without.length === 0
+      ? ''
+      : `, none on ${shortList(agents.without, 'status -o yaml')}`;
   const onNodes = agents?.nodes === undefined ? '' : ` on ${counted(agents.nodes, 'node')}`;
   const { unreadablePolicies } = violations;
   const uncounted =

@@ -44,7 +44,10 @@ export function checkExcludedNodes({ excludedNodes = new Map(), pods }: ClusterF
   return groupsOf([...excludedNodes], ([, reason]) => reason).map((group): Finding => {
     const names = new Set(group.map(([name]) => name));
     const [[firstName, reason]] = group;
-    const subject = names.size === 1 ? `node ${firstName}` : `${names.size} nodes (${shortList([...names])})`;
+    const subject =
+      names.size === 1
+        ? `node ${firstName}`
+        : `${names.size} nodes (${shortList([...names], 'status --pods -A')})`;
     const base = { check: 'excluded-nodes', severity: 'note', subject } as const;
     const affected = itemsOf(pods).filter(
       ({ nodeName, enforcement }) => names.has(nodeName) && enforcement.state !== 'finished',

@@ -79,7 +79,7 @@ it('reports a finding of several nodes once', () => {
     findings: findings.slice(0, node === 'b' ? 2 : 1),
   }));
   expect(mergeNodeFindings(results).map(({ subject }) => subject)).toEqual([
-    '4 nodes (a, b, c, …)',
+    '4 nodes (a, b, c, d)',
     'node b',
   ]);
 });

@@ -21,7 +21,6 @@ import { groupsOf } from '../base/groups.ts';
 
 /** A new namespace gets its service account within seconds, and admits no pod until then. */
 const ACCOUNT_WAIT_MS = 30_000;
-const SHOWN_NODES = 3;
 
 export interface NodeCheck {
   readonly client: ApiClient;
@@ -66,9 +65,7 @@ export async function checkNodes(nodes: readonly Node[], check: NodeCheck): Prom
 export function mergeNodeFindings(results: readonly NodeResult[]): Finding[] {
   const all = results.flatMap(({ node, findings }) => findings.map((finding) => ({ node, finding })));
   return groupsOf(all, ({ finding }) => JSON.stringify(finding)).map((group) => {
-    const shown = group.slice(0, SHOWN_NODES).map(({ node }) => node);
-    if (group.length > SHOWN_NODES) shown.push('…');
-    const names = shown.join(', ');
+    const names = group.map(({ node }) => node).join(', ');
     const subject = group.length === 1 ? `node ${names}` : `${counted(group.length, 'node')} (${names})`;
     return { ...group[0].finding, subject };
   });

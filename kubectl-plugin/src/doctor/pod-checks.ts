@@ -37,7 +37,8 @@ export function checkPods(facts: ClusterFacts): readonly Finding[] {
         ? `${group.length} pods of ${alike.length} workloads, such as ${podsSubject(pod, 1)}`
         : podsSubject(pod, group.length);
       const which = pod.policies.length > 1 ? 'a policy' : `policy "${pod.policyName}"`;
-      const message = `${which} is not enforced: ${pod.why}`;
+      const others = isSummary ? ' (for all of them, see "status --pods -A")' : '';
+      const message = `${which} is not enforced: ${pod.why}${others}`;
       const repair = pod.policy
         ? `${KUBECTL} describe pod ${pod.podName} -n ${pod.namespace}`
         : repairWithoutPolicy(pod, facts);

@@ -18,7 +18,6 @@ import { CHANGE_GRACE_MS, isJoining, isLeaving, isRecent, servedNodes } from './
 import { groupsOf } from '../base/groups.ts';
 import { KUBECTL, PLUGIN } from '../base/programs.ts';
 
-const SHOWN_NAMESPACES = 3;
 const SHOWN_NODES = 3;
 
 interface PolicyIssue extends NodeIssue {
@@ -49,7 +48,6 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
     .map((policy) => {
       const where = issuesOf(policy)
         .filter(isOfPolicy)
-        .slice(0, SHOWN_NODES)
         .map(({ nodeName, code, message = '' }) => `${nodeName}: ${code} ${message}`.trim());
       return aboutPolicy(policy, `the policy failed to load on some nodes (${where.join('; ')})`);
     });
@@ -66,7 +64,10 @@ export function checkRollouts(facts: ClusterFacts, explained: readonly Finding[]
   );
   const findings = [...failed, ...unreadable, ...checkNodes(facts, explained)];
   if (stale.length > 0) {
-    const names = shortList(stale.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+    const names = shortList(
+      stale.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`),
+      'policy list -A',
+    );
     findings.push({
       check: 'controller',
       severity: 'error',
@@ -157,9 +158,7 @@ export function checkClusterPolicies(facts: ClusterFacts): readonly Finding[] {
         ({ code, namespace }) => code === 'Failed' && !ofNodes.has(namespace),
       );
       if (own.length === 0 && ofNodes.size > 0) return [];
-      const where = own
-        .slice(0, SHOWN_NAMESPACES)
-        .map(({ namespace, message }) => `${namespace}: ${message}`);
+      const where = own.map(({ namespace, message }) => `${namespace}: ${message}`);
       const ready = status.conditions.find(({ type }) => type === 'Ready');
       const message =
         failedNamespaces === 0

@@ -108,7 +108,7 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
   const covered = await listCoveredNamespaces(target);
   const notes: Note[] = [];
   if (covered.length > 0) {
-    const where = `${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
+    const where = `${counted(covered.length, 'namespace')}: ${shortList(covered, 'policy list -A')}`;
     notes.push({
       warning: `this deletes the policy with its exceptions and violations. It applies to ${where}`,
     });
@@ -117,7 +117,7 @@ async function planClusterDeletion({ target, existing, outage }: ClusterRelease)
   async function check(): Promise<Progress> {
     const left = await listCoveredNamespaces(target);
     if (left.length === 0) return { done: ['It no longer applies to any namespace.'] };
-    const timeout = createControllerTimeout(`it is still in force in: ${shortList(left)}`);
+    const timeout = createControllerTimeout(`it is still in force in: ${shortList(left, 'policy list -A')}`);
     // Without a controller, nothing removes the managed policies, so waiting cannot help.
     if (outage !== undefined) throw timeout;
     return { pending: `it is still in force in ${counted(left.length, 'namespace')}`, timeout };

@@ -181,7 +181,9 @@ async function listManagedStatuses(client: Connection['client'], name: string) {
 function describeExcludedPods(statuses: ReadonlyMap<string, WorkloadPolicyStatus>): readonly string[] {
   const namespaces = [...statuses.keys()].filter((each) => statuses.get(each)?.excludedNodes !== undefined);
   if (namespaces.length === 0) return [];
-  return [`Some pods in ${shortList(namespaces)} are not enforceable, because no agent runs on their nodes.`];
+  return [
+    `Some pods in ${shortList(namespaces, 'workloads -A')} are not enforceable, because no agent runs on their nodes.`,
+  ];
 }
 
 /** Until the pod template and all pods name the policy, and the new pods are available. Undefined: name none. */
@@ -247,7 +249,7 @@ function describeFinishedRollout(
   others: readonly string[],
 ): Progress {
   if (others.length > 0 && policy !== undefined) {
-    const pending = `these pods do not name policy ${quote(policy)}: ${shortList(others)}`;
+    const pending = `these pods do not name policy ${quote(policy)}: ${shortList(others, 'kubectl get pods --show-labels')}`;
     const advice = 'delete them; if their successors lack the label too, an admission webhook changes it';
     return { pending, timeout: new PluginError(`${title}: ${pending}`, advice) };
   }
@@ -256,6 +258,8 @@ function describeFinishedRollout(
   if (total === 1) result = 'its pod is new';
   // With `autoBind`, admission labels new pods.
   const notes =
-    others.length > 0 ? [{ warning: `these pods still name a policy: ${shortList(others)}` }] : [];
+    others.length > 0
+      ? [{ warning: `these pods still name a policy: ${shortList(others, 'status --pods')}` }]
+      : [];
   return { notes, done: [`${title}: ${result}.`] };
 }

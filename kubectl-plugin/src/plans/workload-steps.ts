@@ -295,7 +295,7 @@ function findProtectStep(workload: WorkloadDetails): WorkloadStep {
   }
   const denied = findActiveDenials(own);
   if (denied.length > 0)
-    return manual(`protect mode would deny ${shortList(denied)}`, violationsCommand(row));
+    return manual(`protect mode would deny ${shortList(denied, 'violations')}`, violationsCommand(row));
   const remarks = row.state === 'withoutPolicy' ? [row.note] : [];
   remarks.push(...describeOwnModes(own, 'monitor'));
   return findSharing(workload, own, 'protect') ?? automatic(['protect'], metadata.name, remarks);
