@@ -267,3 +267,25 @@ it("names the pods that still exist, and answers the alert's command after the w
   expect(stderr).toMatch(/Its pods have ended.*\n.* > violations\.json/);
   expect((await cluster.run('explain statefulset/other /tmp/miner')).code).toBe(1);
 });
+
+it.each([
+  ['2025-12-31T00:00:00Z', /^Denied: /],
+  ['2026-01-02T00:00:00Z', /^Not confirmed: init containers have run since/],
+])('judges a changed file on a volume whose init container started at %s', async (startedAt, verdict) => {
+  const violations = [record(0, '/plugins/aws', { fileState: 'Volume', initFile: 'Changed' })];
+  const cluster = createShop({ violations }, { ...IMAGE_ONLY, initFiles: 'Allow' });
+  const volumeMounts = [{ name: 'plugins', mountPath: '/plugins' }];
+  cluster.put(PODS, {
+    metadata: { name: 'web-0', labels: LABELS },
+    spec: {
+      nodeName: 'node-1',
+      initContainers: [{ name: 'copy', volumeMounts }],
+      containers: [{ name: 'app', volumeMounts }],
+      volumes: [{ name: 'plugins', emptyDir: {} }],
+    },
+    status: { initContainerStatuses: [{ name: 'copy', state: { terminated: { startedAt } } }] },
+  });
+  const { stdout, stderr } = await cluster.run('explain web-0 /plugins/aws');
+  expect(stdout).toMatch(verdict);
+  expect(stderr).toContain('replace the pod');
+});
