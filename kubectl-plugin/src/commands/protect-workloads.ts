@@ -26,8 +26,8 @@ import {
   type CheckedWorkload,
   previewFirstStarts,
   previewRestarts,
-  rulesSinceOf,
 } from '../plans/unseen-starts.ts';
+import { rulesSinceOf } from '../views/workload-readiness.ts';
 import { describeDenying } from '../plans/unprotection.ts';
 import {
   type Candidate,

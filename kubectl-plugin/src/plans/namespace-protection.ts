@@ -29,7 +29,7 @@ import {
   type Protection,
   readNamespaces,
 } from './protection-writes.ts';
-import { rulesSinceOf } from './unseen-starts.ts';
+import { rulesSinceOf } from '../views/workload-readiness.ts';
 import { awaitPolicy } from './waits.ts';
 
 /** Writes a policy for all pods of each namespace. */

@@ -24,6 +24,7 @@ import type { ClusterRequest } from '../rules/cluster-trial.ts';
 import { findAgents } from '../views/protection-facts.ts';
 import { rulesFor } from '../views/violation-remedies.ts';
 import { listWorkloads, type NamespaceWorkloads } from '../views/workload-pods.ts';
+import { rulesSinceOf } from '../views/workload-readiness.ts';
 import { describeObstacle, type InitFilesObstacle, offerInitFiles } from './init-files.ts';
 import { hasImageFiles } from './namespace-policy.ts';
 import { CONTINUE, type Plan, PLUGIN, reporting, saying, toWarnings, type Wait, type Write } from './plan.ts';
@@ -39,7 +40,7 @@ import { warnOfRecordings } from './recording.ts';
 import { previewRefusals } from './refusal-preview.ts';
 import { createWithRules, describeNextApply, planRefusalForHelm, writeRules } from './rule-additions.ts';
 import { offerShellExceptions } from './shell-exceptions.ts';
-import { type CheckedWorkload, previewFirstStarts, previewRestarts, rulesSinceOf } from './unseen-starts.ts';
+import { type CheckedWorkload, previewFirstStarts, previewRestarts } from './unseen-starts.ts';
 import { previewTasks } from './workload-tasks.ts';
 
 const PAST_TENSES = { create: 'created', update: 'updated', convert: 'converted' } as const;

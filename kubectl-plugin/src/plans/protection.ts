@@ -68,7 +68,7 @@ import {
   type Protection,
   readNamespaces,
 } from './protection-writes.ts';
-import { rulesSinceOf } from './unseen-starts.ts';
+import { rulesSinceOf } from '../views/workload-readiness.ts';
 import { awaitClusterPolicy } from './waits.ts';
 import type { Note } from '../base/terminal.ts';
 

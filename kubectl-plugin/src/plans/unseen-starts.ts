@@ -2,18 +2,15 @@
 // known only if that start took place under the rules that are about to deny.
 import type { V1PersistentVolumeClaim } from '@kubernetes/client-node';
 import { persistentMounts } from '@runtime-enforcer/api/learning/learning-coverage';
-import { EVIDENCE_ANNOTATION } from '@runtime-enforcer/api/resources/api-names';
-import type { ObjectMeta } from '@runtime-enforcer/api/resources/object-meta';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import type { Pod, Stored } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, type TypedResource } from '../cluster/objects.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
+import { RULES_SINCE_ANNOTATION } from '../views/workload-readiness.ts';
 import { toWarnings } from './plan.ts';
 import type { Warning } from '../base/terminal.ts';
 
-/** Policy annotation: when `protect` last added rules. */
-const RULES_SINCE_ANNOTATION = `${EVIDENCE_ANNOTATION}-since`;
 const CLAIMS: TypedResource<Stored<V1PersistentVolumeClaim>> = {
   group: '',
   version: 'v1',
@@ -38,14 +35,6 @@ export function withRulesSince(object: KubeObject, now: Date): KubeObject {
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
-/** Since when a policy has its present rules, in milliseconds since 1970. An edit by another tool does not count. */
-export function rulesSinceOf({
-  creationTimestamp,
-  annotations,
-}: Pick<ObjectMeta, 'creationTimestamp' | 'annotations'>): number {
-  return Math.max(toMs(creationTimestamp), toMs(annotations.get(RULES_SINCE_ANNOTATION)));
-}
-
 /** Warns of the workloads without a pod that is younger than its rules. */
 export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly Warning[] {
   const titles = workloads
@@ -54,7 +43,7 @@ export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly
   if (titles.length === 0) return [];
   const subject = `${counted(titles.length, 'workload')} ${titles.length === 1 ? 'has' : 'have'}`;
   return toWarnings([
-    `${subject} not started under these rules, and may fail at the next start: ${shortList(titles)}`,
+    `${subject} not started under these rules, and may fail at the next start: ${titles.join(', ')}`,
   ]);
 }
 
@@ -82,7 +71,7 @@ export async function previewFirstStarts(
     .map(({ title }) => title);
   if (titles.length === 0) return [];
   return toWarnings([
-    `no first start on an empty persistent volume was seen under these rules, so a new volume may fail in: ${shortList(titles)}`,
+    `no first start on an empty persistent volume was seen under these rules, so a new volume may fail in: ${titles.join(', ')}`,
   ]);
 }
 

@@ -1,4 +1,5 @@
 // What the workloads of a namespace run and a policy does not allow, from their specs, the violations and learning.
+import { findLearnedStarts } from '@runtime-enforcer/api/learning/shell-starts';
 import { execsOfProposal } from '@runtime-enforcer/api/learning/simulation';
 import { type ExecutablePath, parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { isProductPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
@@ -92,6 +93,28 @@ export function findFindings(
   return findings;
 }
 
+/** What the spec and learning show of one workload. The files violate the policy; the shells are not decided yet. */
+export function findUnreported(
+  sources: Pick<FindingSources, 'policy' | 'policies'>,
+  subject: Subject,
+  proposal: WorkloadPolicyProposal | undefined,
+): Finding[] {
+  const pods = subject.template === undefined ? subject.pods : [subject.template, ...subject.pods];
+  const findings = withoutRepeats([
+    ...pods.flatMap((pod) => findInSpec(sources, subject, pod)),
+    ...findLearned(sources.policy, subject, proposal),
+  ]);
+  const pod = subject.pods[0] ?? subject.template;
+  if (proposal === undefined || pod === undefined) return findings;
+  for (const container of proposal.spec.rulesByContainer.keys()) {
+    for (const start of findLearnedStarts(proposal, container, pod.spec)) {
+      const exec = { ...start, ...placeOf(subject, pod, container) };
+      findings.push({ source: 'learning', exec, proposal: proposal.metadata.name });
+    }
+  }
+  return findings;
+}
+
 function withoutRepeats(findings: readonly Finding[]): Finding[] {
   const seen = new Set<string>();
   return findings.filter((finding) => {
@@ -125,7 +148,7 @@ function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) 
   };
 }
 
-function findInSpec({ policy, policies }: FindingSources, subject: Subject, pod: Pod): Finding[] {
+function findInSpec({ policy, policies }: Pick<FindingSources, 'policy' | 'policies'>, subject: Subject, pod: Pod): Finding[] {
   const findings: Finding[] = [];
   for (const { container, fromVolumes, usesHostFiles } of findSpecStarts(pod.spec)) {
     if (fromVolumes.length === 0 && !usesHostFiles) continue;
@@ -189,8 +212,10 @@ function findLearned(
     const mount = isUndated ? mountOf(pod.spec, containerName, executablePath) : undefined;
     if (mount !== undefined) exec = withFilling(exec, findInitFilling(pod.spec, mount));
     const decision = decide(policy, exec);
-    if (decision.outcome === 'violation' && !isConditionReason(decision.reason))
-      findings.push({ source: 'learning', exec, proposal: proposal.metadata.name });
+    if (decision.outcome !== 'violation' || isConditionReason(decision.reason)) continue;
+    const observation = proposal.status?.observations.find((each) => fileKey(each) === fileKey(exec));
+    if (observation?.origins.join() === 'exec') exec = { ...exec, origin: 'exec' };
+    findings.push({ source: 'learning', exec, proposal: proposal.metadata.name });
   }
   return findings;
 }

@@ -34,6 +34,7 @@ export type WorkloadKey = string;
 export interface WorkloadObject {
   readonly key: WorkloadKey;
   readonly owner: WorkloadKey | undefined;
+  readonly creationTimestamp?: string | undefined;
   /** The pod template as a pod. Its name is the key, which no real pod can have. */
   readonly template: Pod;
   readonly labels: Readonly<Record<string, string>>;
@@ -76,6 +77,7 @@ export function toWorkloadObject(object: Workload, resource: WorkloadResource): 
   return {
     key,
     owner: toWorkloadKey(readController(object.metadata)),
+    creationTimestamp: object.metadata.creationTimestamp,
     template,
     labels,
     progress: hasRollouts(resource) ? progressOf(object, resource) : undefined,

@@ -15,6 +15,7 @@ import { isTemporary, MAX_TEMPORARY_BYTES, toStoredExceptions } from '../resourc
 import { fromExceptedWorkload, isSameWorkload } from '../resources/workload.ts';
 import { repositoryOf } from '../schema/image-reference.ts';
 import { type ExceptionScope, hasEnded } from './exceptions.ts';
+import { endWaiting } from './waiting.ts';
 
 type Exceptions = readonly PolicyException[];
 
@@ -122,10 +123,12 @@ export function setOpening(
 
 /** Puts a scope into monitor mode without an end, or with `protect` takes that back. Its other settings stay. */
 export function setExemption(
-  exceptions: Exceptions,
+  given: Exceptions,
   scope: ExceptionScope,
   mode: PolicyMode,
 ): PolicyException[] {
+  // An exemption replaces the waiting of its scope, which a later round would end.
+  const exceptions = endWaiting(given, (each) => isSameScope(each, scope));
   const isExemption = (each: PolicyException) =>
     each.mode === 'monitor' && each.until === undefined && isSameScope(each, scope);
   if (mode === 'monitor')

@@ -1,0 +1,65 @@
+// A workload that is not ready for protect mode waits in monitor mode. Its exception is an ordinary one, which every
+// release enforces alike. Only its reason shows that a later round of `protect --ready-after` may withdraw it.
+import { isPerRunKind } from '../resources/pod-workload.ts';
+import { clusterException, type PolicyException } from '../resources/policy-exception.ts';
+import { hasNoSettings, splitSettings, withoutServerDefault } from '../resources/rule-settings.ts';
+import { toExceptedWorkload, type WorkloadReference } from '../resources/workload.ts';
+import { parseWith } from '../schema/validators.ts';
+import type { ExceptionScope } from './exceptions.ts';
+
+/** Stored policies have this text, so it never changes. */
+export const WAITING_REASON = 'waits until it is ready for protect mode';
+
+export function isWaiting({ mode, until, reason, workload, image }: PolicyException): boolean {
+  const isNarrow = workload !== undefined || image !== undefined;
+  return isNarrow && mode === 'monitor' && until === undefined && reason === WAITING_REASON;
+}
+
+interface WaitingWorkload {
+  readonly namespace: string;
+  readonly workload: WorkloadReference;
+  /** Those that would begin to deny, each with its repository. */
+  readonly containers: readonly (readonly [container: string, image: string])[];
+  /** False if another of its containers denies already, and must continue to. */
+  readonly isWhole: boolean;
+}
+
+/** The next run of a Job or a bare pod has another name, so it waits by image and container. */
+export function toWaitingScopes({ namespace, workload, containers, isWhole }: WaitingWorkload): ExceptionScope[] {
+  const byImage = containers.map(([container, image]) => ({ namespace, image, container }));
+  // A tenant can write any text as an image, and one invalid exception would stop the switch of the whole cluster.
+  if (isPerRunKind(workload.kind) && byImage.every((scope) => parseWith(clusterException, scope).ok)) return byImage;
+  const byName = { namespace, workload: toExceptedWorkload(workload) };
+  return isWhole ? [byName] : containers.map(([container]) => ({ ...byName, container }));
+}
+
+/** The new exceptions come first, so that one with `mode: protect` still overrides them. */
+export function addWaiting(
+  exceptions: readonly PolicyException[],
+  scopes: readonly ExceptionScope[],
+): PolicyException[] {
+  const known = new Set(exceptions.filter(isWaiting).map(scopeKey));
+  const added: PolicyException[] = [];
+  for (const scope of scopes) {
+    if (!known.has(scopeKey(scope))) added.push({ ...scope, mode: 'monitor', reason: WAITING_REASON });
+    known.add(scopeKey(scope));
+  }
+  return [...added, ...exceptions];
+}
+
+/** Withdraws the mode of the selected waiting exceptions. Settings that were merged into one of them stay. */
+export function endWaiting(
+  exceptions: readonly PolicyException[],
+  isSelected: (exception: PolicyException) => boolean = () => true,
+): PolicyException[] {
+  return exceptions.flatMap((each) => {
+    if (!isWaiting(each) || !isSelected(each)) return [each];
+    const { mode: _monitor, reason: _waiting, ...others } = each;
+    return hasNoSettings(splitSettings(withoutServerDefault(each.executables)).rest) ? [] : [others];
+  });
+}
+
+/** Equal for scopes that are written alike. */
+export function scopeKey({ namespace, workload, image, container }: ExceptionScope): string {
+  return JSON.stringify([namespace, workload?.kind, workload?.name, image, container]);
+}
