@@ -94,11 +94,11 @@ describe.each(['cluster', 'namespace shop'])('of "protect %s"', (scope) => {
     velero.exec('/shared/plugin', LEFT);
     await cluster.untilQuiet();
     const preview = await cluster.run(`protect ${scope} --mode protect --dry-run`);
-    expect(preview).toMatch(/shop\/dex runs .*\n.*\/shared\/tool from volume shared, as its spec shows/);
-    expect(preview).toMatch(/shop\/velero runs .*\n.*\/shared\/plugin, as a violation shows/);
+    expect(preview).toMatch(/shop\/dex: .*\/shared\/tool, as its spec shows/);
+    expect(preview).toMatch(/shop\/velero: .*\/shared\/plugin, seen once/);
 
     await follow(cluster, preview);
-    expect(await cluster.run(`protect ${scope} --mode protect`)).not.toContain(TASK);
+    expect(await cluster.run(`protect ${scope} --mode protect`)).toContain('0 need a change');
     expect([dex.exec(TOOL, LEFT), velero.exec('/shared/plugin', LEFT)]).toEqual(['allowed', 'allowed']);
     expect(dex.exec(TOOL, CHANGED)).toBe('denied');
   });
@@ -109,7 +109,9 @@ describe.each(['cluster', 'namespace shop'])('of "protect %s"', (scope) => {
     web.exec('/tmp/miner', { fileState: 'Created' });
     web.exec('/shared/miner', CHANGED);
     await cluster.untilQuiet();
-    const preview = await cluster.run(`protect ${scope} --mode protect`);
+    const ofSwitch = commandsOf(await cluster.run(`protect ${scope} --mode protect`));
+    expect(ofSwitch.map((command) => command.split(' ')[0])).toEqual(['explain', 'violations']);
+    const preview = await cluster.run(`protect ${scope} --dry-run`);
     expect(commandsOf(preview).map((command) => command.split(' ')[0])).toEqual(['explain', 'explain']);
     for (const command of commandsOf(preview))
       expect((await cluster.tryRun(command)).stderr).toContain('If this is an attack');

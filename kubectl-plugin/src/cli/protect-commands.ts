@@ -17,6 +17,10 @@ const CONVERT: OptionSpec = {
   flags: '--convert',
   help: 'turn a namespace default into a policy for all pods, with its exceptions',
 };
+const READY_AFTER: OptionSpec = {
+  flags: '--ready-after <time>',
+  help: 'with --mode protect: protect only the workloads that are ready and were observed this long; the others wait in monitor mode',
+};
 const NO_WAIT: OptionSpec = { flags: '--no-wait', help: 'do not wait until the change takes effect' };
 const OUTPUT = outputOption('json', 'yaml');
 const WAIT: readonly OptionSpec[] = [
@@ -90,6 +94,7 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         options: [
           { flags: '-l, --selector <selector>', help: 'only the namespaces with these labels' },
           MODE,
+          READY_AFTER,
           ...RESTRICT,
           repeatable('--deny <path>', 'also deny this path or pattern'),
           { flags: '--init-files', help: 'add initFiles: Allow to an existing policy; a new one has it' },
@@ -97,10 +102,14 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
           CONVERT,
           ...WRITE,
         ],
-        mainOptions: ['--mode', '--restrict', '--selector', '--dry-run'],
+        mainOptions: ['--mode', '--ready-after', '--restrict', '--selector', '--dry-run'],
         examples: [
           ['protect cluster --restrict', FIRST_STEP],
           ['protect cluster --mode protect', 'Deny those programs and shells'],
+          [
+            'protect cluster --mode protect --ready-after 7d',
+            'Deny them only in the workloads that are ready',
+          ],
           ['protect cluster', 'Report only the programs that are not from their image'],
           [
             'protect cluster -l stage=production --dry-run',
@@ -115,8 +124,8 @@ export const PROTECT_COMMANDS: readonly CommandSpec[] = [
         details:
           'Creates the policy only-images in each namespace, or updates the policy that already applies to all pods. Asks on a terminal before protect mode begins. Waits for the nodes, unless -o is given.',
         operands: [{ ...NAMESPACE, repeated: true }],
-        options: [MODE, ...RESTRICT, CONVERT, ...WRITE],
-        mainOptions: ['--mode', '--restrict', '--dry-run'],
+        options: [MODE, READY_AFTER, ...RESTRICT, CONVERT, ...WRITE],
+        mainOptions: ['--mode', '--ready-after', '--restrict', '--dry-run'],
         examples: [
           ['protect namespace shop billing', 'Report every program that is not from its image; deny nothing'],
           ['protect namespace shop --mode protect', 'Deny those programs'],

@@ -22,11 +22,7 @@ import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { withoutFutileWaits } from '../plans/break-glass.ts';
 import { PLUGIN } from '../plans/plan.ts';
 import { describeNext, NOTHING_DENIED } from '../plans/protection-writes.ts';
-import {
-  type CheckedWorkload,
-  previewFirstStarts,
-  previewRestarts,
-} from '../plans/unseen-starts.ts';
+import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/unseen-starts.ts';
 import { rulesSinceOf } from '../views/workload-readiness.ts';
 import { describeDenying } from '../plans/unprotection.ts';
 import {

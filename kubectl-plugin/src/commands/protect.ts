@@ -2,6 +2,7 @@ import type { NamespaceSelector } from '@runtime-enforcer/api/resources/cluster-
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
+import { parseDuration } from '../base/duration.ts';
 import { UsageError } from '../base/plugin-error.ts';
 import {
   type CommandContext,
@@ -94,6 +95,7 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
     mode: modeOf(options),
     converts: options.flag('convert'),
     allowsLearned,
+    readyAfter: readReadyAfter(options),
     additions: Object.keys(additions).length > 0 ? additions : undefined,
   };
   if (format.kind === 'table') return protection;
@@ -102,6 +104,18 @@ function readProtection({ terminal }: CommandContext, options: CommandOptions): 
     ...protection,
     show: (objects) => printObjects(terminal, format, { objects, single: objects.length === 1, type }),
   };
+}
+
+/** @throws UsageError */
+function readReadyAfter(options: CommandOptions): Protection['readyAfter'] {
+  const text = options.text('ready-after');
+  if (text === undefined) return undefined;
+  if (modeOf(options) !== 'protect') throw new UsageError('--ready-after requires --mode protect');
+  if (options.flag('convert') || options.text('selector') !== undefined)
+    throw new UsageError(
+      '--ready-after judges only the pods that the policy has monitored, so give --selector or --convert in an earlier command',
+    );
+  return { text, ms: parseDuration(text, '--ready-after') };
 }
 
 /** @throws UsageError */

@@ -195,7 +195,8 @@ describe('by printed commands alone, an application keeps its texts and an injec
     expect(offer).not.toMatch(/shellCallers|To record|LEFT OUT/);
     await follow(ALLOW, offer);
     const adoption = await run('protect cluster --mode protect --no-wait');
-    expect(adoption).not.toMatch(/not recorded|protect mode denies these/);
+    expect(adoption).not.toMatch(/text was not recorded|protect mode would deny/);
+    expect(adoption).toContain('0 need a change');
     expect(await passing([...seen, ...next, ...denied])).toEqual([...seen, ...next]);
     expect(await passing(seen, 'api-0')).toEqual([]);
 
@@ -401,7 +402,7 @@ describe('texts that no entry can list', () => {
     const explain = ['explain', 'web-0', SHELL, '--caller', SERVER, '--', 'sh', '-c', TEXTS[0] ?? ''];
     expect((await cluster.run(explain)).stderr.replaceAll(/\s+/g, ' ')).toMatch(VARY);
     expect(await run('protect cluster --mode protect --dry-run')).toMatch(
-      /StatefulSet web: .*\n +these texts vary/,
+      /StatefulSet shop\/web: .*\n +these texts vary/,
     );
     expect(await run('workloads')).toMatch(/StatefulSet shop\/web: its shell texts vary/);
     const trial = policyOf(cluster.get(POLICIES, 'cluster-policy-trial') ?? { metadata: { name: '' } });
@@ -429,14 +430,14 @@ it('violations prints equal offers once, with the command of each workload', asy
   expect([await passing(['date'], 'api-0'), await passing(['date'])]).toEqual([['date'], []]);
 });
 
-it('the preview prints many equal offers once, names all, and has the commands of the first three', async () => {
+it('the preview prints many equal offers once, names all, and has the command of each', async () => {
   const { run, report } = await createTrial();
   report(...['a', 'b', 'c', 'd'].map((name) => start('date', { podName: `${name}-0`, workloadName: name })));
   const preview = await run('protect cluster --restrict --no-wait');
   expect(preview.match(/^ +text: date$/gm)).toHaveLength(1);
   expect(preview).toMatch(/The same holds for 3 more: .*b.*; .*c.*; .*d/);
   expect(preview.match(/To allow these texts/g)).toHaveLength(1);
-  expect(preview.match(/^ +kubectl .*=date /gm)).toHaveLength(3);
+  expect(preview.match(/^ +kubectl .*=date /gm)).toHaveLength(4);
 });
 
 describe('the arguments of the agents', () => {

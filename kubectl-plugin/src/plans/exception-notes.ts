@@ -42,7 +42,7 @@ export async function describeCoverage(
     const count = covered === undefined ? '' : `: ${counted(covered.length, 'container')} now`;
     const narrower = (workload ?? image) === undefined ? '; --workload or --image narrows it' : '';
     lines.push(`The exception covers ${describeScope(exception)}${end}${count}${narrower}.`);
-    if (covered?.length === 0) {
+    if (covered?.length === 0 && !(await fitsTemplate(client, exception))) {
       const list = `${PLUGIN} workloads ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
       const names =
         image === undefined ? 'Check its names' : 'The image must be the one in the spec of the pod. See';
@@ -51,6 +51,16 @@ export async function describeCoverage(
     if (covered?.[0] !== undefined) lines.push(...(await offerImage(client, exception, covered[0])));
   }
   return lines;
+}
+
+/** Whether the exception names a workload that exists, such as a CronJob between its runs. */
+async function fitsTemplate(
+  client: ApiClient,
+  { namespace, workload, image, container }: PolicyException,
+): Promise<boolean> {
+  if (namespace === undefined || workload === undefined || image !== undefined) return false;
+  const origin = await readWorkloadOrigin(client, namespace, fromExceptedWorkload(workload));
+  return origin !== undefined && (container === undefined || origin.containers.includes(container));
 }
 
 /** Suggests an exception for the image, if this one names a workload that will not last. */

@@ -66,7 +66,10 @@ export function describeLost(lost: readonly LostViolation[]): Note[] {
   const suspects = lost.filter(isSuspect);
   const sorted = [...suspects, ...lost.filter((each) => !isSuspect(each))];
   const details = sorted.slice(0, MAX_LISTED).map(describeViolation);
-  if (lost.length > MAX_LISTED) details.push(`and ${lost.length - MAX_LISTED} more`);
+  if (lost.length > MAX_LISTED)
+    details.push(
+      `and ${lost.length - MAX_LISTED} more; "violations -A" lists the open ones, and --acknowledged the others`,
+    );
   return [
     {
       warning: `this deletes the records of ${counted(lost.length, 'violation')}:`,

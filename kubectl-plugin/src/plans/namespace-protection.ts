@@ -1,6 +1,5 @@
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
-import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../base/plugin-error.ts';
@@ -23,13 +22,14 @@ import {
   type Evidence,
   type NamespaceState,
   isOnlyProtectMode,
-  planDraft,
   toBlindProtection,
   type PolicyWrite,
   type Protection,
   readNamespaces,
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../views/workload-readiness.ts';
+import { planDraft } from './protection-plan.ts';
+import { toRoundEdit } from './protection-round.ts';
 import { awaitPolicy } from './waits.ts';
 
 /** Writes a policy for all pods of each namespace. */
@@ -42,9 +42,9 @@ export async function planNamespaceProtection(
   for (const name of names) namespaces.push((await readNamespaces(connection, name))(name));
   const initFilesObstacle = await findInitFilesObstacle(connection.client);
   const request = { ...protection, initFilesObstacle };
-  const toWrites = ({ converted, exceptions }: Answers) =>
+  const toWrites = ({ converted, ...answers }: Answers) =>
     namespaces.map((state) =>
-      toNamespaceWrite(connection, state, { ...request, converts: converted.includes(state) }, exceptions),
+      toNamespaceWrite(connection, state, { ...request, converts: converted.includes(state) }, answers),
     );
   function describeNextSteps(writes: readonly PolicyWrite[]): readonly string[] {
     const where = names.length === 1 ? `-n ${names.join('')}` : '-A';
@@ -55,7 +55,8 @@ export async function planNamespaceProtection(
   const shellTargets =
     protection.additions?.shells &&
     toWrites({ converted: [], exceptions: [] }).flatMap(({ targets }) => targets);
-  const draft = { namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
+  const scope = `namespace ${names.join(' ')}`;
+  const draft = { scope, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
   return await planDraft(connection, draft, protection);
 }
 
@@ -69,7 +70,7 @@ export function toNamespaceWrite(
     additions,
     initFilesObstacle,
   }: Protection & { readonly initFilesObstacle: InitFilesObstacle },
-  exceptions: readonly PolicyException[],
+  { exceptions, round }: Omit<Answers, 'converted'>,
 ): PolicyWrite {
   const { namespaceDefault, namespaceWide } = summarizePolicies(state.policies);
   const previous = converts ? namespaceDefault : namespaceWide;
@@ -98,7 +99,8 @@ export function toNamespaceWrite(
 
   const own = exceptions.filter(({ namespace }) => namespace === state.name);
   function withRequest(object: KubeObject): KubeObject {
-    const edited = withSpec(withAdditions(object, additions), mode ? { mode } : {});
+    let edited = withSpec(withAdditions(object, additions), mode ? { mode } : {});
+    if (round !== undefined) edited = editExceptions(edited, toRoundEdit(round, state.name));
     return own.length > 0 ? editExceptions(edited, adding(own)) : edited;
   }
   const change = (object: KubeObject) =>

@@ -13,7 +13,7 @@ import { labelsOf, listOf, type Pod, unchecked } from '../base/kube-types.ts';
 import { indentLine } from '../base/line.ts';
 import type { Warning } from '../base/terminal.ts';
 import { formatAdvice } from '../output/advice.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { findAgents } from '../views/protection-facts.ts';
 import { groupByWorkload, parseWorkloadKey } from '../views/workload-pods.ts';
@@ -37,7 +37,7 @@ export async function previewPlatform(
   const lines =
     platform.length === 0
       ? []
-      : [`OpenShift has ${counted(platform.length, 'namespace')}: ${shortList(platform)}`];
+      : [`OpenShift has ${counted(platform.length, 'namespace')}: ${platform.join(', ')}`];
   const names = [...platform];
   const { productNamespaces } = await findAgents(client);
   for (const namespace of covered.filter(({ name }) => !platform.includes(name))) {
@@ -83,7 +83,7 @@ function describeNodeAgents(
   }
   if (agents.length === 0) return undefined;
   const rest = others === 0 ? '' : `, and ${counted(others, 'other workload')}`;
-  return `Namespace ${state.name} has the privileged DaemonSet${agents.length === 1 ? '' : 's'} ${shortList(agents)}${rest}.`;
+  return `Namespace ${state.name} has the privileged DaemonSet${agents.length === 1 ? '' : 's'} ${agents.join(', ')}${rest}.`;
 }
 
 function isPrivileged(pod: Pod | undefined): boolean {

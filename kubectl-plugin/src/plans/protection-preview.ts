@@ -7,24 +7,22 @@ import { deniedExecs, type DeniedExec } from '@runtime-enforcer/api/status/denie
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
 import { AFTER_ALL_ENDS, resolveRules, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { listedTexts } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
+import { EvidenceGaps } from '@runtime-enforcer/api/status/evidence-gaps';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import { ignoreForbidden, listObjects, proposalOf, PROPOSALS, statusErrorOf } from '../cluster/objects.ts';
 import { type VolumeMount, volumeMounts } from '../views/pod-volumes.ts';
 import { findUnlistable } from '../views/shell-offer.ts';
-import { isParsed, orError } from '../views/protection-facts.ts';
+import { errorsOf, isParsed, orError } from '../views/protection-facts.ts';
 import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../views/workload-pods.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { workloadKeyOf, workloadOfViolation } from '../views/workload-rows.ts';
-import type { CheckedWorkload } from './unseen-starts.ts';
 import type { Note, Warning } from '../base/terminal.ts';
 import { describeDisplaced } from '../views/displaced-violations.ts';
-import { guide } from '../views/violation-remedies.ts';
+import { isChrootIntoHost } from '../views/spec-starts.ts';
 
-const SHOWN_EXECS = 20;
 /** The last part of a path or an image that is Node.js, or one of its launchers. */
 const NODE_NAME =
   /(?:^|\/)(?:node(?:js)?\d*(?:-debian\d+)?|npm|npx|yarn|pnpm|pm2(?:-runtime)?)(?:[:@][^/]*)?$/;
@@ -53,31 +51,13 @@ export function listPreviewed(target: PreviewTarget) {
   });
 }
 
-/** The workloads that a policy for all pods checks. A finished pod has started too, so it counts. */
-export function listChecked(
-  target: PreviewTarget,
-  rulesSinceMs: number,
-  productNamespaces: ReadonlySet<string> | undefined,
-): readonly CheckedWorkload[] {
-  const { namespace } = target.policy.metadata;
-  const everyPod = target.pods?.map(({ status: _status, ...pod }) => pod);
-  const withFinished = groupByWorkload({ ...target, pods: everyPod });
-  const checked: CheckedWorkload[] = [];
-  for (const [key, { template }] of groupByWorkload(target)) {
-    const pods = withFinished.get(key)?.pods ?? [];
-    const labels = labelsOf(template ?? pods[0] ?? {});
-    if (isProductPod({ namespace, labels }, productNamespaces)) continue;
-    checked.push({ title: key.replace('/', ` ${namespace}/`), namespace, pods, template, rulesSinceMs });
-  }
-  return checked;
-}
-
 /** What a policy for all pods means in these namespaces, apart from the tasks of `previewTasks`. */
 export function* previewReach(
   targets: readonly PreviewTarget[],
   productNamespaces: ReadonlySet<string> | undefined,
 ): Generator<Note> {
   const shared = new Set<string>();
+  const inHost = new Set<string>();
   for (const target of targets) {
     const { namespace } = target.policy.metadata;
     if (namespace === 'kube-system') {
@@ -93,14 +73,21 @@ export function* previewReach(
     for (const { title, pods, policies } of listPreviewed(target)) {
       for (const pod of pods) {
         if (isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces)) continue;
+        if (isChrootIntoHost(pod.spec)) inHost.add(title);
         for (const volume of findSharedVolumes(pod, findWorkloadOf(pod, owners), target.policy, policies))
           shared.add(`${title} (volume ${volume})`);
       }
     }
   }
+  if (inHost.size > 0)
+    yield {
+      warning:
+        'these workloads run chroot with the root of the node mounted, as node upgraders do. The programs of the node are ' +
+        `not from an image, so leave their namespaces out, or exempt them with "policy monitor": ${[...inHost].join(', ')}`,
+    };
   if (shared.size > 0)
     yield {
-      warning: `a container may run what another one writes to its read-only volume, in: ${shortList([...shared])}`,
+      warning: `a container may run what another one writes to its read-only volume, in: ${[...shared].join(', ')}`,
     };
 }
 
@@ -132,12 +119,14 @@ export async function listProposals(client: ApiClient, targets: readonly Preview
   const scopes = isOfCluster ? [undefined] : targets.map(({ policy }) => policy.metadata.namespace);
   const lists = [];
   for (const scope of scopes) lists.push(await listObjects(client, PROPOSALS, scope).catch(ignoreForbidden));
-  const proposals = lists
+  const namespaces = new Set(targets.map(({ policy }) => policy.metadata.namespace));
+  const results = lists
     .flatMap((list) => list ?? [])
-    .map(orError(proposalOf))
-    .filter(isParsed);
+    .filter(({ metadata }) => namespaces.has(metadata.namespace ?? ''))
+    .map(orError(proposalOf));
   return {
-    byNamespace: Map.groupBy(proposals, ({ metadata }) => metadata.namespace),
+    byNamespace: Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace),
+    errors: errorsOf(results),
     isComplete: !lists.includes(undefined),
   };
 }
@@ -180,24 +169,32 @@ export function previewNodeErrors(titles: readonly string[]): Warning[] {
  * Names the recorded execs that a change to protect mode denies.
  *
  * @param changes each policy with the violations that count, and the spec that it will have
- * @param stored the same policies with all their violations
  */
 export function previewDenials(
   changes: readonly (readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec])[],
-  stored: readonly WorkloadPolicy[] = changes.map(([policy]) => policy),
 ): readonly Warning[] {
-  const lines = changes.flatMap(([policy, spec]) => [...describeDenials(policy, spec)]);
+  const denials = changes.flatMap(([policy, spec]) => [...describeDenials(policy, spec)]);
   const unreadable = changes.flatMap(([policy]) => statusErrorOf(policy) ?? []);
   const gaps = [
     ...unreadable.map(({ message }) => describeUnknownDenials(message)),
-    ...describeDisplaced(stored).map((gap) => `protect mode may deny more than is recorded: ${gap}`),
+    ...describeDisplaced(changes.map(([policy]) => policy)).map(
+      (gap) => `protect mode may deny more than is recorded: ${gap}`,
+    ),
   ];
   const warnings = gaps.map((warning): Warning => ({ warning }));
-  if (lines.length === 0) return warnings;
-  const details = lines.slice(0, SHOWN_EXECS);
-  if (lines.length > SHOWN_EXECS) details.push(`  and ${lines.length - SHOWN_EXECS} more`);
-  const warning = 'protect mode denies these executables, which monitor mode has reported:';
-  return [...warnings, { warning, details }];
+  const unknown = denials.flatMap((each) => each.unknown);
+  const denied = denials.flatMap((each) => each.denied);
+  if (unknown.length > 0)
+    warnings.push({
+      warning: 'the commands of these shells are not known, and may or may not fit an entry:',
+      details: unknown,
+    });
+  if (denied.length > 0)
+    warnings.push({
+      warning: 'protect mode denies these executables, which monitor mode has reported:',
+      details: denied,
+    });
+  return warnings;
 }
 
 /** @param cause why a policy or its status cannot be read */
@@ -205,25 +202,21 @@ export function describeUnknownDenials(cause: string): string {
   return `it is not known what protect mode denies, because ${cause}`;
 }
 
-function lacksText(spec: WorkloadPolicySpec, record: ViolationRecord): boolean {
-  if (record.reason !== 'Caller' || record.arguments !== undefined || record.argumentsTruncated === true)
-    return false;
-  return listedTexts(rulesForRecord(spec, record, AFTER_ALL_ENDS).executables).length > 0;
-}
-
-/** One line for each workload, container and executable. The starts whose text is not known get a second line. */
-function* describeDenials(policy: WorkloadPolicy, next: WorkloadPolicySpec): Generator<string> {
+/** For each workload, one line for each container and executable. */
+function* describeDenials(
+  policy: WorkloadPolicy,
+  next: WorkloadPolicySpec,
+): Generator<Record<'denied' | 'unknown', string[]>> {
   const { status } = policy;
   if (status === undefined) return;
   const records = [...status.violations, ...status.acknowledgedViolations.map(({ violation }) => violation)];
   const reported = records.filter(
-    (record) =>
-      rulesForRecord(policy.spec, record, AFTER_ALL_ENDS).mode === 'monitor' &&
-      guide({ metadata: policy.metadata, spec: next }, [], [record])[0]?.entry?.kind !== 'recordedSince',
+    (record) => rulesForRecord(policy.spec, record, AFTER_ALL_ENDS).mode === 'monitor',
   );
+  const gaps = new EvidenceGaps(status, next);
   for (const [key, violations] of Map.groupBy(reported, workloadOfViolation)) {
     const { certain = [], doubtful = [] } = Object.groupBy(violations, (each) =>
-      lacksText(next, each) ? 'doubtful' : 'certain',
+      each.executablePath !== '' && gaps.isGap(each) ? 'doubtful' : 'certain',
     );
     const describe = (some: readonly ViolationRecord[]): string[] =>
       deniedExecs({
@@ -232,11 +225,9 @@ function* describeDenials(policy: WorkloadPolicy, next: WorkloadPolicySpec): Gen
         status: { ...status, violations: some, acknowledgedViolations: [] },
       }).map((exec) => `  ${key.replace('/', ' ')}: ${describeDeniedExec(exec, policy.metadata.namespace)}`);
     const denied = describe(certain);
-    yield* denied;
     const unlistable = denied.length > 0 ? findUnlistable({ ...policy, spec: next }, certain) : undefined;
-    if (unlistable !== undefined) yield `    ${unlistable}`;
-    for (const line of describe(doubtful))
-      yield `${line}; a start whose text was not recorded may fit the listed texts`;
+    if (unlistable !== undefined) denied.push(`    ${unlistable}`);
+    yield { denied, unknown: describe(doubtful) };
   }
 }
 

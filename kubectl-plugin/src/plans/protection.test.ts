@@ -48,6 +48,7 @@ function createScene(spec: object, { metadata = {}, violations = [] as object[] 
     cluster.put(PODS, {
       metadata: { name, creationTimestamp },
       spec: { containers: [{ name: 'app', volumeMounts }], volumes },
+      status: { phase: 'Succeeded' },
     });
     if (claimCreated !== undefined)
       cluster.put(CLAIMS, { metadata: { name, creationTimestamp: claimCreated } });
@@ -66,7 +67,7 @@ describe.each([
     putPod('filled', AFTER, BEFORE);
     putPod('empty', AFTER, AFTER);
     const { stderr } = await cluster.run(ADOPT);
-    expect(stderr).toMatch(/1 workload has not started under these rules.*: Pod shop\/old\n/);
+    expect(stderr).toMatch(/start under these rules is missing for 1 workload:\n  Pod shop\/old: /);
     expect(stderr).toMatch(/no first start on an empty persistent volume.*: Pod shop\/filled\n/);
   });
 
@@ -74,7 +75,7 @@ describe.each([
     const { cluster, putPod } = createScene(spec);
     putPod('web', AFTER);
     await cluster.run('protect cluster --deny /usr/bin/apt --no-wait');
-    expect((await cluster.run(ADOPT)).stderr).toMatch(/not started under these rules.*Pod shop\/web/);
+    expect((await cluster.run(ADOPT)).stderr).toMatch(/Pod shop\/web: its pods are older than these rules/);
   });
 });
 
@@ -101,10 +102,10 @@ describe('an adoption', () => {
       { violations },
     ).cluster.run(ADOPT);
     expect(stderr).toContain(
-      '  Deployment api: /usr/bin/dash (container app, namespace shop, seen 2 times)\n',
+      '  Deployment shop/api (not found): container app starts /usr/bin/dash, seen 2 times\n',
     );
     expect(stderr).toContain(
-      '  Deployment cart: /usr/bin/dash (container app, namespace shop, seen 3 times)\n',
+      '  Deployment shop/cart (not found): container app starts /usr/bin/dash, seen 3 times\n',
     );
     expect(stderr).toMatch(/Deployment web in namespace shop: .*\/data\/tool/);
     expect(stderr).toContain('Adoption deletes the violations of the trial');

@@ -8,6 +8,7 @@ import {
   TRIAL_POLICY_NAME,
   withTrialAdopted,
 } from '@runtime-enforcer/api/policy/cluster-policy';
+import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
 import {
   type ClusterWorkloadPolicy,
@@ -32,7 +33,7 @@ import {
   objectAt,
   withSpec,
 } from '../cluster/objects.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import { describeLost, findLostCopies } from './lost-violations.ts';
 import {
   classifyRequest,
@@ -62,15 +63,17 @@ import {
   type Evidence,
   type NamespaceState,
   isOnlyProtectMode,
-  planDraft,
   toBlindProtection,
   type PolicyWrite,
   type Protection,
   readNamespaces,
 } from './protection-writes.ts';
 import { rulesSinceOf } from '../views/workload-readiness.ts';
+import { planDraft } from './protection-plan.ts';
+import { toRoundEdit, toRoundRefusal } from './protection-round.ts';
 import { awaitClusterPolicy } from './waits.ts';
 import type { Note } from '../base/terminal.ts';
+import { KUBECTL } from '../base/programs.ts';
 
 /** What one kind of change does to the rules, and what the user reads about that. */
 interface RuleEdit {
@@ -119,10 +122,16 @@ export async function planClusterProtection(
   const cause = existing && clusterPolicyOrOutlineOf(existing).unreadable?.cause;
   // Protect mode adopts a trial, which takes its rules.
   const hasTrial = recordOf(existing?.['spec'])['trial'] !== undefined;
+  if (hasTrial && protection.readyAfter !== undefined)
+    throw toRoundRefusal(
+      `${handle.title} has a trial, and a waiting workload would lose the enforced rules too`,
+      `adopt the trial without --ready-after, or drop it: ${PLUGIN} unprotect ${scope} --trial`,
+    );
   const needsRules = hasTrial || addsInitFiles || namespaceSelector !== undefined;
   if (existing && cause !== undefined && !needsRules && isOnlyProtectMode(protection)) {
     const write = toBlindProtection(handle, existing, cause, (change) => awaitClusterPolicy(handle, change));
     const draft = {
+      scope,
       namespaces: [],
       initFilesObstacle,
       shellTargets: undefined,
@@ -134,14 +143,15 @@ export async function planClusterProtection(
   const previous = existing && clusterPolicyOf(existing);
   const current = existing ?? createClusterPolicy(name, toNewSettings(initFilesObstacle));
   const edit = toRuleEdit(previous, protection, { learnsTexts });
-  function withRequest(object: KubeObject, exceptions: Answers['exceptions']): KubeObject {
+  function withRequest(object: KubeObject, { exceptions, round }: Omit<Answers, 'converted'>): KubeObject {
     let edited = edit.apply(object);
     if (addsInitFiles) edited = withEnforcedRules(edited, INIT_FILES);
     if (protection.mode !== undefined) edited = withSpec(edited, { mode: protection.mode });
     if (namespaceSelector !== undefined) edited = withSpec(edited, { namespaceSelector });
+    if (round !== undefined) edited = editClusterExceptions(edited, 'enforced', toRoundEdit(round));
     return exceptions.length === 0 ? edited : editClusterExceptions(edited, edit.part, adding(exceptions));
   }
-  const policy = clusterPolicyOf(withRequest(current, []));
+  const policy = clusterPolicyOf(withRequest(current, { exceptions: [] }));
 
   const labelled = namespaceObjects.map((each) => ({ name: each.metadata.name, labels: labelsOf(each) }));
   const others = objects.filter((each) => each !== existing).map(clusterPolicyOf);
@@ -153,37 +163,38 @@ export async function planClusterProtection(
     (each) => previous?.spec.mode === 'protect' && before.get(each) === previous,
   );
   const evidence = edit.evidence ?? (wasDenying ? undefined : 'policy');
+  // An adoption deletes the violations of the trial, which a later round would need.
+  const losesEvidence = evidence === 'trial' && policy.spec.exceptions.some(isWaiting);
   let allowed = addsInitFiles ? INIT_FILES_EFFECT : undefined;
   if (existing === undefined) allowed = describeImageSettings(policy.spec.executables);
 
-  function toWrites({ exceptions, converted }: Answers): readonly PolicyWrite[] {
-    const change = (object: KubeObject) => withRequest(object, exceptions);
+  function toWrites({ converted, ...answers }: Answers): readonly PolicyWrite[] {
+    const changed = withRequest(current, answers);
+    const change = (object: KubeObject) => (object === current ? changed : withRequest(object, answers));
     const write: PolicyWrite = {
       verb: existing ? 'update' : 'create',
       handle,
       current,
       change,
       mode: policy.spec.mode,
-      targets: toTargets(clusterPolicyOf(change(current)), namespaces),
+      targets: toTargets(clusterPolicyOf(changed), namespaces),
       evidence: policy.spec.mode === 'protect' ? evidence : undefined,
       rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
-      restartsEvidence: edit.restartsEvidence,
+      restartsEvidence: edit.restartsEvidence || losesEvidence,
       effects: [allowed, edit.effect].filter((each) => each !== undefined),
       notes: edit.notes ?? [],
       losses: describeLosses(before, after, name),
       wait: awaitClusterPolicy(handle, change),
     };
     const conversion = { mode: undefined, converts: true, initFilesObstacle };
-    return [write, ...converted.map((each) => toNamespaceWrite(connection, each, conversion, []))];
+    return [
+      write,
+      ...converted.map((each) => toNamespaceWrite(connection, each, conversion, { exceptions: [] })),
+    ];
   }
   const shellTargets = edit.deniesShells ? toShellTargets(policy, namespaces, edit.part) : undefined;
   const describeNextSteps = () =>
     edit.part === 'trial' ? describeTrialSteps(scope) : describeNext(policy.spec.mode, scope, '-A');
-  const plan = await planDraft(
-    connection,
-    { namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps },
-    protection,
-  );
   const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, labelled));
   // An adoption deletes the policies of the trial, and another selector those of the namespaces that it leaves.
   const lost = Array.from(before).flatMap(([namespace, winner]) =>
@@ -192,10 +203,9 @@ export async function planClusterProtection(
       : [],
   );
   const platform = await previewPlatform(client, policy, namespaces);
-  return {
-    ...plan,
-    notes: [describeReach(covered), ...mistakes, ...platform, ...describeLost(lost), ...(plan.notes ?? [])],
-  };
+  const notes = [describeReach(covered), ...mistakes, ...platform, ...describeLost(lost)];
+  const draft = { scope, notes, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
+  return await planDraft(connection, draft, protection);
 }
 
 function toRuleEdit(
@@ -288,8 +298,8 @@ function refuseUntriedModes(name: string, trial: Trial): void {
   const instead =
     trial.executables.shells === 'Deny' ? ', or replace it with "executables: {shells: Allow}"' : '';
   throw new PluginError(
-    `the trial cannot be adopted: it sets a mode for ${shortList(scopes)}, which was not tried and would apply to all rules`,
-    `remove "mode" from spec.trial.exceptions${instead}: kubectl edit clusterworkloadpolicy ${name}`,
+    `the trial cannot be adopted: it sets a mode for ${scopes.join(', ')}, which was not tried and would apply to all rules`,
+    `remove "mode" from spec.trial.exceptions${instead}: ${KUBECTL} edit clusterworkloadpolicy ${name}`,
   );
 }
 
@@ -331,7 +341,7 @@ function toShellTargets(
 
 function describeReach(covered: readonly string[]): Note {
   if (covered.length === 0) return { warning: 'the policy applies to none of the existing namespaces' };
-  return `The policy applies to ${counted(covered.length, 'namespace')}: ${shortList(covered)}`;
+  return `The policy applies to ${counted(covered.length, 'namespace')}: ${covered.join(', ')}`;
 }
 
 /** The cluster policy that applies in each namespace. */
@@ -355,7 +365,7 @@ function describeLosses(before: Winners, after: Winners, name: string): readonly
   changes.delete('');
   return Array.from(
     changes,
-    ([text, names]) => `${text} ${counted(names.length, 'namespace')}: ${shortList(names)}`,
+    ([text, names]) => `${text} ${counted(names.length, 'namespace')}: ${names.join(', ')}`,
   );
 }
 

@@ -22,7 +22,7 @@ import { labelsOf } from '../base/kube-types.ts';
 import { confirm, type Note } from '../base/terminal.ts';
 import { hasAgentArgument } from '../cluster/components.ts';
 import type { Connection } from '../cluster/connection.ts';
-import { counted, shortList } from '../output/named.ts';
+import { counted } from '../output/named.ts';
 import { imageReasonOf } from '../views/lasting-scope.ts';
 import { findAgents } from '../views/protection-facts.ts';
 import { groupByWorkload, parseWorkloadKey } from '../views/workload-pods.ts';
@@ -40,8 +40,6 @@ import { describeCovered, describeOffers, findShellOffers, type ShellOffer } fro
 import { rulesFor } from '../views/violation-remedies.ts';
 
 const PLACE = 'preview of --restrict';
-/** One application in many namespaces gets equal offers. The commands of the first few are printed. */
-const MAX_EQUAL_COMMANDS = 3;
 
 export interface OfferRequest {
   /** Each with the policy that will deny shells in its namespace, under the name by which commands reach it. */
@@ -76,6 +74,7 @@ export async function offerShellExceptions(
     findAgents(client),
     hasAgentArgument(client, '--denial-error=EACCES'),
   ]);
+  const isMonitoring = targets.every(({ policy }) => policy.spec.mode === 'monitor');
   const offers: PlacedOffer[] = [];
   const ofPolicies: PlacedOffer[] = [];
   const unseen: UnseenWorkload[] = [];
@@ -95,7 +94,7 @@ export async function offerShellExceptions(
   }
 
   const describe = (some: readonly PlacedOffer[]) =>
-    describeOffers(some, PLACE, adviseOnOffer, MAX_EQUAL_COMMANDS).map(indentLine);
+    describeOffers(some, PLACE, (offer) => adviseOnOffer(offer, { isMonitoring })).map(indentLine);
   const notes: Note[] = [];
   if (offers.length > 0) notes.push('These applications were seen to start a shell themselves:');
   notes.push(...describe(offers));
@@ -107,15 +106,20 @@ export async function offerShellExceptions(
   const steps = [...offers, ...ofPolicies].flatMap((offer) => offer.steps);
   notes.push(
     ...formatAdvice(adviseOnRecording(steps.filter(isForCluster), PLACE)),
-    ...describeUnseen(unseen),
+    ...describeUnseen(unseen, { isMonitoring }),
   );
   if (!deniesWithEacces) notes.push(...previewNodeErrors(ofNode));
   const exceptions = offers.flatMap(({ exception }) => exception ?? []);
+  // Monitor mode can still record the commands, so no question there proposes to open a shell for all of them.
+  const asked = offers.flatMap(({ exception, costs }) =>
+    isMonitoring && costs.length > 0 ? [] : (exception ?? []),
+  );
   return {
     notes,
     async decide(terminal, mayAsk) {
       if (exceptions.length === 0 || isAccepted) return await makePlan(exceptions);
-      if (mayAsk && (await confirm(terminal, 'Write these exceptions?'))) return await makePlan(exceptions);
+      if (mayAsk && asked.length > 0 && (await confirm(terminal, 'Write these exceptions?')))
+        return await makePlan(asked);
       const plan = await makePlan([]);
       const later = 'No exception is written. To run a command above, wait until this one has ended.';
       return { ...plan, notes: [later, ...(plan.notes ?? [])] };
@@ -166,10 +170,11 @@ function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Eviden
   const steps = advise({ policy: future, policies, nowMs: AFTER_ALL_ENDS }, withoutDoubles(evidence));
   const offers = findShellOffers(steps).filter(({ entries }) => !entries.every(mayFitListedTexts));
   return offers.map((offer) => {
-    const { container, scope, entries } = offer;
+    const { container, scope } = offer;
     const applied = offer.steps.flatMap(({ options }) => findApplied(options, PLACE) ?? []);
     const executables = joinSettings({}, ...applied.map(({ settings }) => settings));
-    const reason = `${entries[0]?.starts[0]?.caller ?? 'a program'} was seen to start a shell`;
+    const served = offer.steps.filter(({ options }) => findApplied(options, PLACE) !== undefined);
+    const reason = describeCallers(served.length > 0 ? served : offer.steps);
     const exception = { namespace: policy.metadata.namespace, ...scope, container, executables, reason };
     const costs = new Set(applied.flatMap((option) => (option.kind === 'learnedShell' ? option.costs : [])));
     return {
@@ -180,6 +185,13 @@ function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Eviden
       exception: applied.length > 0 ? exception : undefined,
     };
   });
+}
+
+/** The reason of an exception. Tenants choose the paths, so several callers are only counted. */
+function describeCallers(steps: readonly Guidance[]): string {
+  const callers = [...new Set(steps.map(({ exec }) => exec.caller ?? 'a program'))];
+  const subject = callers.length === 1 ? `${callers.join('')} was` : `${callers.length} programs were`;
+  return `${subject} seen to start a shell`;
 }
 
 function mayFitListedTexts({ kind, lastResort }: ShellOffer['entries'][number]): boolean {
@@ -211,7 +223,10 @@ function isForCluster({ options }: Guidance): boolean {
   return options.some(({ extent }) => extent === 'cluster');
 }
 
-function adviseOnOffer({ policy, steps, costs }: PlacedOffer): Advice[] {
+function adviseOnOffer(
+  { policy, steps, costs }: PlacedOffer,
+  { isMonitoring }: { readonly isMonitoring: boolean },
+): Advice[] {
   const advice: Advice[] = [];
   const textless = steps.filter(
     ({ entry }) => entry?.kind === 'unrecorded' || entry?.kind === 'recordedSince',
@@ -227,7 +242,8 @@ function adviseOnOffer({ policy, steps, costs }: PlacedOffer): Advice[] {
     advice.push({ text: 'Its texts are being recorded. "violations" shows those of the next starts.' });
   if (first !== undefined && !isRecorded && !isForCluster(first))
     advice.push(...adviseOnRecording([first], PLACE));
-  if (costs.length > 0) advice.push({ text: `With a yes or --allow-learned, ${costs.join(' and ')}.` });
+  const consent = isMonitoring ? '--allow-learned' : 'a yes or --allow-learned';
+  if (costs.length > 0) advice.push({ text: `With ${consent}, ${costs.join(' and ')}.` });
   return advice;
 }
 
@@ -256,12 +272,17 @@ function findUnseen(
   return unseen;
 }
 
-function describeUnseen(workloads: readonly UnseenWorkload[]): string[] {
+function describeUnseen(
+  workloads: readonly UnseenWorkload[],
+  { isMonitoring }: { readonly isMonitoring: boolean },
+): string[] {
   return Array.from(
     Map.groupBy(workloads, ({ isPromoted }) => isPromoted),
     ([isPromoted, some]) => {
       const problem = isPromoted ? 'No policy records who starts a shell in' : 'Learning has no data on';
-      return `${problem} ${counted(some.length, 'workload')}: ${shortList(some.map(({ title }) => title))}`;
+      const subject = `${problem} ${counted(some.length, 'workload')}`;
+      if (isMonitoring) return `${subject}. Monitor mode will report their shells.`;
+      return `${subject}: ${some.map(({ title }) => title).join(', ')}`;
     },
   );
 }

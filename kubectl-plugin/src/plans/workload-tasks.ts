@@ -1,6 +1,5 @@
 // The part of the preview that a team works through: for each workload, what the policy does not allow, why, and the
 // command that resolves it.
-import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
 import { withSettings } from '@runtime-enforcer/api/policy/effective-rules';
 import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -8,6 +7,7 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
 import { scopeFor } from '@runtime-enforcer/api/policy/narrow-scope';
 import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { listPrinted } from '@runtime-enforcer/api/advice/places';
 import { indentLine, type Line } from '../base/line.ts';
 import type { Warning } from '../base/terminal.ts';
 import { type Advice, formatAdvice } from '../output/advice.ts';
@@ -17,6 +17,8 @@ import type { InitFilling } from '../views/pod-volumes.ts';
 import { explainCommand } from '../views/violation-list-steps.ts';
 import { followsDefault, guide, remedyCommand, rulesFor } from '../views/violation-remedies.ts';
 import { findFindings, type Finding } from '../views/workload-findings.ts';
+import type { WorkloadObject } from '../views/workload-pods.ts';
+import { imageReasonOf } from '../views/lasting-scope.ts';
 import { INIT_FILES, initFilesCommand } from './init-files.ts';
 import { PLUGIN } from './plan.ts';
 import type { PreviewTarget } from './protection-preview.ts';
@@ -69,6 +71,23 @@ export function previewTasks(targets: readonly PreviewTarget[], context: TaskCon
     }
   }
   return warnings;
+}
+
+/** The command that allows the file, or else one that shows more of it. None if no command helps. */
+export function findFirstCommand(
+  finding: Finding,
+  object: WorkloadObject | undefined,
+  target: PreviewTarget,
+  context: TaskContext,
+): string[] {
+  const exec = { ...finding.exec, imageReason: imageReasonOf(object, finding.exec.containerName) };
+  const advice = adviseOn(
+    { ...finding, exec },
+    withLastingExceptions(target.policy),
+    target.policies,
+    context,
+  );
+  return advice.flatMap(({ commands = [] }) => commands).slice(0, 1);
 }
 
 /** A task remains while an exception with an end covers it. */
@@ -128,12 +147,14 @@ function adviseOn(
       },
     ];
   }
-  if (finding.source !== 'spec')
-    return guide(policy, neighbours, [exec]).flatMap((step) => adviseOnRecorded(finding, step));
+  if (finding.source !== 'spec') {
+    const asked = finding.source === 'learning' ? ({ ...exec, isLearned: true } as const) : exec;
+    return guide(policy, neighbours, [asked]).flatMap((step) => describeGuidance(finding, step));
+  }
 
   // The setting is refused or unknown here, so the remedy has to do without it.
   const { initFile: _assumed, ...plain } = exec;
-  const steps = guide(policy, neighbours, [plain]);
+  const steps = guide(policy, neighbours, [{ ...plain, isInSpec: true }]);
   const cause =
     exec.readOnlyVolume === true
       ? 'The policy does not allow that volume.'
@@ -157,13 +178,13 @@ function describeFilling(filling: InitFilling | undefined): string {
   }
 }
 
-/** A team may paste the whole list, so a program that can be an attack gets no command that allows it. */
-function adviseOnRecorded(finding: Finding, step: Guidance): Advice[] {
+/** Where the table of places leaves the preview no option, it points to the evidence. */
+function describeGuidance(finding: Finding, step: Guidance): Advice[] {
   const { suspicion, policy } = step;
   const { namespace } = policy.metadata;
   const signs = suspicion === undefined ? [] : [{ text: `Check it first: ${suspicion.why}.` }];
-  const isUsual = suspicion === undefined || (suspicion.kind === 'droppedProgram' && isUsualFile(finding));
-  if (isUsual) return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
+  if (listPrinted(step.options, 'preview').length > 0)
+    return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
   if (finding.source === 'learning') {
     // `explain` knows a file only from its violations.
     const text =
@@ -172,16 +193,4 @@ function adviseOnRecorded(finding: Finding, step: Guidance): Advice[] {
   }
   const commands = [explainCommand(namespace, finding.exec)];
   return [...signs, { text: 'To see why it is a violation, and what would allow it:', commands }];
-}
-
-/** Applications unpack libraries, and keep plugins on a volume of their own. No record distinguishes these from a payload. */
-function isUsualFile({ source, exec }: Finding): boolean {
-  const { loadedAs, fileState, initFile, executablePath } = exec;
-  if (loadedAs === 'Library') return true;
-  return (
-    source === 'learning' &&
-    fileState === 'Volume' &&
-    initFile !== 'Changed' &&
-    !isWorldWritable(executablePath)
-  );
 }

@@ -217,5 +217,3 @@ export function withoutBlocked(
   const intended = new Set(blocking.map(keyOf));
   return violations.filter((each) => !intended.has(keyOf(each)));
 }
-
-export { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';

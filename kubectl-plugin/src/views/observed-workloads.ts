@@ -4,7 +4,11 @@ import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
 import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions';
 import { isPerRunKind, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { fromExceptedWorkload, isTruncatedName, type PodWorkload } from '@runtime-enforcer/api/resources/workload';
+import {
+  fromExceptedWorkload,
+  isTruncatedName,
+  type PodWorkload,
+} from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
@@ -84,7 +88,11 @@ export function toAbsentTraces({ workload, image = '', container = '' }: Excepti
 
 /** The exceptions of `spec` that apply to any container of the workload. */
 export function exceptionsOf(spec: WorkloadPolicySpec, { workload, containers }: WorkloadTraces) {
-  return [...new Set(containers.flatMap(([container, image]) => exceptionsFor(spec, { container, image, workload })))];
+  return [
+    ...new Set(
+      containers.flatMap(([container, image]) => exceptionsFor(spec, { container, image, workload })),
+    ),
+  ];
 }
 
 /** Whether its kind is one that the plugin lists, and the list lacks it. A Job returns under another name. */
@@ -99,8 +107,11 @@ function keyOfItsPods({ key, owner }: WorkloadObject): WorkloadKey {
 }
 
 function listContainers(specs: readonly Pod[], records: readonly ViolationRecord[]): ContainerImage[] {
-  const named: ContainerImage[] = specs.flatMap(({ spec }) => imagesOf({ spec: { ...spec, ephemeralContainers: [] } }));
-  if (specs.length === 0) for (const { containerName, image = '' } of records) named.push([containerName, image]);
+  const named: ContainerImage[] = specs.flatMap(({ spec }) =>
+    imagesOf({ spec: { ...spec, ephemeralContainers: [] } }),
+  );
+  if (specs.length === 0)
+    for (const { containerName, image = '' } of records) named.push([containerName, image]);
   const distinct = new Map<string, ContainerImage>();
   for (const [container, image] of named) {
     const repository = repositoryOfRecord({ image }) ?? '';

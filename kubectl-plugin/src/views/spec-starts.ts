@@ -46,6 +46,18 @@ export function findSpecStarts(podSpec: unknown): readonly ContainerStarts[] {
   });
 }
 
+/** Whether a container that mounts the root of the node names `chroot` in its command, also inside a script. */
+export function isChrootIntoHost(podSpec: unknown): boolean {
+  return containersOf(podSpec)
+    .entries()
+    .some(([container, json]) => {
+      const { command, args } = unchecked<V1Container>(json);
+      if (![...listOf(command), ...listOf(args)].some((word) => /\bchroot\b/.test(textOf(word))))
+        return false;
+      return volumeMounts(podSpec).some((mount) => mount.container === container && mount.hasHostProcesses);
+    });
+}
+
 function programsOf(words: readonly string[]): readonly string[] {
   const call = parseWrapperCall(words);
   if (call === undefined) return programsOfCommand(words);

@@ -1,4 +1,5 @@
 // What the workloads of a namespace run and a policy does not allow, from their specs, the violations and learning.
+import { isIntendedDenial } from '@runtime-enforcer/api/advice/doubts';
 import { findLearnedStarts } from '@runtime-enforcer/api/learning/shell-starts';
 import { execsOfProposal } from '@runtime-enforcer/api/learning/simulation';
 import { type ExecutablePath, parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
@@ -13,7 +14,6 @@ import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
 import type { PlacedContainer } from '@runtime-enforcer/api/policy/narrow-scope';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { imageReasonOf } from './lasting-scope.ts';
-import { isIntendedDenial } from './next-steps.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from './pod-volumes.ts';
 import { findSpecStarts } from './spec-starts.ts';
 import {
@@ -148,7 +148,11 @@ function placeOf(subject: Subject, pod: Pod | undefined, containerName: string) 
   };
 }
 
-function findInSpec({ policy, policies }: Pick<FindingSources, 'policy' | 'policies'>, subject: Subject, pod: Pod): Finding[] {
+function findInSpec(
+  { policy, policies }: Pick<FindingSources, 'policy' | 'policies'>,
+  subject: Subject,
+  pod: Pod,
+): Finding[] {
   const findings: Finding[] = [];
   for (const { container, fromVolumes, usesHostFiles } of findSpecStarts(pod.spec)) {
     if (fromVolumes.length === 0 && !usesHostFiles) continue;

@@ -2,7 +2,6 @@
 import { findIntrusions } from '@runtime-enforcer/api/advice/intrusions';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { hookCommands } from '@runtime-enforcer/api/learning/hook-command';
-import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import { AFTER_ALL_ENDS, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import type { ExceptionScope } from '@runtime-enforcer/api/policy/exceptions';
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
@@ -17,7 +16,12 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { type EnforcementProblem, findEnforcementProblem } from '@runtime-enforcer/api/status/confirmation';
 import { EvidenceGaps } from '@runtime-enforcer/api/status/evidence-gaps';
 import { eventsOfPod, findPodProblem, toPodContainers } from '@runtime-enforcer/api/status/pod-containers';
-import { judgeReadiness, type ObservedPod, type ProtectionChange, type Readiness } from '@runtime-enforcer/api/status/readiness';
+import {
+  judgeReadiness,
+  type ObservedPod,
+  type ProtectionChange,
+  type Readiness,
+} from '@runtime-enforcer/api/status/readiness';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import type { Pod } from '../base/kube-types.ts';
 import {
@@ -42,6 +46,8 @@ export interface ReadinessQuestion {
   readonly witness: WorkloadPolicy | undefined;
   /** The {@link rulesSinceOf} the cluster policy that manages the witness. */
   readonly rulesSinceMs?: number | undefined;
+  /** More than the mode changes, so the workloads that are protected already are judged too. */
+  readonly changesRules?: boolean;
   readonly leastObservedMs?: number | undefined;
 }
 
@@ -57,7 +63,10 @@ export interface JudgedWorkload extends WorkloadTraces, Readiness<Finding> {
 }
 
 /** Since when a policy has its present rules, in milliseconds since 1970. An edit by another tool does not count. */
-export function rulesSinceOf({ creationTimestamp, annotations }: Pick<ObjectMeta, 'creationTimestamp' | 'annotations'>): number {
+export function rulesSinceOf({
+  creationTimestamp,
+  annotations,
+}: Pick<ObjectMeta, 'creationTimestamp' | 'annotations'>): number {
   return Math.max(toMs(creationTimestamp), toMs(annotations.get(RULES_SINCE_ANNOTATION)));
 }
 
@@ -103,7 +112,10 @@ class NamespaceEvidence {
     this.#traces = listTraces(facts, witness === undefined ? [] : recordsOf(witness));
     this.#proposals = new Map(facts.proposals.map((each) => [workloadKeyOf(each), each]));
     const otherRecords = facts.policies.filter((each) => each !== witness).flatMap(recordsOf);
-    this.#otherRecords = Map.groupBy(otherRecords.filter(({ action }) => action === 'monitor'), workloadOfViolation);
+    this.#otherRecords = Map.groupBy(
+      otherRecords.filter(({ action }) => action === 'monitor'),
+      workloadOfViolation,
+    );
     this.#policiesAfter = [...others, policy];
   }
 
@@ -124,18 +136,21 @@ class NamespaceEvidence {
   /** Undefined if the change does not affect the workload. */
   #judge(traces: WorkloadTraces): JudgedWorkload | undefined {
     const { key, workload, object, pods, records, containers } = traces;
-    const { policy, witness } = this.#question;
+    const { policy, changesRules = false } = this.#question;
     const { before, after, rulesSinceMs } = this.#change;
     const deniesIn = (spec: typeof before, [container, image]: ContainerImage): boolean =>
-      spec !== undefined && resolveRules(spec, { container, image, workload }, AFTER_ALL_ENDS).mode === 'protect';
-    const isAdoption = witness !== undefined && isTrial(witness);
-    const monitored = containers.filter((each) => isAdoption || !deniesIn(before, each));
+      spec !== undefined &&
+      resolveRules(spec, { container, image, workload }, AFTER_ALL_ENDS).mode === 'protect';
+    const monitored = containers.filter((each) => changesRules || !deniesIn(before, each));
     const affected = monitored.filter((each) => deniesIn(after, each));
     if (affected.length === 0) return undefined;
 
     const subject = { key, object, pods, template: object?.template };
     const sources = { policy, policies: this.#policiesAfter };
-    const ofOthers = (this.#otherRecords.get(key) ?? []).map((exec): Finding => ({ source: 'violation', exec }));
+    const ofOthers = (this.#otherRecords.get(key) ?? []).map((exec): Finding => ({
+      source: 'violation',
+      exec,
+    }));
     const witnessPods = this.#listWitnessPods(traces);
     const readiness = judgeReadiness(this.#change, {
       workload,
@@ -154,7 +169,9 @@ class NamespaceEvidence {
       namespace,
       title: toTitle(namespace, traces),
       waiting: exceptionsOf(this.#waiting, traces),
-      scopes: isDeleted(traces) ? [] : toWaitingScopes({ namespace, workload, containers: affected, isWhole }),
+      scopes: isDeleted(traces)
+        ? []
+        : toWaitingScopes({ namespace, workload, containers: affected, isWhole }),
       rulesSinceMs,
     };
   }
@@ -219,7 +236,8 @@ function isRelevant(judged: JudgedWorkload): boolean {
 
 /** Whether it is a Job or a bare pod that has all of these containers. */
 function isRunOf({ workload, containers }: WorkloadTraces, wanted: readonly ContainerImage[]): boolean {
-  const has = ([name, image]: ContainerImage): boolean => containers.some((each) => each[0] === name && each[1] === image);
+  const has = ([name, image]: ContainerImage): boolean =>
+    containers.some((each) => each[0] === name && each[1] === image);
   return isPerRunKind(workload.kind) && wanted.every(has);
 }
 

@@ -2,6 +2,7 @@
 
 import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
+import { WAITING_REASON } from '@runtime-enforcer/api/policy/waiting';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { scrapeController } from '../../harness/whole-cluster/controller-scrape.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';
@@ -15,17 +16,38 @@ const PAGE = 'guides/production.md';
 const SECTIONS = await pageSections(PAGE);
 const PLUGIN = 'kubectl runtime-enforcer';
 const REQUEST = 'kubectl get --raw /api/v1/namespaces/shop/services/web:8080/proxy/Rome';
+const PREVIEW = `${PLUGIN} protect cluster --mode protect --ready-after 0 --dry-run`;
+const RUN_COPY = "import shutil, subprocess; subprocess.run([shutil.copy('/bin/sh', '/tmp/copy'), '-c', 'echo ran'])";
 const ALERT = 'ALERTS{alertname="RuntimeEnforcerExecutableDenied", namespace="shop", workload="web"}';
 
 const started = useCluster('other');
 const reader = new PageReader(started);
 
-/** As on a cluster in use, the application starts a shell between the creation of the policy and the recording. */
-function withEarlyRequest({ title, parts }: PlayedSection): PlayedSection {
-  const request = { command: REQUEST, expected: ['Hello Rome'] };
-  const isRecording = (part: PlayedSection['parts'][number]): boolean =>
-    typeof part !== 'string' && part.command.includes('violationArguments=Record');
-  return { title, parts: parts.flatMap((part) => (isRecording(part) ? [request, part] : [part])) };
+async function untilPrinted(command: string, text: string): Promise<void> {
+  await expect.poll(() => reader.type(command), { timeout: STARTS_MS, interval: 3_000 }).toContain(text);
+}
+
+/** What happens on a cluster in use before the reader types a command. */
+async function prepareFor(title: string, command: string): Promise<void> {
+  if (command.includes('violationArguments=Record')) await reader.type(REQUEST, ['Hello Rome']);
+  if (command.endsWith('--from-violations -A --dry-run')) await untilPrinted(command, 'seen 4 times');
+  if (command.includes('rollout restart')) {
+    // The workload waits, so its policy only reports. A session does not hold it back.
+    const dropped = `kubectl -n shop exec deploy/web -- python3 -c "${RUN_COPY}"`;
+    await reader.type(dropped, ['ran']);
+    await reader.type(`${PLUGIN} policy exceptions -A`, [`…${WAITING_REASON}…`]);
+  }
+  if (title === 'Bring in the rest' && command.includes('--ready-after')) await untilPrinted(PREVIEW, '1 is ready');
+}
+
+/** As the page says, the example needs no week. The reader accepts the entries. */
+async function play({ title, parts }: PlayedSection): Promise<void> {
+  for (const part of parts) {
+    if (typeof part === 'string') continue;
+    const command = part.command.replace('--ready-after 7d', '--ready-after 0').replace('--from-violations -A --wait', '$& --yes');
+    await prepareFor(title, command);
+    await reader.play({ title, parts: [{ ...part, command }] });
+  }
 }
 
 beforeAll(async () => {
@@ -51,7 +73,7 @@ it('has a workload that starts a shell before any text is recorded', async () =>
   await expect.poll(preview, { timeout: STARTS_MS, interval: 10_000 }).toContain('violationArguments=Record');
 });
 
-it.each(SECTIONS.slice(1))('$title', (section) => reader.play(withEarlyRequest(section)));
+it.each(SECTIONS.slice(1))('$title', (section) => play(section));
 
 it('has changed the policy only with commands that the plugin has printed', () => {
   const printed = [...reader.printed.values()].join('\n');
@@ -60,18 +82,17 @@ it('has changed the policy only with commands that the plugin has printed', () =
   for (const command of changes) expect(printed).toContain(command.replace(' --wait', ''));
 });
 
-it('has left nothing to do before the switch', () => {
-  const preview = reader.printed.get(`${PLUGIN} protect cluster --mode protect --dry-run`);
-  // An acknowledgement allows nothing, so the start from before the recording is still listed.
-  expect(preview?.match(/^warning: .*/gm)).toEqual([expect.stringContaining('protect mode denies these')]);
-  expect(preview).toContain('seen 1 time); a start whose text was not recorded may fit the listed texts');
+it('has left nothing to do before the second round, and has noted the start from before the recording', () => {
+  const preview = reader.printed.get(PREVIEW);
+  expect(preview?.match(/^warning: .*/gm)).toEqual([expect.stringContaining('still being recorded')]);
+  expect(preview).toContain('Deployment shop/web: it started a shell whose command was not recorded');
 });
 
 it('ends with one policy, which the exported file has, and with no label, trial or recording', async () => {
   await reader.type(`${PLUGIN} policy diff -A -f policies/`, ['No differences found.']);
   const exported = await reader.type(`${PLUGIN} export -A`);
   expect(exported).toContain('kind: ClusterWorkloadPolicy');
-  expect(exported).not.toMatch(/trial|violationArguments|kind: WorkloadPolicy/);
+  expect(exported).not.toMatch(/trial|violationArguments|mode: monitor|kind: WorkloadPolicy/);
   expect(await reader.type('kubectl get pods -A -l runtimeenforcer.kubewarden.io/policy -o name')).toBe('');
 });
 

@@ -70,7 +70,7 @@ const PLACES = {
   preview: {
     prints: ['record', 'program', 'writtenFile', 'flagged', 'text', 'unchecked'],
     applies: [],
-    withholds: ['intrusion', 'denied', 'intendedDenial'],
+    withholds: ['intrusion', 'denied', 'intendedDenial', 'suspectFile'],
   },
   /** A yes to its question applies the same as `--allow-learned`. */
   'preview of --restrict': {

@@ -122,11 +122,7 @@ export function setOpening(
 }
 
 /** Puts a scope into monitor mode without an end, or with `protect` takes that back. Its other settings stay. */
-export function setExemption(
-  given: Exceptions,
-  scope: ExceptionScope,
-  mode: PolicyMode,
-): PolicyException[] {
+export function setExemption(given: Exceptions, scope: ExceptionScope, mode: PolicyMode): PolicyException[] {
   // An exemption replaces the waiting of its scope, which a later round would end.
   const exceptions = endWaiting(given, (each) => isSameScope(each, scope));
   const isExemption = (each: PolicyException) =>

@@ -25,10 +25,16 @@ interface WaitingWorkload {
 }
 
 /** The next run of a Job or a bare pod has another name, so it waits by image and container. */
-export function toWaitingScopes({ namespace, workload, containers, isWhole }: WaitingWorkload): ExceptionScope[] {
+export function toWaitingScopes({
+  namespace,
+  workload,
+  containers,
+  isWhole,
+}: WaitingWorkload): ExceptionScope[] {
   const byImage = containers.map(([container, image]) => ({ namespace, image, container }));
   // A tenant can write any text as an image, and one invalid exception would stop the switch of the whole cluster.
-  if (isPerRunKind(workload.kind) && byImage.every((scope) => parseWith(clusterException, scope).ok)) return byImage;
+  if (isPerRunKind(workload.kind) && byImage.every((scope) => parseWith(clusterException, scope).ok))
+    return byImage;
   const byName = { namespace, workload: toExceptedWorkload(workload) };
   return isWhole ? [byName] : containers.map(([container]) => ({ ...byName, container }));
 }

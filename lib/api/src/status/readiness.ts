@@ -110,18 +110,22 @@ export function judgeReadiness<Other extends KnownExec>(
     source === 'spec' || source === 'host' ? 'declared' : 'seen',
   );
   const isUndeclared = (each: KnownExec): boolean => !declared.some((one) => fileKey(one) === fileKey(each));
+  const reportedCalls = new Set(seen.length > 0 ? reported.map(callKey) : []);
+  const isUnreported = (each: KnownExec): boolean => each.source === 'learning' || !reportedCalls.has(callKey(each));
   const { sessions = [], own = [] } = Object.groupBy(
-    [...declared, ...[...reported, ...seen].filter(isUndeclared)],
+    [...declared, ...[...reported, ...seen.filter(isUnreported)].filter(isUndeclared)],
     (each) => (isSession(each, workload.enteredContainers) ? 'sessions' : 'own'),
   );
   const { intrusion = [], file = [], shell = [] } = Object.groupBy(own, (each) => causeOf(change, each));
   const denied = [...intrusion, ...file, ...shell];
 
-  const starts = workload.pods.filter((pod) => isObservedStart(change, pod)).map(({ createdMs }) => createdMs);
+  const starts = workload.pods
+    .filter((pod) => isObservedStart(change, pod))
+    .map(({ createdMs }) => createdMs);
   const lastStartMs = starts.length === 0 ? undefined : Math.max(...starts);
   const gaps = change.gaps.of({ ...workload, lastStartMs });
   const observedMs = Math.max(0, change.nowMs - Math.max(change.rulesSinceMs, workload.createdMs));
-  let obstacle = findNeed(change, denied) ?? findUncertainty(change, workload.pods, gaps);
+  let obstacle = findNeed(change, denied, gaps) ?? findUncertainty(change, workload.pods, gaps);
   if (obstacle === undefined && observedMs < change.leastObservedMs)
     obstacle = { cause: 'tooShort', reason: 'it was not observed for long enough' };
   const verdict = obstacle === undefined ? 'ready' : READINESS_CAUSES[obstacle.cause];
@@ -159,7 +163,10 @@ function isSession({ exec }: KnownExec, enteredContainers: ReadonlySet<string>):
   return origin === 'exec' || (hasUser && occurrences <= MAX_SESSION_REPEATS);
 }
 
-function causeOf({ after, intrusions }: ProtectionChange, { exec }: KnownExec): 'intrusion' | 'file' | 'shell' {
+function causeOf(
+  { after, intrusions }: ProtectionChange,
+  { exec }: KnownExec,
+): 'intrusion' | 'file' | 'shell' {
   if (intrusions.has(exec)) return 'intrusion';
   if (!hasShellName(exec.executablePath, 'restricted')) return 'file';
   const decision = decideRecorded(rulesForRecord(after, exec, AFTER_ALL_ENDS), exec);
@@ -170,7 +177,12 @@ function fileKey({ exec }: KnownExec): string {
   return `${exec.containerName} ${exec.executablePath}`;
 }
 
-function findNeed(change: ProtectionChange, denied: readonly KnownExec[]): Obstacle | undefined {
+/** Equal for the records that several policies have of one exec. */
+function callKey(known: KnownExec): string {
+  return JSON.stringify([fileKey(known), known.exec.caller, known.exec.origin]);
+}
+
+function findNeed(change: ProtectionChange, denied: readonly KnownExec[], gaps: readonly EvidenceGap[]): Obstacle | undefined {
   const [first] = denied;
   if (first === undefined) return undefined;
   const cause = causeOf(change, first);
@@ -179,11 +191,20 @@ function findNeed(change: ProtectionChange, denied: readonly KnownExec[]): Obsta
   if (cause === 'intrusion')
     file += reason === 'Caller' ? ' with a command that looks injected' : ', which it may have written';
   const parts = [`container ${containerName} ${loadedAs === 'Library' ? 'loads' : 'starts'} ${file}`];
-  if (first.source === 'learning') parts.push('as learning has seen');
-  else if (first.source !== 'violation') parts.push('as its spec shows');
+  parts.push(describeSource(first, denied));
   const further = new Set(denied.map(fileKey)).size - 1;
   if (further > 0) parts.push(`and ${further} more ${further === 1 ? 'file' : 'files'}`);
-  return { cause, reason: parts.join(', ') };
+  const unknown = gaps.filter(({ isBlocking }) => isBlocking).map(describeGap);
+  return { cause, reason: [parts.join(', '), ...unknown].join('; ') };
+}
+
+function describeSource(first: KnownExec, denied: readonly KnownExec[]): string {
+  if (first.source === 'learning') return 'as learning has seen';
+  if (first.source !== 'violation') return 'as its spec shows';
+  if (first.exec.origin === 'snapshot') return 'found running';
+  const isRepeat = (each: KnownExec): boolean => each.source === 'violation' && fileKey(each) === fileKey(first);
+  const count = denied.filter(isRepeat).reduce((sum, { exec }) => sum + (exec.occurrences ?? 1), 0);
+  return count === 1 ? 'seen once' : `seen ${count} times`;
 }
 
 function findUncertainty(
@@ -199,7 +220,10 @@ function findUncertainty(
   if (problem !== undefined) return { cause: 'unconfirmed', reason: problem.note };
   const gap = gaps.find(({ isBlocking }) => isBlocking);
   if (gap !== undefined)
-    return { cause: gap.cause === 'shellCommand' ? 'unknownCommand' : 'lostEvidence', reason: describeGap(gap) };
+    return {
+      cause: gap.cause === 'shellCommand' ? 'unknownCommand' : 'lostEvidence',
+      reason: describeGap(gap),
+    };
   return hasStarted ? undefined : { cause: 'notStarted', reason: describeMissingStart(change, pods) };
 }
 
