@@ -1,6 +1,6 @@
 // The preview of `protect cluster` and `protect namespace` as a list of tasks. Each printed command is run.
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import { applyEarlierPolicy } from '../harness/memory-cluster/earlier-policy.ts';
 import type { Exec } from '../harness/memory-cluster/memory-workload.ts';
@@ -119,6 +119,61 @@ describe.each(['cluster', 'namespace shop'])('of "protect %s"', (scope) => {
     await cluster.run('policy ack only-images --all --reason incident');
     await cluster.untilQuiet();
     expect(await cluster.run(`protect ${scope} --dry-run`)).not.toContain(TASK);
+  });
+});
+
+describe('of a dropped library', () => {
+  it.each([
+    ['monitor', /^policy allow .* \/tmp\/exp.so /],
+    ['protect', /^explain /],
+  ])('in %s mode, has only the command %s', async (mode, command) => {
+    const cluster = await startCluster();
+    const web = await cluster.deploy('web');
+    await cluster.run(`protect cluster --mode ${mode}`);
+    web.exec('/tmp/exp.so', { loadedAs: 'Library', fileState: 'Created' });
+    await cluster.untilQuiet();
+    expect(commandsOf(await cluster.run('protect cluster --dry-run'))).toEqual([expect.stringMatching(command)]);
+  });
+});
+
+it('names a pod that runs chroot into the node, and none that only mounts the node', async () => {
+  const cluster = await startCluster();
+  const podSpec = { initContainers: [], volumes: [{ name: 'shared', hostPath: { path: '/' } }] };
+  await deployCopier(cluster, 'exporter', podSpec, {});
+  await deployCopier(cluster, 'jail', {}, { args: ['chroot', '/shared'] });
+  await deployCopier(cluster, 'upgrader', podSpec, { args: ['sh', '-c', 'sleep 1; chroot /shared apt upgrade'] });
+  expect(await cluster.run('protect cluster --dry-run')).toMatch(/run chroot .*": Deployment shop\/upgrader\n/);
+});
+
+it('doubts the names of an exception for a CronJob between its runs only if they are wrong', async () => {
+  const cluster = await startCluster();
+  await cluster.deploy('report', { kind: 'CronJob' });
+  await cluster.run('protect cluster');
+  const allow = (container: string) => cluster.run(`policy allow only-images ${container} ${TOOL} --workload cronjob/report`);
+  expect(await allow('app')).not.toContain('Check its names');
+  expect(await allow('ap')).toContain('Check its names');
+});
+
+describe('of shells that learning has seen without their commands', () => {
+  async function startWithCallers(...callers: readonly string[]): Promise<MemoryCluster> {
+    const cluster = await startCluster({ learning: true });
+    const web = await cluster.deploy('web');
+    for (const caller of callers) web.exec('/usr/bin/dash', { caller, command: ['sh', '-c', 'date'] });
+    await cluster.untilQuiet();
+    return cluster;
+  }
+
+  it('asks nothing before monitor mode', async () => {
+    const cluster = await startWithCallers('/app/server');
+    const answer = vi.fn<() => string>(() => 'y');
+    expect(await cluster.run('protect cluster --restrict', { answer })).toContain('With --allow-learned');
+    expect(answer).not.toHaveBeenCalled();
+  });
+
+  it('gives no single caller as the reason of an exception for two', async () => {
+    const cluster = await startWithCallers('/app/server', '/app/worker');
+    await cluster.run('protect cluster --restrict --allow-learned');
+    expect(cluster.clusterPolicy('only-images')).toHaveProperty('spec.exceptions.0.reason', '2 programs were seen to start a shell');
   });
 });
 

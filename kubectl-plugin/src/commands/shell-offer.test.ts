@@ -147,10 +147,9 @@ describe('the adoption of a trial', () => {
     await follow(ALLOW, await run('violations'));
     report(start(undefined), start('locale -a; id'), start('id'));
     const adoption = await run('protect cluster --mode protect --no-wait');
-    const line = `  StatefulSet web: ${SHELL} (container app, namespace shop, seen`;
+    const line = `  StatefulSet shop/web: container app starts ${SHELL}`;
     expect(adoption.split('\n').filter((each) => each.startsWith(line))).toEqual([
-      `${line} 2 times)`,
-      `${line} 1 time); a start whose text was not recorded may fit the listed texts`,
+      expect.stringContaining('seen 2 times; it started a shell whose command was not recorded'),
     ]);
   });
 

@@ -15,7 +15,7 @@ import { counted } from '../output/named.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { workloadOperand } from '../rules/policy-exceptions.ts';
 import { findUnlistable } from '../views/shell-offer.ts';
-import { clusterRecordingCommand, rulesFor } from '../views/violation-remedies.ts';
+import { clusterRecordingCommand, policyOperand, rulesFor } from '../views/violation-remedies.ts';
 import type { JudgedWorkload } from '../views/workload-readiness.ts';
 import { clusterScope } from './namespace-policy.ts';
 import type { PreviewTarget } from './protection-preview.ts';
@@ -113,9 +113,9 @@ function isLeftOver({ object, pods, denied, scopes }: JudgedWorkload): boolean {
 
 /** The commands that end the waiting of a workload, whatever its verdict. */
 function listProtectCommands(judged: PreviewedWorkload, waiting: Waiting): string[] {
-  const { name, namespace } = judged.target.policy.metadata;
+  const { namespace, target } = judged;
   return (waiting.get(judged) ?? []).map(({ workload, image, container }) => {
-    const words = ['policy', 'protect', name];
+    const words = ['policy', 'protect', policyOperand(target.policy)];
     if (workload !== undefined) words.push('--workload', workloadOperand(workload));
     if (image !== undefined) words.push('--image', image);
     if (container !== undefined) words.push('--container', container);

@@ -15,7 +15,7 @@ import { counted } from '../output/named.ts';
 import { adviseOnNeed, listAllowCommands } from '../views/next-steps.ts';
 import type { InitFilling } from '../views/pod-volumes.ts';
 import { explainCommand } from '../views/violation-list-steps.ts';
-import { followsDefault, guide, remedyCommand, rulesFor } from '../views/violation-remedies.ts';
+import { followsDefault, grantCommand, guide, rulesFor } from '../views/violation-remedies.ts';
 import { findFindings, type Finding } from '../views/workload-findings.ts';
 import type { WorkloadObject } from '../views/workload-pods.ts';
 import { imageReasonOf } from '../views/lasting-scope.ts';
@@ -128,7 +128,7 @@ function adviseOn(
 ): Advice[] {
   const { exec } = finding;
   const commandFor = (settings: typeof HOST_FILES | typeof INIT_FILES) =>
-    remedyCommand(policy, exec.containerName, settings, scopeFor(policy, exec));
+    grantCommand(policy, exec.containerName, settings, scopeFor(policy, exec));
   if (finding.source === 'host') {
     const text = `To allow them, at the cost that ${describeCosts(HOST_FILES).join(' and ')}:`;
     return [{ text, commands: [commandFor(HOST_FILES)] }];

@@ -84,7 +84,7 @@ async function runHook(cluster: MemoryCluster, name: string): Promise<MemoryWork
 it('protects 300 workloads in rounds, and denies none of them an exec of its own', { timeout: 600_000 }, async () => {
   const cluster = await startCluster();
   const applications = await Promise.all(
-    Array.from({ length: 299 }, async (_, index): Promise<Application> => ({ index, kind: kindOf(index), workload: await deploy(cluster, index), runs: 0 })),
+    Array.from({ length: 300 }, async (_, index): Promise<Application> => ({ index, kind: kindOf(index), workload: await deploy(cluster, index), runs: 0 })),
   );
   const victim = applications[210];
   if (victim === undefined) throw new Error('the victim is missing');
@@ -92,7 +92,7 @@ it('protects 300 workloads in rounds, and denies none of them an exec of its own
   async function type(line: string): Promise<string> {
     typed.push(line);
     const output = await cluster.run(line, { answer: 'y' });
-    console.log('$ ' + line + '\n' + output);
+    expect(output).not.toContain('lowers protection');
     return output;
   }
 
@@ -119,7 +119,7 @@ it('protects 300 workloads in rounds, and denies none of them an exec of its own
 
   for (let round = 2; round <= MAX_ROUNDS && listWaiting(cluster).length > 1; round++) {
     const previous = output;
-    for (const command of findCommands(previous, 'policy').filter((line) => line.includes('libzstd') || line.includes('--id'))) await type(command);
+    for (const command of findCommands(previous, 'policy').filter((line) => line.includes('libzstd'))) await type(command);
     await cluster.advance('2s');
     await Promise.all(applications.filter((each) => isNamedIn(previous, each)).map((each) => release(cluster, each)));
     await runHook(cluster, `migrate-${round}`);

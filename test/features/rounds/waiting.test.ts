@@ -229,6 +229,15 @@ it('needs a new start after an adoption, which deletes the violations of the tri
   expect(old.exec('/usr/bin/apt')).toBe('reported');
 });
 
+it('is reported by admission as a loss if somebody writes its reason for a protected workload', async () => {
+  const { cluster } = await startScene();
+  await round(cluster);
+  const stored = cluster.clusterPolicy('only-images') as KubeObject;
+  const exceptions = exceptionsIn(cluster).map((each) => ({ ...each, workload: { kind: 'Deployment', name: 'web' } }));
+  const warnings = await cluster.apply({ ...stored, spec: { ...(stored['spec'] as object), exceptions } });
+  expect(warnings.join()).toContain('lowers protection');
+});
+
 describe('nothing is written', () => {
   async function expectRefusal(cluster: MemoryCluster, line: string, message: string): Promise<void> {
     const before = cluster.clusterPolicy('only-images')?.['spec'];
@@ -263,6 +272,14 @@ describe('nothing is written', () => {
     }
     await expect(cluster.run(ROUND, { answer })).rejects.toThrow('was changed after the preview');
     expect(exceptionsIn(cluster)).toEqual([]);
+  });
+
+  it.each(['pods', 'cronjobs', 'workloadpolicyproposals'])('if the list of %s is forbidden', async (plural) => {
+    const { cluster } = await startScene();
+    cluster.api.intercept = (_, { path }, username) => {
+      if (username === 'alice' && path.endsWith(`/${plural}`)) throw FORBID;
+    };
+    await expectRefusal(cluster, ROUND, `you may not list ${plural}`);
   });
 
   it('beyond the limit of exceptions', async () => {

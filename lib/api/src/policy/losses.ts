@@ -30,6 +30,7 @@ import {
   type PodScope,
 } from './compared-scopes.ts';
 import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
+import { isRoundOfSwitch } from './waiting.ts';
 import { listExceptionKeys } from './exceptions.ts';
 import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
@@ -107,6 +108,7 @@ export function* findPolicyLosses(
   after: WorkloadPolicySpec,
   nowMs: number,
 ): Steps<string[]> {
+  if (yield* isRoundOfSwitch(before, after)) return [];
   const lines = yield* describeRuleLosses(before, after, new LossFinder(nowMs));
   if (before.binding.allPods === true && after.binding.allPods !== true)
     lines.unshift('the policy no longer applies to all pods of the namespace');
@@ -131,6 +133,7 @@ export function* findClusterLosses(
   after: ClusterWorkloadPolicy,
   nowMs: number,
 ): Steps<ClusterLoss[]> {
+  if (yield* isRoundOfSwitch(before.spec, after.spec)) return [];
   const finder = new LossFinder(nowMs);
   const lossesIn = (namespace: string) =>
     describeRuleLosses(

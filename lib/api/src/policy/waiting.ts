@@ -1,11 +1,14 @@
 // A workload that is not ready for protect mode waits in monitor mode. Its exception is an ordinary one, which every
 // release enforces alike. Only its reason shows that a later round of `protect --ready-after` may withdraw it.
+import { isDeepStrictEqual } from 'node:util';
+import type { Steps } from '../base/steps.ts';
 import { isPerRunKind } from '../resources/pod-workload.ts';
 import { clusterException, type PolicyException } from '../resources/policy-exception.ts';
 import { hasNoSettings, splitSettings, withoutServerDefault } from '../resources/rule-settings.ts';
 import { toExceptedWorkload, type WorkloadReference } from '../resources/workload.ts';
 import { parseWith } from '../schema/validators.ts';
-import type { ExceptionScope } from './exceptions.ts';
+import type { WrittenRules } from './effective-rules.ts';
+import { exceptionKey, type ExceptionScope, listExceptionKeys } from './exceptions.ts';
 
 /** Stored policies have this text, so it never changes. */
 export const WAITING_REASON = 'waits until it is ready for protect mode';
@@ -63,6 +66,27 @@ export function endWaiting(
     const { mode: _monitor, reason: _waiting, ...others } = each;
     return hasNoSettings(splitSettings(withoutServerDefault(each.executables)).rest) ? [] : [others];
   });
+}
+
+/** Of a policy or a cluster policy. */
+type SwitchedSpec = Pick<WrittenRules, 'mode'> & Partial<Pick<WrittenRules, 'exceptions' | 'defaultRules' | 'rulesByContainer'>>;
+
+/**
+ * Whether a change only begins to deny: it ends some waiting, or it switches a policy that has denied nowhere. Such a change
+ * lowers no protection, however many exceptions it touches.
+ */
+export function* isRoundOfSwitch(before: SwitchedSpec, after: SwitchedSpec): Steps<boolean> {
+  const { mode: _before, exceptions: earlier = [], ...earlierRules } = before;
+  const { mode, exceptions: later = [], ...laterRules } = after;
+  if (mode !== 'protect' || ![...earlier, ...later].some(isWaiting)) return false;
+  if (!isDeepStrictEqual(earlierRules, laterRules)) return false;
+  const parts = [before, before.defaultRules, ...(before.rulesByContainer?.values() ?? []), ...earlier];
+  const hasDenied = parts.some((each) => each?.mode === 'protect');
+  const laterKeys = yield* listExceptionKeys(hasDenied ? later : endWaiting(later));
+  const kept = new Set(laterKeys);
+  yield* listExceptionKeys(earlier);
+  const expected = endWaiting(earlier, (each) => !kept.has(exceptionKey(each)));
+  return isDeepStrictEqual(yield* listExceptionKeys(expected), laterKeys);
 }
 
 /** Equal for scopes that are written alike. */

@@ -2,7 +2,7 @@
 // The verdict promises only the tasks that have run, so it comes with the time of observation.
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../policy/effective-rules.ts';
 import type { PlacedContainer } from '../policy/narrow-scope.ts';
-import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
+import { asViolation, decideRecorded, isHiddenByRedaction, type RecordedExec } from '../policy/recorded-exec.ts';
 import { listedTexts } from '../policy/shell-offer/command-offer.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { hasShellName, isMultiCall } from '../shell/known-programs.ts';
@@ -147,10 +147,11 @@ function isNewlyDenied({ before, after }: ProtectionChange, exec: KnownExec['exe
 function isObstacle(change: ProtectionChange, known: KnownExec): boolean {
   const { exec } = known;
   if (!isNewlyDenied(change, exec)) return false;
-  if (exec.arguments !== undefined || causeOf(change, known) !== 'shell') return true;
+  if (causeOf(change, known) !== 'shell') return true;
+  const { executables } = rulesForRecord(change.after, exec, AFTER_ALL_ENDS);
+  if (exec.arguments !== undefined) return !isHiddenByRedaction(executables, exec);
   // Busybox may have run as an applet that is no shell.
   if (isMultiCall(exec.executablePath) && Date.parse(exec.lastSeen ?? '') > change.rulesSinceMs) return false;
-  const { executables } = rulesForRecord(change.after, exec, AFTER_ALL_ENDS);
   const hasCommands = executables?.allowedCommands?.some(({ startedBy }) => startedBy === 'Anyone') === true;
   return !hasCommands && listedTexts(executables).length === 0;
 }
