@@ -140,13 +140,13 @@ describe('with several policies', () => {
         volumeMounts: readOnly.map((each, n) => ({ name: 'v', mountPath: `/v${n}`, readOnly: each })),
       },
     ]);
-  const filled = (emptyDir: object) => {
-    const volumeMounts = [{ name: 'v', mountPath: '/v0' }];
+  const filled = (emptyDir: object | null | undefined, source: object = {}, length = 1) => {
+    const volumeMounts = Array.from({ length }, (_, n) => ({ name: 'v', mountPath: `/v${length - 1 - n}` }));
     const { metadata, spec } = exampleTemplate([{ command: ['/v0/x'], volumeMounts }]);
     const initContainers = [{ ...exampleTemplate().spec.containers[0], name: 'copy', volumeMounts }];
     return exampleDeployment({
       metadata,
-      spec: { ...spec, initContainers, volumes: [{ name: 'v', emptyDir }] },
+      spec: { ...spec, initContainers, volumes: [{ name: 'v', emptyDir, ...source }] },
     });
   };
   const initFiles = examplePolicy({}, only({ initFiles: 'Allow', ...ALL }));
@@ -164,6 +164,12 @@ describe('with several policies', () => {
     [0, '/v0/x is allowed', [mounted(true), readOnly]],
     [1, '/v0/x is started and not allowed', [mounted(true, false), readOnly]],
     [0, '/v0/x is allowed', [filled({}), initFiles]],
+    [0, '/v0/x is allowed', [filled(undefined), initFiles]],
+    [1, '/v0/x is started and not allowed', [filled(null, { hostPath: { path: '/v' } }), initFiles]],
+    [0, ' 0 warnings', [filled({}), initFiles]],
+    [0, '/v0/x: it is on a volume', [filled({}), examplePolicy({}, only({ allowed: ['/v0/x'], ...ALL }))]],
+    [0, '/v0/x is allowed', [filled({}, {}, 32), initFiles]],
+    [1, '/v0/x: initFiles covers at most 32 mounts', [filled({}, {}, 33), initFiles]],
     [1, '/v0/x is started and not allowed', [filled({ medium: 'Memory' }), initFiles]],
     [1, '/usr/bin/a is started and denied', [deploy(), examplePolicy(noA.executables)]],
     [0, '/bin/sh denies nothing', [deploy(), examplePolicy({ ...ALL, denied: ['/bin/sh', '/absent'] })]],

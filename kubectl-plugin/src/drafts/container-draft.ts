@@ -75,7 +75,9 @@ export function isClosed({ closedBy }: Gap, rules: Partial<ExecutableRules>, vie
   const isUnchecked = rules.otherMountNamespaces === 'unchecked';
   if (closedBy === 'otherMountNamespaces') return isUnchecked;
   if (closedBy === 'foreignRoot') return isUnchecked || rules.foreignRoot === 'Allow';
-  if (closedBy !== 'imageFiles' || hasProgramsOnVolumes(view)) return false;
+  // No manifest can show what an init container leaves. Such a program starts its neighbours, or those of the image.
+  if (closedBy === 'initFiles' && rules.initFiles !== 'Allow') return false;
+  if (closedBy === undefined || hasProgramsOnVolumes(view)) return false;
   // An unknown program behind the gap may start a restricted program, which the conditions would deny.
   if (isEnabled(rules, 'allowedInScripts')) return false;
   const allowed = new Set(rules.allowed);

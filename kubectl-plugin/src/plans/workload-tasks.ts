@@ -13,7 +13,7 @@ import type { Warning } from '../base/terminal.ts';
 import { type Advice, formatAdvice } from '../output/advice.ts';
 import { counted } from '../output/named.ts';
 import { adviseOnNeed, listAllowCommands } from '../views/next-steps.ts';
-import type { InitFilling } from '../views/pod-volumes.ts';
+import { type InitFilling, MAX_INIT_MOUNTS } from '../views/pod-volumes.ts';
 import { explainCommand } from '../views/violation-list-steps.ts';
 import { followsDefault, grantCommand, guide, rulesFor } from '../views/violation-remedies.ts';
 import { findFindings, type Finding } from '../views/workload-findings.ts';
@@ -172,6 +172,8 @@ function describeFilling(filling: InitFilling | undefined): string {
       return 'The volume is in memory, and initFiles covers only an emptyDir on disk. Remove its medium, or allow the path.';
     case 'afterSidecar':
       return `Sidecar ${filling.sidecar} can write the volume before the init containers have filled it. Start the sidecar after them, or allow the path.`;
+    case 'tooMany':
+      return `initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container. Mount fewer such volumes, or allow the path.`;
     case 'left':
     case undefined:
       return 'The container can write that volume.';

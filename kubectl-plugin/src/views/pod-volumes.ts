@@ -11,6 +11,8 @@ import { type InitSpec, readInitLayout } from '@runtime-enforcer/api/policy/init
 import { listOf, numberOf, textOf, type Unchecked, unchecked } from '../base/kube-types.ts';
 
 const EXECUTE_BITS = 0o111;
+/** `INIT_MOUNTS_MAX` of bpf/abi.h. */
+export const MAX_INIT_MOUNTS = 32;
 
 export interface VolumeMount {
   readonly container: string;
@@ -34,7 +36,8 @@ export function volumeMounts(podSpec: unknown): readonly VolumeMount[] {
   const volumes = new Map(listOf(unchecked<V1PodSpec>(podSpec).volumes).map((each) => [each.name, each]));
   const mounts = [...containersOf(podSpec)].flatMap(([container, spec]) =>
     listOf(unchecked<V1Container>(spec).volumeMounts).map((mount) => {
-      const volume = volumes.get(mount.name) ?? {};
+      // The template of a StatefulSet has no volumes for its `volumeClaimTemplates`.
+      const volume = volumes.get(mount.name) ?? { name: textOf(mount.name) };
       const source = volume.configMap ?? volume.secret ?? volume.projected ?? undefined;
       let content: VolumeMount['content'] = 'other';
       if (source !== undefined) content = hasExecuteBit(source) ? 'scripts' : 'data';
@@ -103,25 +106,38 @@ export function isWithin(path: string, directory: string): boolean {
   return path === directory || path.startsWith(`${directory}/`);
 }
 
-/** `left`: by the spec, the files of the volume are those that `initFiles: Allow` allows. */
+/**
+ * `left`: by the spec, the files of the volume are those that `initFiles: Allow` allows.
+ * `tooMany`: the container has more such mounts than the kernel holds, and its runtime decides which come first.
+ */
 export type InitFilling =
-  | { readonly kind: 'left' | 'inMemory' }
+  | { readonly kind: 'left' | 'inMemory' | 'tooMany' }
   | { readonly kind: 'afterSidecar'; readonly sidecar: string };
+
+export interface FillingSpec extends InitSpec {
+  readonly containers?: InitSpec['initContainers'];
+}
 
 /** Undefined unless the volume is an `emptyDir` that an init container can write before the mount's container starts. */
 export function findInitFilling(
-  podSpec: InitSpec | undefined,
+  podSpec: FillingSpec | undefined,
   { container, volume }: Pick<VolumeMount, 'container' | 'volume'>,
 ): InitFilling | undefined {
-  const { initContainers = [], volumes = [] } = podSpec ?? {};
+  const { initContainers = [], containers = [], volumes = [] } = podSpec ?? {};
   const own = initContainers.findIndex(({ name }) => name === container);
   const lastWriter = (own < 0 ? initContainers : initContainers.slice(0, own)).findLastIndex(
     ({ restartPolicy, volumeMounts: mounts = [] }) =>
       restartPolicy !== 'Always' && mounts.some(({ name, readOnly }) => name === volume && readOnly !== true),
   );
-  if (lastWriter < 0 || volumes.find(({ name }) => name === volume)?.emptyDir === undefined) return undefined;
-  const filled = readInitLayout(podSpec ?? {}).volumes.find(({ name }) => name === volume);
-  if (filled === undefined) return { kind: 'inMemory' };
+  const emptyDir = volumes.find(({ name }) => name === volume)?.emptyDir;
+  if (lastWriter < 0 || emptyDir === undefined) return undefined;
+  if (emptyDir.medium) return { kind: 'inMemory' };
+  const allFilled = new Map(readInitLayout(podSpec ?? {}).volumes.map((each) => [each.name, each]));
+  const filled = allFilled.get(volume);
+  const ownMounts =
+    [...initContainers, ...containers].find(({ name }) => name === container)?.volumeMounts ?? [];
+  const filledMounts = ownMounts.filter(({ name }) => allFilled.has(name));
+  if (filled === undefined || filledMounts.length > MAX_INIT_MOUNTS) return { kind: 'tooMany' };
   if (lastWriter < filled.beforeSidecar) return { kind: 'left' };
   return { kind: 'afterSidecar', sidecar: initContainers[filled.beforeSidecar]?.name ?? '' };
 }

@@ -132,7 +132,11 @@ export class CommandTrace implements Tracer {
   readScript({ path, node }: FoundFile): string | undefined {
     const creation = node === undefined ? this.#files.creationOf(path) : undefined;
     if (creation) this.warn(path, `it is created at ${creation.place}, so what it starts is not known`);
-    if (isUnknown(node)) this.warn(path, findMount(this.#view.mounts, path)?.whyUnknown ?? UNKNOWN_CONTENT);
+    if (isUnknown(node)) {
+      const mount = findMount(this.#view.mounts, path);
+      const gap = { place: path, message: mount?.whyUnknown ?? UNKNOWN_CONTENT };
+      this.gaps.push(mount?.hasInitFiles === true ? { ...gap, closedBy: 'initFiles' } : gap);
+    }
     if (node?.kind !== 'file') return undefined;
     if (node.readText === undefined) this.warn(path, 'the script was not read, because of its size or name');
     return node.readText?.();

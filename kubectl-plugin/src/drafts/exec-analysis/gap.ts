@@ -4,7 +4,7 @@ export interface Gap {
   readonly place: string;
   readonly message: string;
   /** The setting under which the programs beyond this place need no entry. */
-  readonly closedBy?: 'imageFiles' | 'foreignRoot' | 'otherMountNamespaces';
+  readonly closedBy?: 'imageFiles' | 'initFiles' | 'foreignRoot' | 'otherMountNamespaces';
   /** For a program that the image lacks: the paths at which it was searched. */
   readonly paths?: readonly string[];
 }

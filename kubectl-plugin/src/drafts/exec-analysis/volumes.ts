@@ -1,6 +1,5 @@
 import { basename, dirname, join } from 'node:path/posix';
 import type { V1ConfigMap, V1ConfigMapProjection, V1Volume, V1VolumeMount } from '@kubernetes/client-node';
-import type { InitSpec } from '@runtime-enforcer/api/policy/init-runs';
 import {
   type Container,
   listOf,
@@ -22,9 +21,15 @@ import {
 } from '../../image/file-tree.ts';
 import type { Image, ImageReader } from '../../image/image-reader.ts';
 import { UNKNOWN } from './values.ts';
-import { findInitFilling, isAlwaysReadOnly } from '../../views/pod-volumes.ts';
+import {
+  type FillingSpec,
+  findInitFilling,
+  isAlwaysReadOnly,
+  MAX_INIT_MOUNTS,
+} from '../../views/pod-volumes.ts';
 
 const UNKNOWN_VOLUME: Directory = { kind: 'directory', entries: new Map(), isOpaque: true, isUnknown: true };
+const TOO_MANY_MOUNTS = `initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container, and may leave out this one`;
 const DEFAULT_MODE = 0o644;
 const EXECUTE_BITS = 0o111;
 
@@ -35,8 +40,8 @@ export interface Mount {
   readonly isReadOnly: boolean;
   /** By the pod's spec, its files are those that init containers leave. */
   readonly hasInitFiles?: boolean;
-  /** For an image volume that cannot be read. */
-  readonly whyUnknown?: string;
+  /** For an image volume that cannot be read, and beyond the limit of `initFiles`. */
+  readonly whyUnknown?: string | undefined;
 }
 
 /** The images of a container's image volumes by reference, or why one cannot be read. */
@@ -82,6 +87,9 @@ export function mountVolumes(
     const content =
       found instanceof PluginError ? UNKNOWN_VOLUME : (found?.root ?? contentOf(volume, source));
     const subPath = textOf(mount.subPath) || expand(textOf(mount.subPathExpr));
+    const filling = findInitFilling(initSpec, { container, volume: textOf(mount.name) })?.kind;
+    let whyUnknown = filling === 'tooMany' ? TOO_MANY_MOUNTS : undefined;
+    if (found instanceof PluginError) whyUnknown = `it is on a volume that was not read: ${found.message}`;
     return {
       path: textOf(mount.mountPath),
       node: subPath.includes(UNKNOWN)
@@ -89,10 +97,8 @@ export function mountVolumes(
         : (resolvePath(content, subPath).node ?? UNKNOWN_VOLUME),
       isReadOnly:
         isAlwaysReadOnly(volume) || all.every((each) => each.name !== mount.name || each.readOnly === true),
-      hasInitFiles: findInitFilling(initSpec, { container, volume: textOf(mount.name) })?.kind === 'left',
-      ...(found instanceof PluginError && {
-        whyUnknown: `it is on a volume that was not read: ${found.message}`,
-      }),
+      hasInitFiles: filling === 'left',
+      whyUnknown,
     };
   });
   const ofImage = image.volumes.map((path) => ({
@@ -117,17 +123,25 @@ export function mountVolumes(
 }
 
 /** A manifest can have any value in any field. */
-function toInitSpec({ initContainers, volumes, shareProcessNamespace, hostPID }: PodSpec): InitSpec {
-  const emptyDirs = listOf(volumes).filter(({ emptyDir }) => emptyDir !== undefined);
-  return {
-    initContainers: listOf(initContainers).map(({ name, restartPolicy, volumeMounts }) => ({
-      name: textOf(name),
-      restartPolicy: textOf(restartPolicy),
-      volumeMounts: listOf(volumeMounts).map((each) => ({
-        name: textOf(each.name),
-        readOnly: each.readOnly === true,
-      })),
+function toInitSpec({
+  initContainers,
+  containers,
+  volumes,
+  shareProcessNamespace,
+  hostPID,
+}: PodSpec): FillingSpec {
+  const toContainer = ({ name, restartPolicy, volumeMounts }: Container) => ({
+    name: textOf(name),
+    restartPolicy: textOf(restartPolicy),
+    volumeMounts: listOf(volumeMounts).map((each) => ({
+      name: textOf(each.name),
+      readOnly: each.readOnly === true,
     })),
+  });
+  const emptyDirs = listOf(volumes).filter(isEmptyDir);
+  return {
+    initContainers: listOf(initContainers).map(toContainer),
+    containers: listOf(containers).map(toContainer),
     volumes: emptyDirs.map(({ name, emptyDir }) => ({
       name: textOf(name),
       emptyDir: { medium: textOf(emptyDir?.medium) },
@@ -135,6 +149,11 @@ function toInitSpec({ initContainers, volumes, shareProcessNamespace, hostPID }:
     shareProcessNamespace: shareProcessNamespace === true,
     hostPID: hostPID === true,
   };
+}
+
+/** Kubernetes makes an `emptyDir` of a volume without a source. A field that is null names none. */
+function isEmptyDir({ name: _name, emptyDir: _own, ...sources }: Unchecked<V1Volume>): boolean {
+  return !Object.values(sources).some(Boolean);
 }
 
 function volumeOf({ name }: Unchecked<V1VolumeMount>, { podSpec }: ContainerSource): Unchecked<V1Volume> {
