@@ -132,7 +132,9 @@ it('takes no full status for all violations', async () => {
     const { stderr } = await cluster.tryRun(line);
     expect.soft(stderr, line).toContain('shop/cluster-policy had no room for 20 recent violations');
   }
-  expect(await cluster.run('protect cluster --mode protect --dry-run')).toMatch(/shop\/ci: .*the status lost/);
+  expect(await cluster.run('protect cluster --mode protect --dry-run')).toMatch(
+    /shop\/ci: .*the status lost/,
+  );
 
   const cache = new ClusterCache(cluster.api.client, undefined);
   cache.start();

@@ -132,7 +132,9 @@ describe('of a dropped library', () => {
     await cluster.run(`protect cluster --mode ${mode}`);
     web.exec('/tmp/exp.so', { loadedAs: 'Library', fileState: 'Created' });
     await cluster.untilQuiet();
-    expect(commandsOf(await cluster.run('protect cluster --dry-run'))).toEqual([expect.stringMatching(command)]);
+    expect(commandsOf(await cluster.run('protect cluster --dry-run'))).toEqual([
+      expect.stringMatching(command),
+    ]);
   });
 });
 
@@ -141,15 +143,20 @@ it('names a pod that runs chroot into the node, and none that only mounts the no
   const podSpec = { initContainers: [], volumes: [{ name: 'shared', hostPath: { path: '/' } }] };
   await deployCopier(cluster, 'exporter', podSpec, {});
   await deployCopier(cluster, 'jail', {}, { args: ['chroot', '/shared'] });
-  await deployCopier(cluster, 'upgrader', podSpec, { args: ['sh', '-c', 'sleep 1; chroot /shared apt upgrade'] });
-  expect(await cluster.run('protect cluster --dry-run')).toMatch(/run chroot .*": Deployment shop\/upgrader\n/);
+  await deployCopier(cluster, 'upgrader', podSpec, {
+    args: ['sh', '-c', 'sleep 1; chroot /shared apt upgrade'],
+  });
+  expect(await cluster.run('protect cluster --dry-run')).toMatch(
+    /run chroot .*": Deployment shop\/upgrader\n/,
+  );
 });
 
 it('doubts the names of an exception for a CronJob between its runs only if they are wrong', async () => {
   const cluster = await startCluster();
   await cluster.deploy('report', { kind: 'CronJob' });
   await cluster.run('protect cluster');
-  const allow = (container: string) => cluster.run(`policy allow only-images ${container} ${TOOL} --workload cronjob/report`);
+  const allow = (container: string) =>
+    cluster.run(`policy allow only-images ${container} ${TOOL} --workload cronjob/report`);
   expect(await allow('app')).not.toContain('Check its names');
   expect(await allow('ap')).toContain('Check its names');
 });
@@ -173,7 +180,10 @@ describe('of shells that learning has seen without their commands', () => {
   it('gives no single caller as the reason of an exception for two', async () => {
     const cluster = await startWithCallers('/app/server', '/app/worker');
     await cluster.run('protect cluster --restrict --allow-learned');
-    expect(cluster.clusterPolicy('only-images')).toHaveProperty('spec.exceptions.0.reason', '2 programs were seen to start a shell');
+    expect(cluster.clusterPolicy('only-images')).toHaveProperty(
+      'spec.exceptions.0.reason',
+      '2 programs were seen to start a shell',
+    );
   });
 });
 

@@ -58,7 +58,9 @@ describe('protect namespace', () => {
     await cluster.run('protect namespace shop --no-wait');
     cluster.put(POLICIES, { ...cluster.get(POLICIES, 'only-images'), status: { violations: [MINER] } });
     const declined = await cluster.run(command, 'n');
-    expect(declined.stderr).toContain('/tmp/miner (container app, namespace shop, seen 3 times)');
+    expect(declined.stderr).toContain(
+      'Pod shop/web: container app starts /tmp/miner, which it may have written, seen 3 times',
+    );
     expect(declined.code).toBe(1);
     expect(specOf(cluster)).toMatchObject({ mode: 'monitor' });
     expect((await cluster.run(command)).stderr).toContain('warning: protect mode denies');

@@ -14,7 +14,15 @@ import { hasImageFiles } from './namespace-policy.ts';
 import { type Plan, PLUGIN, saying, type Write } from './plan.ts';
 import { reportRound } from './protection-round.ts';
 import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
-import { type Answers, type NamespaceState, NOTHING_DENIED, type PolicyWrite, type Protection, type ProtectionDraft, reportPolicy } from './protection-writes.ts';
+import {
+  type Answers,
+  type NamespaceState,
+  NOTHING_DENIED,
+  type PolicyWrite,
+  type Protection,
+  type ProtectionDraft,
+  reportPolicy,
+} from './protection-writes.ts';
 import { describeCounts } from './readiness-preview.ts';
 import { createWithRules, planRefusalForHelm, writeRules } from './rule-additions.ts';
 import { offerShellExceptions } from './shell-exceptions.ts';
@@ -134,4 +142,3 @@ function toStep({ verb, handle, current, change, restartsEvidence }: PolicyWrite
   if (verb === 'convert') return { write: async () => await handle.update(change) };
   return { write: async () => await writeRules(handle, change, { restartsEvidence }) };
 }
-

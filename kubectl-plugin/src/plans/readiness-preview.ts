@@ -103,7 +103,10 @@ function describeRemedy(workload: PreviewedWorkload, waiting: Waiting, context: 
 /** Whether `policy allow --from-violations -A` reads one of its commands. That reads no acknowledged violation. */
 function hasBulkOffer({ target: { policy }, denied }: PreviewedWorkload): boolean {
   const active: readonly object[] = policy.status?.violations ?? [];
-  return managerOf(policy) !== undefined && denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec));
+  return (
+    managerOf(policy) !== undefined &&
+    denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec))
+  );
 }
 
 /** Whether only a pod that may never come can make it ready. */

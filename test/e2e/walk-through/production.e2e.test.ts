@@ -17,7 +17,8 @@ const SECTIONS = await pageSections(PAGE);
 const PLUGIN = 'kubectl runtime-enforcer';
 const REQUEST = 'kubectl get --raw /api/v1/namespaces/shop/services/web:8080/proxy/Rome';
 const PREVIEW = `${PLUGIN} protect cluster --mode protect --ready-after 0 --dry-run`;
-const RUN_COPY = "import shutil, subprocess; subprocess.run([shutil.copy('/bin/sh', '/tmp/copy'), '-c', 'echo ran'])";
+const RUN_COPY =
+  "import shutil, subprocess; subprocess.run([shutil.copy('/bin/sh', '/tmp/copy'), '-c', 'echo ran'])";
 const ALERT = 'ALERTS{alertname="RuntimeEnforcerExecutableDenied", namespace="shop", workload="web"}';
 
 const started = useCluster('other');
@@ -37,14 +38,17 @@ async function prepareFor(title: string, command: string): Promise<void> {
     await reader.type(dropped, ['ran']);
     await reader.type(`${PLUGIN} policy exceptions -A`, [`…${WAITING_REASON}…`]);
   }
-  if (title === 'Bring in the rest' && command.includes('--ready-after')) await untilPrinted(PREVIEW, '1 is ready');
+  if (title === 'Bring in the rest' && command.includes('--ready-after'))
+    await untilPrinted(PREVIEW, '1 is ready');
 }
 
 /** As the page says, the example needs no week. The reader accepts the entries. */
 async function play({ title, parts }: PlayedSection): Promise<void> {
   for (const part of parts) {
     if (typeof part === 'string') continue;
-    const command = part.command.replace('--ready-after 7d', '--ready-after 0').replace('--from-violations -A --wait', '$& --yes');
+    const command = part.command
+      .replace('--ready-after 7d', '--ready-after 0')
+      .replace('--from-violations -A --wait', '$& --yes');
     await prepareFor(title, command);
     await reader.play({ title, parts: [{ ...part, command }] });
   }

@@ -1,8 +1,9 @@
 // The commands of "Run in production", for 300 workloads in 20 namespaces. 200 of them share one namespace.
 import { readFile } from 'node:fs/promises';
 import { expect, it } from 'vitest';
-import { type DeployOptions, type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
+import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
 import type { MemoryPod, MemoryWorkload } from '../../harness/memory-cluster/memory-workload.ts';
+import type { DeployOptions } from '../../harness/memory-cluster/workload-manifest.ts';
 import { findCommands, listWaiting, MINER, pass, shell, type Start } from './scene.ts';
 
 const GUIDE = await readFile(new URL('../../../docs/guides/production.md', import.meta.url), 'utf8');
@@ -49,7 +50,10 @@ function listStarts({ index, runs }: Application): Start[] {
   if (index % 5 === 0) starts.push(shell('uname -a'), shell('git rev-parse HEAD'));
   if (index % 10 === 0) starts.push(...['a', 'b'].map((name) => shell(`convert /uploads/${name}.png`)));
   if (index % 50 === 1)
-    starts.push([`/tmp/libzstd-jni${8_231_749_012 + runs * 7_919}.so`, { loadedAs: 'Library', fileState: 'Created' }]);
+    starts.push([
+      `/tmp/libzstd-jni${8_231_749_012 + runs * 7_919}.so`,
+      { loadedAs: 'Library', fileState: 'Created' },
+    ]);
   return starts;
 }
 
@@ -81,57 +85,70 @@ async function runHook(cluster: MemoryCluster, name: string): Promise<MemoryWork
   return hook;
 }
 
-it('protects 300 workloads in rounds, and denies none of them an exec of its own', { timeout: 600_000 }, async () => {
-  const cluster = await startCluster();
-  const applications = await Promise.all(
-    Array.from({ length: 300 }, async (_, index): Promise<Application> => ({ index, kind: kindOf(index), workload: await deploy(cluster, index), runs: 0 })),
-  );
-  const victim = applications[210];
-  if (victim === undefined) throw new Error('the victim is missing');
-  const typed: string[] = [];
-  async function type(line: string): Promise<string> {
-    typed.push(line);
-    const output = await cluster.run(line, { answer: 'y' });
-    expect(output).not.toContain('lowers protection');
-    return output;
-  }
+it(
+  'protects 300 workloads in rounds, and denies none of them an exec of its own',
+  { timeout: 600_000 },
+  async () => {
+    const cluster = await startCluster();
+    const applications = await Promise.all(
+      Array.from({ length: 300 }, async (_, index): Promise<Application> => ({
+        index,
+        kind: kindOf(index),
+        workload: await deploy(cluster, index),
+        runs: 0,
+      })),
+    );
+    const victim = applications[210];
+    if (victim === undefined) throw new Error('the victim is missing');
+    const typed: string[] = [];
+    async function type(line: string): Promise<string> {
+      typed.push(line);
+      const output = await cluster.run(line, { answer: 'y' });
+      expect(output).not.toContain('lowers protection');
+      return output;
+    }
 
-  await type(fromGuide('protect cluster --restrict'));
-  await type(fromGuide('violationArguments=Record'));
-  await cluster.advance('2s');
-  // Every tenth group of five does not roll out, and its CronJobs do not run.
-  const busy = applications.filter(({ index }) => Math.floor(index / 5) % 10 !== 9);
-  await Promise.all(busy.map((each) => release(cluster, each)));
-  await (await runHook(cluster, 'migrate-0')).delete();
-  for (const start of [INJECTION, MINER]) expect(victim.workload.exec(...start)).toBe('reported');
-  await pass(cluster, '7d');
-
-  await type(fromGuide('--from-violations -A --dry-run'));
-  await type(fromGuide('--from-violations -A --wait'));
-  const preview = await type(fromGuide('--ready-after 7d --dry-run'));
-  let output = await type(fromGuide('--ready-after 7d\n'));
-  expect(typed.length).toBeLessThanOrEqual(8);
-  expect(/^warning: .*\n(.*)/m.exec(preview)?.[1]).toContain(`/${victim.workload.name}:`);
-  const protections = await Promise.all(applications.map(work));
-  expect(protections.filter(Boolean).length).toBeGreaterThanOrEqual(200);
-  const isNamedIn = (text: string, { workload }: Application): boolean => text.includes(` ${workload.namespace}/${workload.name}: `);
-  expect(applications.map((each) => !isNamedIn(preview, each))).toEqual(protections);
-
-  for (let round = 2; round <= MAX_ROUNDS && listWaiting(cluster).length > 1; round++) {
-    const previous = output;
-    for (const command of findCommands(previous, 'policy').filter((line) => line.includes('libzstd'))) await type(command);
+    await type(fromGuide('protect cluster --restrict'));
+    await type(fromGuide('violationArguments=Record'));
     await cluster.advance('2s');
-    await Promise.all(applications.filter((each) => isNamedIn(previous, each)).map((each) => release(cluster, each)));
-    await runHook(cluster, `migrate-${round}`);
+    // Every tenth group of five does not roll out, and its CronJobs do not run.
+    const busy = applications.filter(({ index }) => Math.floor(index / 5) % 10 !== 9);
+    await Promise.all(busy.map((each) => release(cluster, each)));
+    await (await runHook(cluster, 'migrate-0')).delete();
+    for (const start of [INJECTION, MINER]) expect(victim.workload.exec(...start)).toBe('reported');
     await pass(cluster, '7d');
-    await type(fromGuide('--from-violations -A --wait'));
-    output = await type(fromGuide('--ready-after 7d\n'));
-    await Promise.all(applications.map(work));
-  }
-  expect(listWaiting(cluster)).toEqual([victim.workload.name]);
-  await runHook(cluster, 'migrate-last');
 
-  for (const command of findCommands(output, 'policy protect')) await type(`${command} --wait`);
-  for (const start of [INJECTION, MINER]) expect(victim.workload.exec(...start)).toBe('denied');
-  expect(await type(fromGuide('--ready-after 7d\n'))).toContain('violationArguments=Omit');
-});
+    await type(fromGuide('--from-violations -A --dry-run'));
+    await type(fromGuide('--from-violations -A --wait'));
+    const preview = await type(fromGuide('--ready-after 7d --dry-run'));
+    let output = await type(fromGuide('--ready-after 7d\n'));
+    expect(typed.length).toBeLessThanOrEqual(8);
+    expect(/^warning: .*\n(.*)/m.exec(preview)?.[1]).toContain(`/${victim.workload.name}:`);
+    const protections = await Promise.all(applications.map(work));
+    expect(protections.filter(Boolean).length).toBeGreaterThanOrEqual(200);
+    const isNamedIn = (text: string, { workload }: Application): boolean =>
+      text.includes(` ${workload.namespace}/${workload.name}: `);
+    expect(applications.map((each) => !isNamedIn(preview, each))).toEqual(protections);
+
+    for (let round = 2; round <= MAX_ROUNDS && listWaiting(cluster).length > 1; round++) {
+      const previous = output;
+      for (const command of findCommands(previous, 'policy').filter((line) => line.includes('libzstd')))
+        await type(command);
+      await cluster.advance('2s');
+      await Promise.all(
+        applications.filter((each) => isNamedIn(previous, each)).map((each) => release(cluster, each)),
+      );
+      await runHook(cluster, `migrate-${round}`);
+      await pass(cluster, '7d');
+      await type(fromGuide('--from-violations -A --wait'));
+      output = await type(fromGuide('--ready-after 7d\n'));
+      await Promise.all(applications.map(work));
+    }
+    expect(listWaiting(cluster)).toEqual([victim.workload.name]);
+    await runHook(cluster, 'migrate-last');
+
+    for (const command of findCommands(output, 'policy protect')) await type(`${command} --wait`);
+    for (const start of [INJECTION, MINER]) expect(victim.workload.exec(...start)).toBe('denied');
+    expect(await type(fromGuide('--ready-after 7d\n'))).toContain('violationArguments=Omit');
+  },
+);

@@ -2,7 +2,11 @@
 import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { anyPolicyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
-import { type ClusterOptions, type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
+import {
+  type ClusterOptions,
+  type MemoryCluster,
+  startCluster,
+} from '../../harness/memory-cluster/cluster.ts';
 import type { Exec } from '../../harness/memory-cluster/memory-workload.ts';
 
 export type Start = readonly [path: string, facts: Exec];
@@ -43,7 +47,10 @@ export function exceptionsIn(cluster: MemoryCluster): readonly PolicyException[]
 
 /** The workload or the image of each exception by which somebody waits. */
 export function listWaiting(cluster: MemoryCluster): string[] {
-  return exceptionsIn(cluster).filter(isWaiting).map(({ workload, image = '' }) => workload?.name ?? image).sort();
+  return exceptionsIn(cluster)
+    .filter(isWaiting)
+    .map(({ workload, image = '' }) => workload?.name ?? image)
+    .sort();
 }
 
 /** The printed commands that begin with these words. */

@@ -19,7 +19,9 @@ describe('a start', () => {
     await Promise.all(names.map((name) => cluster.deploy(name)));
     await monitor(cluster);
     const text = await preview(cluster);
-    expect(text).toMatch(/^Of 8 workloads, 0 are ready for protect mode, 0 need a change, and 8 cannot be judged/);
+    expect(text).toMatch(
+      /^Of 8 workloads, 0 are ready for protect mode, 0 need a change, and 8 cannot be judged/,
+    );
     for (const name of names) expect(text).toContain(`Deployment shop/${name}: its pods are older`);
   });
 
@@ -118,7 +120,7 @@ describe('what would be denied', () => {
     (await cluster.deploy('web')).exec('/tmp/tool', { fileState: 'Created', ...OUTSIDE });
     const text = await preview(cluster);
     expect(text).toMatch(READY);
-    expect(text).toMatch(/sessions of kubectl exec.*\n  Deployment shop\/web: \/tmp\/tool\n/);
+    expect(text).toMatch(/sessions of kubectl exec.*\n {2}Deployment shop\/web: \/tmp\/tool\n/);
   });
 
   it('does not take the child of a probe for a session', async () => {
@@ -159,7 +161,9 @@ it('calls no shell without its command denied beside an entry, and waits for a s
   expect(await preview(cluster)).toContain('a shell command is not known in 1 workload');
   await web.rollOut();
   expect(await preview(cluster)).toMatch(READY);
-  expect(await preview(cluster)).toMatch(/have started again.*\n  Deployment shop\/web: .*not recorded at /);
+  expect(await preview(cluster)).toMatch(
+    /have started again.*\n {2}Deployment shop\/web: .*not recorded at /,
+  );
 });
 
 it('names each workload of a crowded namespace whose violations were lost, also days later', async () => {

@@ -1,10 +1,22 @@
 // `protect --ready-after`: who waits, what ends the waiting, and when nothing is written.
 import { WAITING_REASON } from '@runtime-enforcer/api/policy/waiting';
+import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
+import { ApiError } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describe, expect, it } from 'vitest';
 import { type MemoryCluster, startCluster } from '../../harness/memory-cluster/cluster.ts';
 import type { MemoryWorkload } from '../../harness/memory-cluster/memory-workload.ts';
-import { ALLOW, exceptionsIn, findCommands, listWaiting, MINER, monitor, pass, shell, startRecording } from './scene.ts';
+import {
+  ALLOW,
+  exceptionsIn,
+  findCommands,
+  listWaiting,
+  MINER,
+  monitor,
+  pass,
+  shell,
+  startRecording,
+} from './scene.ts';
 
 const ROUND = 'protect cluster --mode protect --ready-after 0';
 
@@ -15,6 +27,12 @@ async function round(cluster: MemoryCluster, line = ROUND): Promise<string> {
 
 function isProtected({ pod }: MemoryWorkload): boolean {
   return pod.decide(...MINER).verdict === 'denied';
+}
+
+function toEdited(cluster: MemoryCluster, fields: object): KubeObject {
+  const stored = cluster.clusterPolicy('only-images');
+  if (stored === undefined) throw new Error('the cluster policy is missing');
+  return { ...stored, spec: { ...(stored['spec'] as object), ...fields } };
 }
 
 /** `old` has not started under the rules, and `web` is ready. */
@@ -95,13 +113,18 @@ it('lets a workload wait until it was observed for the given time', async () => 
 
 it('names an intruder first, with the command that protects the workload at once', async () => {
   const cluster = await startRecording();
-  const [api, web, worker] = await Promise.all([cluster.deploy('api'), cluster.deploy('web'), cluster.deploy('worker')]);
+  const [api, web, worker] = await Promise.all([
+    cluster.deploy('api'),
+    cluster.deploy('web'),
+    cluster.deploy('worker'),
+  ]);
   api.exec(...shell('date'));
   for (const host of ['a', 'b', 'a; id']) web.exec(...shell(`ping -c1 ${host}`));
   worker.exec(...MINER);
   const output = await round(cluster);
   expect(output.match(/(?<=^ {2}Deployment shop\/)\w+/gm)).toEqual(['web', 'worker', 'api']);
-  for (const command of findCommands(output, 'violations')) expect(await cluster.run(command)).toMatch(/miner|; id/);
+  for (const command of findCommands(output, 'violations'))
+    expect(await cluster.run(command)).toMatch(/miner|; id/);
   for (const command of findCommands(output, 'policy protect')) await cluster.run(command);
   await round(cluster);
   expect([api, web, worker].map(isProtected)).toEqual([false, true, true]);
@@ -134,9 +157,8 @@ describe('other exceptions', () => {
     const containers = ['app', 'proxy'].map((name) => ({ name, image: `${name}:1` }));
     const { pod } = await cluster.deploy('old', { containers });
     await monitor(cluster);
-    const stored = cluster.clusterPolicy('only-images') as KubeObject;
     const exceptions = [{ namespace: 'shop', container: 'proxy', mode: 'protect' }];
-    await cluster.apply({ ...stored, spec: { ...(stored['spec'] as object), exceptions } });
+    await cluster.apply(toEdited(cluster, { exceptions }));
     await round(cluster);
     const verdicts = containers.map(({ name }) => pod.exec(...shell('id', { container: name })));
     expect(verdicts).toEqual(['reported', 'denied']);
@@ -159,7 +181,13 @@ describe.each(['Job', 'Pod'] as const)('a %s that has ended', (kind) => {
   it('waits by its image, until another run has succeeded', async () => {
     const { cluster, web, output } = await startAfterHook();
     expect(exceptionsIn(cluster)).toEqual([
-      { namespace: 'shop', image: 'example.org/shop', container: 'app', mode: 'monitor', reason: WAITING_REASON },
+      {
+        namespace: 'shop',
+        image: 'example.org/shop',
+        container: 'app',
+        mode: 'monitor',
+        reason: WAITING_REASON,
+      },
     ]);
     expect(output).toContain('also covers the ready Deployment shop/web');
     expect(output).toContain('Switched 0 workloads');
@@ -232,9 +260,11 @@ it('needs a new start after an adoption, which deletes the violations of the tri
 it('is reported by admission as a loss if somebody writes its reason for a protected workload', async () => {
   const { cluster } = await startScene();
   await round(cluster);
-  const stored = cluster.clusterPolicy('only-images') as KubeObject;
-  const exceptions = exceptionsIn(cluster).map((each) => ({ ...each, workload: { kind: 'Deployment', name: 'web' } }));
-  const warnings = await cluster.apply({ ...stored, spec: { ...(stored['spec'] as object), exceptions } });
+  const exceptions = exceptionsIn(cluster).map((each) => ({
+    ...each,
+    workload: { kind: 'Deployment', name: 'web' },
+  }));
+  const warnings = await cluster.apply(toEdited(cluster, { exceptions }));
   expect(warnings.join()).toContain('lowers protection');
 });
 
@@ -264,29 +294,33 @@ describe('nothing is written', () => {
 
   it('if the policy changes after the preview', async () => {
     const { cluster } = await startScene();
-    const stored = cluster.clusterPolicy('only-images') as KubeObject;
     function answer(): string {
-      const path = `/apis/${stored.apiVersion}/clusterworkloadpolicies/only-images`;
-      cluster.api.put(path, { ...stored, spec: { ...(stored['spec'] as object), mode: 'protect' } });
+      const path = `/apis/${API_VERSION}/clusterworkloadpolicies/only-images`;
+      cluster.api.put(path, toEdited(cluster, { mode: 'protect' }));
       return 'y';
     }
     await expect(cluster.run(ROUND, { answer })).rejects.toThrow('was changed after the preview');
     expect(exceptionsIn(cluster)).toEqual([]);
   });
 
-  it.each(['pods', 'cronjobs', 'workloadpolicyproposals'])('if the list of %s is forbidden', async (plural) => {
-    const { cluster } = await startScene();
-    cluster.api.intercept = (_, { path }, username) => {
-      if (username === 'alice' && path.endsWith(`/${plural}`)) throw FORBID;
-    };
-    await expectRefusal(cluster, ROUND, `you may not list ${plural}`);
-  });
+  it.each(['pods', 'cronjobs', 'workloadpolicyproposals'])(
+    'if the list of %s is forbidden',
+    async (plural) => {
+      const { cluster } = await startScene();
+      cluster.api.intercept = (_, { path }, username) => {
+        if (username === 'alice' && path.endsWith(`/${plural}`)) throw new ApiError(path, 403, {});
+      };
+      await expectRefusal(cluster, ROUND, `you may not list ${plural}`);
+    },
+  );
 
   it('beyond the limit of exceptions', async () => {
     const { cluster } = await startScene();
     for (let index = 0; index < 1_000; index++) {
       const template = { spec: { containers: [{ name: 'app', image: 'report:1' }] } };
-      cluster.api.put(`/apis/batch/v1/namespaces/shop/cronjobs/report-${index}`, { spec: { jobTemplate: { spec: { template } } } });
+      cluster.api.put(`/apis/batch/v1/namespaces/shop/cronjobs/report-${index}`, {
+        spec: { jobTemplate: { spec: { template } } },
+      });
     }
     await expectRefusal(cluster, ROUND, 'would have 1001 exceptions');
   });

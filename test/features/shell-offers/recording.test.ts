@@ -46,7 +46,8 @@ it('texts for which the agent has no room are counted, and named before the adop
     await cluster.advance('1s');
   }
   expect(await accept()).toMatch(/seen 6 times.*\n +their texts were too long or too many to keep/);
-  expect(await cluster.run(ADOPT)).toMatch(/seen 6 times.*Deployment shop\/web: it started a shell whose command was not recorded/s,
+  expect(await cluster.run(ADOPT)).toMatch(
+    /seen 6 times.*Deployment shop\/web: it started a shell whose command was not recorded/s,
   );
 });
 

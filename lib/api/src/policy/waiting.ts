@@ -69,7 +69,8 @@ export function endWaiting(
 }
 
 /** Of a policy or a cluster policy. */
-type SwitchedSpec = Pick<WrittenRules, 'mode'> & Partial<Pick<WrittenRules, 'exceptions' | 'defaultRules' | 'rulesByContainer'>>;
+type SwitchedSpec = Pick<WrittenRules, 'mode'> &
+  Partial<Pick<WrittenRules, 'exceptions' | 'defaultRules' | 'rulesByContainer'>>;
 
 /**
  * Whether a change only begins to deny: it ends some waiting, or it switches a policy that has denied nowhere. Such a change

@@ -2,7 +2,12 @@
 // The verdict promises only the tasks that have run, so it comes with the time of observation.
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../policy/effective-rules.ts';
 import type { PlacedContainer } from '../policy/narrow-scope.ts';
-import { asViolation, decideRecorded, isHiddenByRedaction, type RecordedExec } from '../policy/recorded-exec.ts';
+import {
+  asViolation,
+  decideRecorded,
+  isHiddenByRedaction,
+  type RecordedExec,
+} from '../policy/recorded-exec.ts';
 import { listedTexts } from '../policy/shell-offer/command-offer.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { hasShellName, isMultiCall } from '../shell/known-programs.ts';
@@ -111,7 +116,8 @@ export function judgeReadiness<Other extends KnownExec>(
   );
   const isUndeclared = (each: KnownExec): boolean => !declared.some((one) => fileKey(one) === fileKey(each));
   const reportedCalls = new Set(seen.length > 0 ? reported.map(callKey) : []);
-  const isUnreported = (each: KnownExec): boolean => each.source === 'learning' || !reportedCalls.has(callKey(each));
+  const isUnreported = (each: KnownExec): boolean =>
+    each.source === 'learning' || !reportedCalls.has(callKey(each));
   const { sessions = [], own = [] } = Object.groupBy(
     [...declared, ...[...reported, ...seen.filter(isUnreported)].filter(isUndeclared)],
     (each) => (isSession(each, workload.enteredContainers) ? 'sessions' : 'own'),
@@ -183,7 +189,11 @@ function callKey(known: KnownExec): string {
   return JSON.stringify([fileKey(known), known.exec.caller, known.exec.origin]);
 }
 
-function findNeed(change: ProtectionChange, denied: readonly KnownExec[], gaps: readonly EvidenceGap[]): Obstacle | undefined {
+function findNeed(
+  change: ProtectionChange,
+  denied: readonly KnownExec[],
+  gaps: readonly EvidenceGap[],
+): Obstacle | undefined {
   const [first] = denied;
   if (first === undefined) return undefined;
   const cause = causeOf(change, first);
@@ -203,7 +213,8 @@ function describeSource(first: KnownExec, denied: readonly KnownExec[]): string 
   if (first.source === 'learning') return 'as learning has seen';
   if (first.source !== 'violation') return 'as its spec shows';
   if (first.exec.origin === 'snapshot') return 'found running';
-  const isRepeat = (each: KnownExec): boolean => each.source === 'violation' && fileKey(each) === fileKey(first);
+  const isRepeat = (each: KnownExec): boolean =>
+    each.source === 'violation' && fileKey(each) === fileKey(first);
   const count = denied.filter(isRepeat).reduce((sum, { exec }) => sum + (exec.occurrences ?? 1), 0);
   return count === 1 ? 'seen once' : `seen ${count} times`;
 }
