@@ -91,7 +91,7 @@ function describeRemedy(workload: PreviewedWorkload, waiting: Waiting, context: 
     return listProtectCommands(workload, waiting).map((verbatim) => ({ verbatim }));
   let [finding] = denied;
   if (cause === 'shell') {
-    if (hasBulkOffer(workload) && !context.offersShells) return [];
+    if (hasActiveCommand(workload) && !context.offersShells) return [];
     const unlistable = findUnlistable(target.policy, records);
     if (unlistable !== undefined) return [unlistable];
     finding = context.offersShells ? undefined : denied.find(({ exec }) => exec.arguments !== undefined);
@@ -100,13 +100,10 @@ function describeRemedy(workload: PreviewedWorkload, waiting: Waiting, context: 
   return findFirstCommand(finding, object, target, context).map((verbatim) => ({ verbatim }));
 }
 
-/** Whether `policy allow --from-violations -A` reads one of its commands. That reads no acknowledged violation. */
-function hasBulkOffer({ target: { policy }, denied }: PreviewedWorkload): boolean {
+/** `violations` and `policy allow --from-violations` offer entries only for the active violations. */
+function hasActiveCommand({ target: { policy }, denied }: PreviewedWorkload): boolean {
   const active: readonly object[] = policy.status?.violations ?? [];
-  return (
-    managerOf(policy) !== undefined &&
-    denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec))
-  );
+  return denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec));
 }
 
 /** Whether only a pod that may never come can make it ready. */
@@ -182,7 +179,7 @@ function adviseOnShell(workload: PreviewedWorkload): Advice {
       text: 'To see how to allow their commands:',
       commands: [`${PLUGIN} violations -n ${namespace}`],
     };
-  if (hasBulkOffer(workload)) {
+  if (hasActiveCommand(workload)) {
     const commands = [`${PLUGIN} policy allow ${manager} --from-violations -A`];
     return { text: 'To review the recorded commands, and allow them:', commands };
   }
