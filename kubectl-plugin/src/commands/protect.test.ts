@@ -63,7 +63,7 @@ describe('protect namespace', () => {
     );
     expect(declined.code).toBe(1);
     expect(specOf(cluster)).toMatchObject({ mode: 'monitor' });
-    expect((await cluster.run(command)).stderr).toContain('warning: protect mode denies');
+    expect((await cluster.run(command)).stderr).toContain('warning: a dropped program');
     expect(specOf(cluster)).toMatchObject({ mode: 'protect' });
   });
 

@@ -13,8 +13,6 @@ import type { Note } from '../base/terminal.ts';
 import { counted } from '../output/named.ts';
 import { formatArguments } from '../output/shell-word.ts';
 
-const MAX_LISTED = 10;
-
 export interface LostViolation {
   readonly namespace: string;
   readonly record: ViolationRecord;
@@ -65,11 +63,7 @@ export function describeLost(lost: readonly LostViolation[]): Note[] {
   if (lost.length === 0) return [];
   const suspects = lost.filter(isSuspect);
   const sorted = [...suspects, ...lost.filter((each) => !isSuspect(each))];
-  const details = sorted.slice(0, MAX_LISTED).map(describeViolation);
-  if (lost.length > MAX_LISTED)
-    details.push(
-      `and ${lost.length - MAX_LISTED} more; "violations -A" lists the open ones, and --acknowledged the others`,
-    );
+  const details = sorted.map(describeViolation);
   return [
     {
       warning: `this deletes the records of ${counted(lost.length, 'violation')}:`,

@@ -101,8 +101,8 @@ function describeRemedy(workload: PreviewedWorkload, waiting: Waiting, context: 
 }
 
 /** `violations` and `policy allow --from-violations` offer entries only for the active violations. */
-function hasActiveCommand({ target: { policy }, denied }: PreviewedWorkload): boolean {
-  const active: readonly object[] = policy.status?.violations ?? [];
+function hasActiveCommand({ target, denied }: PreviewedWorkload): boolean {
+  const active: readonly object[] = target.policies.flatMap(({ status }) => status?.violations ?? []);
   return denied.some(({ exec }) => exec.arguments !== undefined && active.includes(exec));
 }
 

@@ -201,8 +201,10 @@ function findNeed(
   let file = first.source === 'host' ? 'files of the host' : executablePath || 'a file without a path';
   if (cause === 'intrusion')
     file += reason === 'Caller' ? ' with a command that looks injected' : ', which it may have written';
-  const parts = [`container ${containerName} ${loadedAs === 'Library' ? 'loads' : 'starts'} ${file}`];
-  parts.push(describeSource(first, denied));
+  const parts = [
+    `container ${containerName} ${loadedAs === 'Library' ? 'loads' : 'starts'} ${file}`,
+    describeSource(first, denied),
+  ];
   const further = new Set(denied.map(fileKey)).size - 1;
   if (further > 0) parts.push(`and ${further} more ${further === 1 ? 'file' : 'files'}`);
   const unknown = gaps.filter(({ isBlocking }) => isBlocking).map(describeGap);
