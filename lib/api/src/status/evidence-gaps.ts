@@ -1,7 +1,7 @@
 // What a status does not show of a workload: violations that it lost, and records that lack what the rules decide by.
 // Such a gap keeps the workload from being judged until it has started again.
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../policy/effective-rules.ts';
-import { mayBeDropped } from '../policy/recorded-exec.ts';
+import { isHiddenByRedaction, mayBeDropped } from '../policy/recorded-exec.ts';
 import { listedTexts } from '../policy/shell-offer/command-offer.ts';
 import { isPerRunKind } from '../resources/pod-workload.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
@@ -16,7 +16,7 @@ const GAP_DESCRIPTIONS = {
   record: 'the status lost one of its violations',
   namespace: 'the status lost violations of unknown workloads',
   overflow: 'its node counted violations without their paths',
-  shellCommand: 'it started a shell whose command was not recorded',
+  shellCommand: 'it started a shell whose command was not recorded in full',
 } as const;
 
 type GapCause = keyof typeof GAP_DESCRIPTIONS;
@@ -88,10 +88,14 @@ export class EvidenceGaps {
   isGap(record: ViolationRecord): boolean {
     // A file whose path the kernel could not resolve has a reason, and is denied.
     if (record.executablePath === '') return record.reason === undefined;
-    if (record.reason !== 'Caller' || record.arguments !== undefined) return false;
+    if (record.reason !== 'Caller') return false;
     if (mayBeDropped(record) || isKnownSession(record)) return false;
     const { executables } = rulesForRecord(this.#spec, record, AFTER_ALL_ENDS);
-    return listedTexts(executables).length > 0 && !isAllowedNow(record, this.#spec, AFTER_ALL_ENDS);
+    const mayFitEntry =
+      record.arguments === undefined
+        ? listedTexts(executables).length > 0
+        : isHiddenByRedaction(executables, record);
+    return mayFitEntry && !isAllowedNow(record, this.#spec, AFTER_ALL_ENDS);
   }
 
   /** The Jobs and bare pods that have lost a record. They may have neither a pod nor another record. */

@@ -238,6 +238,15 @@ describe('an incomplete record', () => {
     expect(status.violations.map((each) => new EvidenceGaps(status, withEntry).isGap(each))).toEqual([false]);
   });
 
+  it('has a redacted credential where an entry has a constant', () => {
+    const spec = specWith({ executables: { allowedShellCommands: ['PGPASSWORD=old psql'] } });
+    const status = write(NO_STATUS, [
+      { ...SHELL, arguments: ['sh', '-c', String.raw`PGPASSWORD=\{redacted} psql`] },
+    ]);
+    expect(new EvidenceGaps(status, spec).of(startedAt(0))).toMatchObject([{ cause: 'shellCommand' }]);
+    expect(new EvidenceGaps(status, withEntry).of(startedAt(0))).toEqual([]);
+  });
+
   it('is no gap once its caller may start any shell', () => {
     const spec = specWith({
       executables: { allowedShellCommands: ['uname -s'], shellCallers: ['/app/server'] },

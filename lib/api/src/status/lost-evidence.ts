@@ -1,6 +1,7 @@
 // Writes `status.lostEvidence`: for each workload, when the status last lost a violation that the rules do not allow.
 // Protect mode would deny that exec, and no record shows it any more. An entry has no end: evidence-gaps.ts compares
 // its time with the workload's last start.
+import { unescapeArgument } from '../paths/executable-path.ts';
 import { AFTER_ALL_ENDS } from '../policy/effective-rules.ts';
 import { toFileFacts } from '../resources/file-state.ts';
 import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../resources/pod-workload.ts';
@@ -115,9 +116,10 @@ function execKey(record: ViolationRecord): string {
   ]);
 }
 
-/** A record that lacks its path or its arguments counts only until the next start, so its time matters. */
+/** A record that lacks its path, its arguments or a credential counts only until the next start, so its time matters. */
 function standsFor(kept: ViolationRecord, removed: ViolationRecord): boolean {
-  const lacksArguments = isConditionReason(removed.reason) && removed.arguments === undefined;
+  const hasAllArguments = removed.arguments?.every((each) => unescapeArgument(each) !== undefined) === true;
+  const lacksArguments = isConditionReason(removed.reason) && !hasAllArguments;
   if (removed.executablePath !== '' && !lacksArguments) return true;
   return Date.parse(kept.lastObservedTimestamp) >= Date.parse(removed.lastObservedTimestamp);
 }
