@@ -15,7 +15,10 @@ const PLAIN: ViolationRecord = {
 };
 
 it.each<[Partial<ViolationRecord>, string[]]>([
-  [{ origin: 'probe', fileState: 'Volume' }, []],
+  [{ origin: 'probe', fileState: 'Volume', readOnlyVolume: true }, []],
+  [{ fileState: 'Volume', initFile: 'Left' }, []],
+  [{ fileState: 'Volume' }, ['writableFile']],
+  [{ reason: 'Memfd' }, ['writableFile']],
   [{ reason: 'Changed' }, ['changedFile']],
   [{ reason: 'Unlisted', fileState: 'Created' }, ['changedFile']],
   [{ executablePath: '/usr/bin/dash', origin: 'exec' }, ['shell', 'session']],
@@ -27,6 +30,7 @@ it.each<[Partial<ViolationRecord>, string[]]>([
 it('ranks by action, alarm signs, count and time', () => {
   const worstFirst: Partial<ViolationRecord>[] = [
     { action: 'protect', reason: 'Changed' },
+    { action: 'protect', fileState: 'Volume' },
     { action: 'protect', executablePath: '/bin/sh', occurrences: 2 },
     { action: 'protect', origin: 'exec', occurrences: 3 },
     { action: 'protect', occurrences: 2_400 },

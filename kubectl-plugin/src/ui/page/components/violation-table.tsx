@@ -18,6 +18,7 @@ import { toHref } from '../routing.ts';
 const MATCH = 'had a session in this container at that time. This is a match, not proof.';
 const SIGNS: Readonly<Record<AlarmSign, string>> = {
   changedFile: REASON_NAMES.Changed,
+  writableFile: 'writable file',
   shell: 'shell',
   session: 'session',
 };
