@@ -27,9 +27,6 @@ import { type ManifestPolicy, nameOf } from './manifest-policies.ts';
 /** Policy annotation: lines of `CONTAINER: PLACE`, for the gaps of a draft that somebody has reviewed. */
 export const GAPS_ANNOTATION = `${GROUP}/acknowledged-gaps`;
 
-/** As many as a container has probes and hooks. */
-const MAX_SHOWN_CALLS = 5;
-
 /** A policy, and its rules for the container that is checked. */
 export interface CheckedPolicy {
   readonly policy: ManifestPolicy;
@@ -153,7 +150,7 @@ function judgeCalls(
   if (unmet.length === 0) return undefined;
   const certain = unmet.filter(({ isCertain }) => isCertain);
   const texts = new Set((certain.length > 0 ? certain : unmet).map(({ text }) => text));
-  const shown = texts.values().take(MAX_SHOWN_CALLS).toArray().join('; and by ');
+  const shown = [...texts].join('; and by ');
   return certain.length > 0
     ? { status: 'failed', message: `is denied by ${shown}` }
     : { status: 'warning', message: `may be denied by ${shown}` };

@@ -79,7 +79,7 @@ function findAwkCommands(invocation: Invocation): readonly Effect[] {
 function findNativeArchives({ root }: Invocation): readonly Effect[] {
   const [place, ...others] = nativeArchivesOf(root);
   if (place === undefined) return [];
-  const names = others.slice(0, 3).map((path) => basename(path));
+  const names = others.map((path) => basename(path));
   const more = names.length > 0 ? ` (also ${names.join(', ')})` : '';
   const message = `it bundles native libraries${more}; to load them, Java may start jspawnhelper, ldconfig or uname`;
   return [{ place, message, closedBy: 'imageFiles' }];
