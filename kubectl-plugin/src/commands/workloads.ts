@@ -11,13 +11,17 @@ import { formatTable } from '../output/table.ts';
 import {
   createOpeningColumn,
   CSV_COLUMNS,
+  type ListedWorkload,
+  READINESS_COLUMNS,
   STATES,
   WORKLOAD_COLUMNS,
   type WorkloadState,
 } from '../output/workload-row.ts';
 import { listWorkloadSteps } from '../plans/next-commands.ts';
+import { describeAbsentWaiting, fetchClusterPolicies, listReadiness } from '../views/listed-readiness.ts';
 import { fetchWorkloadFacts } from '../views/protection-facts.ts';
-import { UNCHECKED_NOTE, UNLISTABLE_NOTE } from '../views/workload-rows.ts';
+import { UNCHECKED_NOTE } from '../views/workload-rows.ts';
+import { UNLISTABLE_NOTE, withUnlistableNotes } from '../views/unlistable-workloads.ts';
 import { describeRecentlyDisplaced } from '../views/displaced-violations.ts';
 
 /** No policy applies to an exempt workload. */
@@ -35,7 +39,10 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
   const selector = selectorOf(options);
   const connection = await connect();
   const namespace = options.flag('all-namespaces') ? undefined : connection.namespace;
-  const { namespaces, forbidden } = await fetchWorkloadFacts(connection.client, namespace, terminal.note);
+  const [{ namespaces, forbidden }, clusterPolicies] = await Promise.all([
+    fetchWorkloadFacts(connection.client, namespace, terminal.note),
+    fetchClusterPolicies(connection.client),
+  ]);
   const outage = namespaces[0]?.outage;
   if (outage !== undefined) terminal.note(`warning: ${outage}`);
   if (forbidden.length > 0)
@@ -45,16 +52,26 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     now().getTime(),
   ))
     terminal.note(`warning: ${line}`);
+  const states = STATES.filter((state) => wanted.length === 0 || wanted.includes(state));
+  const showsAllMonitored =
+    states.includes('monitored') && (policy ?? options.text('selector')) === undefined;
+  // The plain table has no notes. Its warnings stand in for them, unless a workload has a verdict.
+  const showsNote = ({ readiness }: ListedWorkload): boolean =>
+    format?.kind !== 'table' || format.wide || readiness === undefined;
   const found = namespaces
     .flatMap((facts) => {
       const managed = facts.policies.filter((each) => managerOf(each) === policy);
       const names = [policy, ...managed.map(({ metadata }) => metadata.name)];
-      return listWorkloadSteps(facts, selector).filter(
+      const verdicts = listReadiness(facts, { clusterPolicies, forbidden });
+      const listed = listWorkloadSteps(facts, verdicts, selector);
+      if (showsAllMonitored)
+        for (const line of describeAbsentWaiting(verdicts, listed))
+          terminal.note(escapeUnprintable(`note: ${line}`));
+      return withUnlistableNotes(listed, facts.policies, showsNote).filter(
         (row) => policy === undefined || row.policies.some(({ name }) => names.includes(name)),
       );
     })
     .filter((row) => !options.flag('with-violations') || row.violations !== 0);
-  const states = STATES.filter((state) => wanted.length === 0 || wanted.includes(state));
   const rows = states.flatMap((state) => found.filter((row) => row.state === state));
   for (const row of rows.filter(({ note }) => note.includes(UNLISTABLE_NOTE)))
     terminal.note(escapeUnprintable(`warning: ${row.kind} ${row.namespace}/${row.name}: ${UNLISTABLE_NOTE}`));
@@ -76,6 +93,7 @@ export const workloads: RunCommand = async ({ terminal, connect, now }, _operand
     );
     if (rows.some(({ openUntil }) => openUntil !== undefined))
       columns.push(createOpeningColumn(now().getTime()));
+    if (rows.some(({ readiness }) => readiness !== undefined)) columns.push(...READINESS_COLUMNS);
     const width = terminal.screen?.widths.stdout;
     const isFitted = format.kind === 'table' && !format.wide && width !== undefined;
     const exempt = rows.filter(({ state }) => state === 'exempt');

@@ -6,6 +6,7 @@ import { END_NOTICE_MS, isEndAnnounced } from '@runtime-enforcer/api/policy/exce
 import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
 import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
 import { Grants } from '@runtime-enforcer/api/policy/grants';
+import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -49,6 +50,7 @@ export function checkExceptions(facts: ClusterFacts): readonly Finding[] {
     const unused = current.filter(
       (each) =>
         containers &&
+        !isWaiting(each) &&
         !INTERMITTENT_KINDS.includes(each.workload?.kind) &&
         findCovered(containers, each, each).length === 0,
     );

@@ -8,6 +8,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';
 import type { WorkloadResource } from '../cluster/workloads.ts';
+import type { NamedReadiness } from '../views/listed-readiness.ts';
 import type { JudgedPod } from '../views/pod-protection.ts';
 import type { PodOwners } from '../cluster/pod-owners.ts';
 
@@ -58,6 +59,8 @@ export interface ClusterFacts {
   /** The pods without a policy label, in the namespaces that have a policy with `autoBind`. */
   readonly unlabelledPods: Known<readonly Pod[]>;
   readonly workloads: Known<readonly KnownWorkload[]>;
+  /** The workloads that `protect --ready-after` has left in monitor mode. */
+  readonly waiting?: Known<readonly NamedReadiness[]>;
 }
 
 /** The objects of the Prometheus operator. All lists are empty in a cluster without it. */

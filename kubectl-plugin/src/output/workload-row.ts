@@ -1,5 +1,6 @@
 import type { PodPolicy, PodShell, PodState } from '@runtime-enforcer/api/status/workload-state';
 import { formatRelative } from '../base/duration.ts';
+import { describeReadiness, type ListedReadiness } from './readiness.ts';
 import type { Column } from './table.ts';
 
 /** `learning`: without a policy, and with a proposal. */
@@ -50,6 +51,8 @@ export interface ListedWorkload extends WorkloadRow {
   readonly violations: number | null;
   /** The arguments of a command of the plugin; empty if nothing is left to do. */
   readonly nextStep: string;
+  /** Absent unless a policy for all pods monitors it. */
+  readonly readiness?: ListedReadiness;
 }
 
 export function describeShell(shell: PodShell): string {
@@ -81,6 +84,15 @@ export function createOpeningColumn(nowMs: number): Column<ListedWorkload> {
     cell: ({ openUntil }) => (openUntil === undefined ? '' : `ends ${formatRelative(openUntil, nowMs)}`),
   };
 }
+
+export const READINESS_COLUMNS: readonly Column<ListedWorkload>[] = [
+  {
+    title: 'READINESS',
+    overflow: 'verbatim',
+    cell: ({ readiness }) => (readiness ? describeReadiness(readiness) : ''),
+  },
+  { title: 'REASON', wide: true, cell: ({ readiness }) => readiness?.reason ?? '' },
+];
 
 /** Programs read these, so `unknown` keeps its released name. */
 export const CSV_COLUMNS = WORKLOAD_COLUMNS.map((column): Column<ListedWorkload> => ({

@@ -7,6 +7,7 @@ import { statusErrorOf } from '../cluster/objects.ts';
 import { formatClusterCommand } from '../output/shell-word.ts';
 import type { ListedWorkload } from '../output/workload-row.ts';
 import { describeCommit, findReplacement } from '../views/binding-step.ts';
+import type { NamedReadiness } from '../views/listed-readiness.ts';
 import {
   describeWorkloads,
   distinctViolations,
@@ -27,20 +28,27 @@ import {
 } from './workload-steps.ts';
 
 /** The workloads of a namespace with their violations and next steps, sorted by name. */
-export function listWorkloadSteps(facts: WorkloadFacts, selector?: LabelSelector): readonly ListedWorkload[] {
+export function listWorkloadSteps(
+  facts: WorkloadFacts,
+  verdicts: readonly NamedReadiness[],
+  selector?: LabelSelector,
+): readonly ListedWorkload[] {
   const violationsOf = Map.groupBy(distinctViolations(facts.policies), ({ record }) =>
     workloadOfViolation(record),
   );
+  const verdictsByKey = new Map(verdicts.map((each) => [each.key, each]));
   return describeWorkloads(facts)
     .filter((each) => isSelected(each, selector))
     .map((workload) => {
       const { row, policies } = workload;
       const isUnreadable = policies.some((each) => statusErrorOf(each) !== undefined);
       const violations = isUnreadable ? null : (violationsOf.get(`${row.kind}/${row.name}`)?.length ?? 0);
-      const command = findNextCommand(workload, violations);
+      const verdict = verdictsByKey.get(`${row.kind}/${row.name}`);
+      const command = findNextCommand(workload, violations, verdict);
       const inGit = command[0] === 'export' ? describeNextCommit(workload) : undefined;
       const note = [row.note, inGit ?? ''].filter((each) => each !== '').join('; ');
-      return { ...row, note, violations, nextStep: formatClusterCommand(command) };
+      const listed = { ...row, note, violations, nextStep: formatClusterCommand(command) };
+      return verdict === undefined ? listed : { ...listed, readiness: verdict.readiness };
     });
 }
 
@@ -50,13 +58,20 @@ function describeNextCommit({ row, object, intended }: WorkloadDetails): string 
 }
 
 /** The column NEXT STEP of `workloads`. `violations` is null if they cannot be read. */
-function findNextCommand(workload: WorkloadDetails, violations: number | null): readonly string[] {
+function findNextCommand(
+  workload: WorkloadDetails,
+  violations: number | null,
+  verdict: NamedReadiness | undefined,
+): readonly string[] {
   const { row, own, intended } = workload;
   const { namespace, state } = row;
   if (state === 'exempt') return [];
   if (state === 'notEnforceable' || state === 'unknown') return findCauseCommand(workload);
   const missed = findMissedPods(workload);
   if (missed !== undefined && missed.length > 0) return findReplacement(row, workload.object, missed) ?? [];
+  // A violation can be left of a ready workload, such as that of a session.
+  if (verdict?.readiness.isWaiting === true && (violations === 0 || verdict.readiness.verdict === 'ready'))
+    return findRoundCommand(verdict);
   if (violations !== 0) return violationsCommand(row);
   // A workload under a policy that only monitors should switch that policy before it gets an allow-list.
   const shouldPromote = state === 'learning' || (state === 'protected' && row.allowList === 'learning');
@@ -66,6 +81,15 @@ function findNextCommand(workload: WorkloadDetails, violations: number | null): 
   }
   if (state === 'withoutPolicy' || state === 'learning') return ['protect', 'namespace', namespace];
   return findSwitchCommand(workload);
+}
+
+/** The next round protects a waiting workload that is ready. For any other, its preview says what to do. */
+function findRoundCommand({ policy, readiness }: NamedReadiness): readonly string[] {
+  const manager = managerOf(policy);
+  const scope =
+    manager === undefined ? ['namespace', policy.metadata.namespace] : ['cluster', '--name', manager];
+  const command = ['protect', ...scope, '--mode', 'protect', '--ready-after', '7d'];
+  return readiness.verdict === 'ready' ? command : [...command, '--dry-run'];
 }
 
 /** The command that brings the workload's own allow-list closer to a mode. */

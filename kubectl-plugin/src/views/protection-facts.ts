@@ -170,7 +170,7 @@ export async function fetchWorkloadFacts(
   return {
     /** The resources that the user may not list. */
     forbidden: proposalsIn === undefined ? [...listed.forbidden, PROPOSALS.plural] : listed.forbidden,
-    namespaces: [...new Set([...listed.namespaces, ...(proposalsIn?.keys() ?? [])])]
+    namespaces: [...new Set([...listed.namespaces, ...policiesIn.keys(), ...(proposalsIn?.keys() ?? [])])]
       .sort()
       .map((name): WorkloadFacts => ({
         ...listed.of(name),

@@ -17,7 +17,6 @@ import {
   judgePods,
   type ProtectionFacts,
 } from './pod-protection.ts';
-import { findUnlistable } from './shell-offer.ts';
 import {
   groupByWorkload,
   type NamespaceWorkloads,
@@ -26,13 +25,10 @@ import {
   type WorkloadKey,
   type WorkloadPods,
 } from './workload-pods.ts';
-import { recordsOf } from '@runtime-enforcer/api/policy/links';
-import { isReadable, mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
+import { mayBindAnyPod } from '@runtime-enforcer/api/resources/policy-outline';
 
 /** Part of the note on a container that started unchecked. */
 export const UNCHECKED_NOTE = ' ran unchecked from ';
-export const UNLISTABLE_NOTE =
-  'its shell texts vary, and no entry can list them, so protect mode denies them';
 
 /** The objects of one namespace. */
 export interface WorkloadFacts extends NamespaceWorkloads, Omit<ProtectionFacts, 'pods' | 'policies'> {
@@ -108,7 +104,6 @@ class NamespaceIndex {
   /** The workloads that name each policy. */
   readonly #users = new Map<string, WorkloadKey[]>();
   readonly #judgedByPodName: ReadonlyMap<string, JudgedPod>;
-  readonly #unlistable: ReadonlySet<WorkloadKey>;
 
   constructor(facts: WorkloadFacts) {
     this.#facts = facts;
@@ -128,7 +123,6 @@ class NamespaceIndex {
         this.#users.set(name, users);
       }
     }
-    this.#unlistable = new Set(facts.policies.filter(isReadable).flatMap(findUnlistableWorkloads));
     const judged = judgeInNamespace(facts, [...this.#groups.values()].flatMap(podsToJudge));
     this.#judgedByPodName = new Map(judged.map((each) => [each.podName, each]));
   }
@@ -180,7 +174,6 @@ class NamespaceIndex {
       if (unboundPolicy !== undefined) note = 'not bound to its policy';
       else if (policies.length > 0) note = 'some pods have no policy';
     }
-    if (this.#unlistable.has(key)) note = [note, UNLISTABLE_NOTE].filter(Boolean).join('; ');
     const [gap, ...further] = describeUncheckedStarts(pods, this.#facts.containerEvents);
     const others =
       further.length > 0 ? `, and so did ${further.length} more (see the Events ContainerBoundLate)` : '';
@@ -216,11 +209,6 @@ class NamespaceIndex {
     const policy = this.#policiesByName.get(name ?? '');
     return policy && !isImplicit(policy) ? policy : undefined;
   }
-}
-
-function findUnlistableWorkloads(policy: WorkloadPolicy): WorkloadKey[] {
-  const byWorkload = Map.groupBy(recordsOf(policy), workloadOfViolation);
-  return [...byWorkload].flatMap(([key, own]) => (findUnlistable(policy, own) === undefined ? [] : key));
 }
 
 /** The pod template stands in for a workload without pods. */

@@ -73,7 +73,7 @@ describe('a cluster policy', () => {
     await see('32 in total');
     await see('Protected', row('billing'));
     await row('billing').getByRole('link', { name: 'web', exact: true }).click();
-    await page.getByRole('button', { name: 'Protect Deployment/web' }).waitFor();
+    await page.getByRole('button', { name: 'Enforce own allow-list of Deployment/web' }).waitFor();
   });
 
   it('is one row of the policies, and shows all its exceptions', async () => {
@@ -302,7 +302,7 @@ describe('the list of workloads', () => {
     await see('32 in total');
     await page.getByLabel('Select the rows of this page').check();
     await selected(page).getByRole('button', { name: 'Select all 32' }).click();
-    await selected(page).getByRole('button', { name: 'Protect 32 workloads' }).click();
+    await selected(page).getByRole('button', { name: 'Enforce own allow-list of 32 workloads' }).click();
     await see('24 to change, 8 left out, 0 with nothing to do.', dialog);
     await see(
       'protect mode would deny /usr/bin/wkhtmltopdf',
@@ -312,7 +312,7 @@ describe('the list of workloads', () => {
     expect(await get('billing', 'deploy-web')).toHaveProperty('spec.mode', 'monitor');
 
     // No node confirms the change, so the plan waits after its writes.
-    await dialog.getByRole('button', { name: 'Protect', exact: true }).click();
+    await dialog.getByRole('button', { name: 'Enforce own allow-list', exact: true }).click();
     for (const namespace of ['billing', 'shipping'])
       await expect
         .poll(async () => await get(namespace, 'deploy-web'))

@@ -119,9 +119,9 @@ describe('a user of one namespace, with the keyboard alone', () => {
         .toHaveProperty('status.availableReplicas', 3);
     }
     const { page, see, row, press, dialog } = await visit(browser, ui.url);
-    for (const [verb, state] of [
-      ['Monitor', 'Learning'],
-      ['Protect', 'Monitored'],
+    for (const [verb, state, mode] of [
+      ['Try own allow-list', 'Learning', 'monitor'],
+      ['Enforce own allow-list', 'Monitored', 'protect'],
     ] as const) {
       for (const name of names) {
         await see(state, row(name));
@@ -134,7 +134,7 @@ describe('a user of one namespace, with the keyboard alone', () => {
         await expect
           .poll(async () => await specOf(`deploy-${name}`))
           .toMatchObject({
-            mode: verb.toLowerCase(),
+            mode,
             rulesByContainer: { app: { executables: { drift: 'Deny' } } },
           });
         await node.loaded(`deploy-${name}`);

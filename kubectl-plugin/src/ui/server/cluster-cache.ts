@@ -69,14 +69,14 @@ export class ClusterCache {
   }
 
   snapshot(): ClusterSnapshot {
-    const { all, namespaced, clusterPolicies } = this.#watches;
+    const { all, clusterPolicies } = this.#watches;
     const namespaces = all.some((watch) => watch.isLoading()) ? undefined : this.#currentModels();
     return {
       revision: this.#revision,
       namespaces,
       clusterPolicies: clusterPolicies.values(),
       outage: this.#agents.outage,
-      forbidden: namespaced.filter((watch) => watch.isForbidden()).map(({ resource }) => resource.plural),
+      forbidden: this.#listForbidden(),
       failure: all.map((watch) => watch.failure()).find((each) => each !== undefined),
     };
   }
@@ -84,6 +84,12 @@ export class ClusterCache {
   /** Resolves when the revision differs from the given one, or when the signal aborts. */
   async changedSince(known: number, signal: AbortSignal): Promise<void> {
     if (known === this.#revision) await once(this.#revisions, 'next', { signal }).catch(() => undefined);
+  }
+
+  #listForbidden(): string[] {
+    return this.#watches.namespaced
+      .filter((watch) => watch.isForbidden())
+      .map(({ resource }) => resource.plural);
   }
 
   #onChange(namespace: string | undefined): void {
@@ -114,10 +120,10 @@ export class ClusterCache {
   }
 
   #createModel(name: string): NamespaceModel {
-    const { policies, proposals, pods, workloads, events, webhooks } = this.#watches;
+    const { policies, proposals, pods, workloads, events, webhooks, clusterPolicies } = this.#watches;
     // A user of one namespace sees only the agents that run in it.
     const own = toAgentFacts(toComponents(pods.values(name), webhooks.values()));
-    return toNamespaceModel({
+    const contents = {
       name,
       policies: policies.values(name).filter(isParsed),
       proposals: proposals.values(name).filter(isParsed),
@@ -127,6 +133,11 @@ export class ClusterCache {
       containerEvents: events.isForbidden() ? undefined : toContainerEvents(events.values(name) as Event[]),
       ...this.#agents,
       productNamespaces: this.#agents.productNamespaces ?? own.productNamespaces,
+    };
+    return toNamespaceModel(contents, {
+      clusterPolicies: clusterPolicies.values().filter(isParsed),
+      // As in the commands, a verdict does without Events.
+      forbidden: this.#listForbidden().filter((plural) => plural !== EVENTS.plural),
     });
   }
 }
@@ -142,11 +153,7 @@ function createWatches(client: ApiClient, scope: string | undefined, onChange: (
     transform: orError(policyOrOutlineOf),
   });
   const proposals = createResourceWatch({ ...scoped, resource: PROPOSALS, transform: orError(proposalOf) });
-  const pods = createResourceWatch({
-    ...scoped,
-    resource: PODS,
-    fieldSelector: 'status.phase!=Succeeded,status.phase!=Failed',
-  });
+  const pods = createResourceWatch({ ...scoped, resource: PODS });
   const events = createResourceWatch({
     ...scoped,
     resource: EVENTS,

@@ -10,6 +10,9 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { clusterNowMs } from '../../base/cluster-clock.ts';
 import { type CheckedContainers, listCheckedContainers } from '../../views/exception-coverage.ts';
+import { isFinished } from '../../base/kube-types.ts';
+import { describeAbsentWaiting, listReadiness, type ReadinessContext } from '../../views/listed-readiness.ts';
+import { withUnlistableNotes } from '../../views/unlistable-workloads.ts';
 import { ownersIn } from '../../views/workload-pods.ts';
 import { countPodsByPolicy } from '../../views/pod-protection.ts';
 import { judgeInNamespace, type WorkloadFacts } from '../../views/workload-rows.ts';
@@ -55,15 +58,20 @@ export interface NamespaceContents extends WorkloadFacts {
 /** The objects of a namespace, and what the views derive from them. */
 export type NamespaceModel = Readonly<ReturnType<typeof toNamespaceModel>>;
 
-export function toNamespaceModel(contents: NamespaceContents) {
+export function toNamespaceModel(stored: NamespaceContents, context: ReadinessContext) {
+  // Only the verdicts need the finished pods.
+  const verdicts = listReadiness(stored, context);
+  const contents = { ...stored, pods: stored.pods?.filter((pod) => !isFinished(pod)) };
   const { policies, pods = [], agentNodes } = contents;
   const { clusterWide, namespaceWide, namespaceDefault } = summarizePolicies(policies);
   const managedBy = clusterWide && managerOf(clusterWide);
-  const rows = listWorkloadSteps(contents).map((row): ShownWorkload => ({
-    ...row,
-    managedBy,
-    openings: row.openUntil === undefined ? [] : findOpenings(policies, row),
-  }));
+  const rows = withUnlistableNotes(listWorkloadSteps(contents, verdicts), policies).map(
+    (row): ShownWorkload => ({
+      ...row,
+      managedBy,
+      openings: row.openUntil === undefined ? [] : findOpenings(policies, row),
+    }),
+  );
   const judged = judgeInNamespace(contents, pods);
   // A node without the pod of an agent can be an excluded one. Only the status of a policy shows which it is.
   const withoutAgent = judged
@@ -78,6 +86,7 @@ export function toNamespaceModel(contents: NamespaceContents) {
   return {
     ...contents,
     rows,
+    absentWaiting: describeAbsentWaiting(verdicts, rows),
     counts: countStates(rows),
     /** The policies that apply without being named, the widest first. */
     implicit: [clusterWide, namespaceWide, namespaceDefault].filter((each) => each !== undefined),

@@ -1,3 +1,4 @@
+import { VERDICTS } from '../../output/readiness.ts';
 import { ALLOW_LIST_STAGES } from '../../output/words.ts';
 import { STATES, type WorkloadState } from '../../output/workload-row.ts';
 
@@ -12,7 +13,7 @@ const VIEWS = [
   'cluster',
   'namespace',
 ] as const;
-const PARTS = ['denied', 'reported', 'review', ...ALLOW_LIST_STAGES] as const;
+const PARTS = ['denied', 'reported', 'review', ...ALLOW_LIST_STAGES, ...VERDICTS] as const;
 const ORDERS = ['count', 'executable', 'workload', 'origin', 'caller', 'user', 'lastSeen'] as const;
 
 /** A view and its filters. Empty text means no filter. */
@@ -23,7 +24,7 @@ export interface Route {
   readonly name: string;
   readonly search: string;
   readonly state: WorkloadState | '';
-  /** A part of the violations or of the proposals, or the stage of the workloads' own allow-lists. */
+  /** A part of the violations or of the proposals, or the workloads with a verdict or a stage of their allow-lists. */
   readonly only: (typeof PARTS)[number] | '';
   /** The order of violations; by default their rank. */
   readonly sort: (typeof ORDERS)[number] | '';

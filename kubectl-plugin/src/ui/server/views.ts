@@ -5,6 +5,7 @@ import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { shortName } from '@runtime-enforcer/api/learning/promotion';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { counted, named } from '../../output/named.ts';
+import { VERDICTS } from '../../output/readiness.ts';
 import { ALLOW_LIST_STAGES, ROLLOUT_NAMES, SCOPE_NAMES } from '../../output/words.ts';
 import type { ClusterSnapshot } from './cluster-cache.ts';
 import { isParsed } from '../../views/protection-facts.ts';
@@ -79,13 +80,14 @@ function* noticesOf({ namespaces, clusterPolicies, forbidden, outage }: ClusterS
   ];
   for (const { message } of unreadable.slice(0, SHOWN_ERRORS)) yield message;
   if (unreadable.length > SHOWN_ERRORS)
-    yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read.`;
+    yield `${counted(unreadable.length - SHOWN_ERRORS, 'more object')} cannot be read; ${PLUGIN} workloads -A names them.`;
 }
 
 function noticesOfDisplaced(models: readonly NamespaceModel[]): string[] {
   const gaps = describeRecentlyDisplaced(models.flatMap(({ policies }) => policies));
   const notices = gaps.slice(0, SHOWN_ERRORS).map((gap) => `Incomplete: ${gap}`);
-  if (gaps.length > SHOWN_ERRORS) notices.push(`The same holds for ${gaps.length - SHOWN_ERRORS} more.`);
+  if (gaps.length > SHOWN_ERRORS)
+    notices.push(`The same holds for ${gaps.length - SHOWN_ERRORS} more; ${PLUGIN} workloads -A names them.`);
   return notices;
 }
 
@@ -204,6 +206,7 @@ function policyRows(models: readonly NamespaceModel[]): readonly PolicyRow[] {
 function toOverview(models: readonly NamespaceModel[], route: Route) {
   const rows = models.flatMap((model) => model.rows);
   const eligible = rows.filter(({ state }) => state !== 'exempt');
+  const judged = rows.flatMap(({ readiness }) => readiness ?? []);
   const unprotected = ({ rows, counts }: NamespaceModel) => rows.length - counts.protected - counts.exempt;
   const namespaces = models
     .filter(({ rows, policies }) => rows.length + policies.length > 0)
@@ -219,6 +222,19 @@ function toOverview(models: readonly NamespaceModel[], route: Route) {
           ALLOW_LIST_STAGES,
         )
       : undefined,
+    /** Undefined unless a policy for all pods monitors a workload. */
+    verdicts:
+      judged.length === 0
+        ? undefined
+        : countKeys(
+            judged.map(({ verdict }) => verdict),
+            VERDICTS,
+          ),
+    waiting: judged.filter(({ isWaiting }) => isWaiting).length,
+    absentWaiting: toPaged(
+      models.flatMap((model) => model.absentWaiting),
+      0,
+    ),
     workloads: toPaged(findWorkloads(models, route), route.page),
     namespaces: toPaged(namespaces, 0),
     nodes: toPaged(distinctNodes(models.flatMap((model) => model.nodeProblems)).sort(byName), 0, SHOWN_NODES),
@@ -231,7 +247,7 @@ function byName(one: { readonly name: string }, other: { readonly name: string }
   return compareText(one.name, other.name);
 }
 
-/** The workloads that the filters of a route let through. The least protected come first. */
+/** The workloads that the filters of a route let through. The least protected come first, and among them a possible intruder. */
 function findWorkloads(
   models: readonly NamespaceModel[],
   { search, state, only }: Route,
@@ -246,7 +262,12 @@ function findWorkloads(
       managedBy,
       ...policies.map((each) => each.name),
     ],
-  ).filter((row) => only === '' || (row.state !== 'exempt' && row.allowList === only));
+  ).filter(
+    (row) =>
+      only === '' || row.readiness?.verdict === only || (row.state !== 'exempt' && row.allowList === only),
+  );
+  const isSuspect = ({ readiness }: ShownWorkload): boolean => readiness?.cause === 'intrusion';
+  found.sort((one, other) => Number(isSuspect(other)) - Number(isSuspect(one)));
   return (state === '' ? STATES : [state]).flatMap((each) => found.filter((row) => row.state === each));
 }
 

@@ -2,8 +2,9 @@
 export function setNewest<Value>(map: Map<string, Value>, key: string, value: Value, maxSize: number): void {
   map.delete(key);
   map.set(key, value);
+  if (map.size <= maxSize) return;
   const [oldest] = map.keys();
-  if (map.size > maxSize && oldest !== undefined) map.delete(oldest);
+  if (oldest !== undefined) map.delete(oldest);
 }
 
 /** Deletes the least recently set entries, up to the first one that has not expired. */

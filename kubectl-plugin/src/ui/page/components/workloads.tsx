@@ -2,6 +2,7 @@ import { describeError } from '@runtime-enforcer/api/base/errors';
 import { useState } from 'preact/hooks';
 import { formatRelative } from '../../../base/duration.ts';
 import { counted } from '../../../output/named.ts';
+import { describeReadiness } from '../../../output/readiness.ts';
 import { SCOPE_NAMES } from '../../../output/words.ts';
 import type { WorkloadPlace } from '../../server/actions.ts';
 import type { Paged } from '../../server/paging.ts';
@@ -35,6 +36,8 @@ const STAGE_TONES: Readonly<Record<ShownWorkload['allowList'], Tone>> = {
   monitor: 'blue',
   protect: 'green',
 };
+
+const VERDICT_TONES = { ready: 'green', needsChange: 'amber', cannotBeJudged: 'gray' } as const;
 
 export function describeWorkload({ namespace, kind, name }: WorkloadPlace): string {
   return `${kind}/${name} in ${namespace}`;
@@ -100,7 +103,8 @@ export function WorkloadTable(props: {
         Namespace: NamespaceLink,
         State: (workload) => (
           <>
-            <State state={workload.state} /> <Opening {...workload} /> <small>{describeNote(workload)}</small>
+            <State state={workload.state} /> <Opening {...workload} /> <Readiness {...workload} />{' '}
+            <small>{describeNote(workload)}</small>
           </>
         ),
         Violations: ({ namespace, name, kind, violations }) =>
@@ -130,9 +134,17 @@ export function Opening({ openUntil, openings }: ShownWorkload) {
   );
 }
 
-/** The note of a workload, unless it only repeats the end of its opening. */
-export function describeNote({ note, openUntil }: ShownWorkload): string {
-  return openUntil !== undefined && note.startsWith('opened until ') ? '' : toSentence(note);
+/** Whether a monitored workload is ready for protect mode, and whether it waits. */
+export function Readiness({ readiness }: ShownWorkload) {
+  if (readiness === undefined) return null;
+  const tone = readiness.cause === 'intrusion' ? 'red' : VERDICT_TONES[readiness.verdict];
+  return <Badge tone={tone}>{capitalize(describeReadiness(readiness))}</Badge>;
+}
+
+/** The reason of its verdict, and its note unless that only repeats the end of its opening. */
+export function describeNote({ note, openUntil, readiness }: ShownWorkload): string {
+  const isRepeat = openUntil !== undefined && note.startsWith('opened until ');
+  return [readiness?.reason ?? '', isRepeat ? '' : note].filter(Boolean).map(toSentence).join(' ');
 }
 
 /** Closes an opening in every policy that has an entry of it. */
@@ -189,21 +201,22 @@ export function ProtectWorkloads({ workloads: rows }: { workloads: readonly Work
   const workloads = rows.map(({ namespace, kind, name }) => ({ namespace, kind, name }));
   const [first] = workloads;
   const subject =
-    first && workloads.length === 1 ? `${first.kind}/${first.name}` : counted(workloads.length, 'workload');
+    first && workloads.length === 1
+      ? `of ${first.kind}/${first.name}`
+      : `of ${counted(workloads.length, 'workload')}`;
   return (
     <>
       <ActionButton
-        look="primary"
-        label="Monitor"
+        label="Try own allow-list"
         subject={subject}
         action={{ kind: 'protectWorkloads', workloads, mode: 'monitor' }}
-        explanation="Proposals become policies in monitor mode, and workloads are bound to them, which replaces their pods. Nothing is denied."
+        explanation="Proposals become policies in monitor mode, and workloads are bound to them, which replaces their pods. The new policies deny nothing, and the policies of the cluster and the namespace stay as they are."
       />
       <ActionButton
-        label="Protect"
+        label="Enforce own allow-list"
         subject={subject}
         action={{ kind: 'protectWorkloads', workloads, mode: 'protect' }}
-        explanation="Violations are denied from then on. Workloads whose violations would be denied are left out."
+        explanation="What the own allow-list lacks is denied from then on. Workloads whose violations would be denied are left out."
       />
     </>
   );

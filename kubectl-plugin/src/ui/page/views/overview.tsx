@@ -1,3 +1,6 @@
+import { PLUGIN } from '../../../base/programs.ts';
+import { counted } from '../../../output/named.ts';
+import { VERDICT_NAMES, VERDICTS } from '../../../output/readiness.ts';
 import { ALLOW_LIST_STAGES } from '../../../output/words.ts';
 import { CommonPolicy, NodeProblems, Offer } from '../components/policy-status.tsx';
 import { capitalize, Card, Heading, NamespaceLink, Path } from '../components/elements.tsx';
@@ -19,13 +22,13 @@ const FOUR_DAYS_MS = 4 * 24 * 60 * MINUTE_MS;
 
 /** @param namespace empty for all */
 export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namespace: string }) {
-  const { counts, allowLists, namespaces, common, exceptions, nodes, worst } = view;
+  const { counts, allowLists, namespaces, common, exceptions, nodes, worst, verdicts } = view;
   const stages = ALLOW_LIST_STAGES.filter((each) => each !== 'mixed' || allowLists?.mixed !== 0);
   return (
     <>
       <Heading
         title={`${describeCounts(counts)}${namespace && ` in ${namespace}`}`}
-        lead={allowLists && `Own allow-lists in protect mode: ${allowLists.protect} of ${totalOf(counts)}`}
+        lead={describeProgress(view)}
       />
       <StateBar counts={counts} />
       {namespace !== '' && common.length === 0 && <Offer namespace={namespace} />}
@@ -48,6 +51,7 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
             )}
             <More paged={worst} href={toHref({ view: 'violations', namespace })} />
           </Card>
+          <AbsentWaiting lines={view.absentWaiting} />
           {namespace === '' && (
             <Card title="Namespaces" lead="Open one to protect all its pods">
               <ul class="rows">
@@ -69,6 +73,12 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
         </div>
         <div class="stack">
           <StateTiles counts={counts} />
+          {verdicts && (
+            <Filters
+              title="Readiness for protect mode"
+              parts={VERDICTS.map((each) => [each, capitalize(VERDICT_NAMES[each]), verdicts[each]])}
+            />
+          )}
           {allowLists && (
             <Filters
               title="Own allow-list"
@@ -79,6 +89,27 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
         </div>
       </div>
     </>
+  );
+}
+
+function describeProgress({ waiting, allowLists, counts }: ViewOf<'overview'>): string | undefined {
+  if (waiting > 0)
+    return `${counted(waiting, 'workload')} ${waiting === 1 ? 'waits' : 'wait'} in monitor mode, which neither denies nor pages`;
+  return allowLists && `Own allow-lists in protect mode: ${allowLists.protect} of ${totalOf(counts)}`;
+}
+
+/** The waiting workloads that the table lacks, such as a Job that has ended. */
+function AbsentWaiting({ lines: { rows, total } }: { lines: ViewOf<'overview'>['absentWaiting'] }) {
+  if (total === 0) return null;
+  return (
+    <Card title="Also waiting" lead="Their next pods start in monitor mode">
+      <ul class="rows">
+        {rows.map((line) => (
+          <li key={line}>{line}</li>
+        ))}
+        {total > rows.length && <li>{`${total - rows.length} more: see ${PLUGIN} workloads -A`}</li>}
+      </ul>
+    </Card>
   );
 }
 

@@ -8,6 +8,7 @@ import {
   describeNote,
   Opening,
   ProtectWorkloads,
+  Readiness,
 } from '../components/workloads.tsx';
 import type { ViewOf } from '../../server/views.ts';
 
@@ -23,7 +24,8 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
         namespace={namespace}
         lead={
           <>
-            <State state={state} /> <Opening {...workload} /> {describeNote(workload)}
+            <State state={state} /> <Opening {...workload} /> <Readiness {...workload} />{' '}
+            {describeNote(workload)}
           </>
         }
       >

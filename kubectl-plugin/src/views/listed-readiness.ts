@@ -1,0 +1,119 @@
+// The verdicts that `workloads`, `doctor` and the page show. They ask what the preview of `--ready-after` asks: whether
+// a workload is ready if its policy for all pods protects, and no workload waits.
+import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { describeGap } from '@runtime-enforcer/api/status/evidence-gaps';
+import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, statusErrorOf } from '../cluster/objects.ts';
+import { describeReadiness, type ListedReadiness } from '../output/readiness.ts';
+import type { WorkloadRow } from '../output/workload-row.ts';
+import { isParsed, orError } from './protection-facts.ts';
+import type { WorkloadKey } from './workload-pods.ts';
+import { type JudgedWorkload, judgeWorkloads, rulesSinceOf, withoutWaiting } from './workload-readiness.ts';
+import type { WorkloadFacts } from './workload-rows.ts';
+
+/** What a verdict needs beyond the objects of a namespace. */
+export interface ReadinessContext {
+  readonly clusterPolicies: readonly ClusterWorkloadPolicy[];
+  /** The resources that the user may not list. */
+  readonly forbidden: readonly string[];
+}
+
+export interface NamedReadiness {
+  readonly key: WorkloadKey;
+  /** Such as `Deployment shop/web`. Not escaped. */
+  readonly title: string;
+  readonly policy: WorkloadPolicy;
+  readonly readiness: ListedReadiness;
+}
+
+/** Empty if the user may not list them. */
+export async function fetchClusterPolicies(client: ApiClient): Promise<ClusterWorkloadPolicy[]> {
+  const objects = await listObjects(client, CLUSTER_POLICIES, undefined).catch(ignoreUnreadable);
+  return (objects ?? []).map(orError(clusterPolicyOf)).filter(isParsed);
+}
+
+export function hasWaiting({ spec }: WorkloadPolicy): boolean {
+  return spec.exceptions?.some(isWaiting) === true;
+}
+
+/** One verdict for each monitored workload. Of two policies, the one under which it waits counts, or else the cluster's. */
+export function listReadiness(facts: WorkloadFacts, context: ReadinessContext): NamedReadiness[] {
+  const { clusterWide, namespaceWide } = summarizePolicies(facts.policies);
+  const byTitle = new Map<string, NamedReadiness>();
+  for (const policy of [clusterWide, namespaceWide]) {
+    if (policy === undefined || !isReadable(policy)) continue;
+    if (policy.spec.mode === 'protect' && !hasWaiting(policy)) continue;
+    for (const named of judgeUnder(policy, facts, context)) {
+      const known = byTitle.get(named.title)?.readiness;
+      if (known === undefined || (named.readiness.isWaiting && !known.isWaiting))
+        byTitle.set(named.title, named);
+    }
+  }
+  return [...byTitle.values()];
+}
+
+/** One line for each workload that waits and has no row, such as a Job that has ended. Not escaped. */
+export function describeAbsentWaiting(
+  verdicts: readonly NamedReadiness[],
+  rows: readonly WorkloadRow[],
+): string[] {
+  const listed = new Set(rows.map(({ kind, name }) => `${kind}/${name}`));
+  return verdicts
+    .filter(({ key, readiness }) => readiness.isWaiting && !listed.has(key))
+    .map(({ title, readiness }) =>
+      [`${title} (no running pod) ${describeReadiness(readiness)}`, readiness.reason]
+        .filter(Boolean)
+        .join('; '),
+    );
+}
+
+function judgeUnder(
+  policy: WorkloadPolicy,
+  facts: WorkloadFacts,
+  context: ReadinessContext,
+): NamedReadiness[] {
+  const manager = managerOf(policy);
+  const source = context.clusterPolicies.find(({ metadata }) => metadata.name === manager);
+  // An exception of the cluster policy can keep a whole namespace in monitor mode.
+  const switched =
+    source && toManagedPolicy({ ...source, spec: { ...source.spec, mode: 'protect' } }, facts.name);
+  const spec = { ...policy.spec, mode: switched?.spec.mode ?? 'protect' };
+  const unread = [...context.forbidden];
+  if (manager !== undefined && source === undefined) unread.push(`ClusterWorkloadPolicy ${manager}`);
+  if (statusErrorOf(policy) !== undefined) unread.push(`the status of ${policy.metadata.name}`);
+  const question = {
+    policy: withoutWaiting({ ...policy, spec }),
+    witness: policy,
+    rulesSinceMs: source && rulesSinceOf(source.metadata),
+  };
+  return judgeWorkloads(facts, question).map((judged) => ({
+    key: judged.key,
+    title: judged.title,
+    policy,
+    readiness: toListed(judged, unread),
+  }));
+}
+
+function toListed(
+  { verdict, obstacle, gaps, observedMs, waiting }: JudgedWorkload,
+  unread: readonly string[],
+): ListedReadiness {
+  const common = { observedSeconds: Math.floor(observedMs / 1_000), isWaiting: waiting.length > 0 };
+  // Without its pods, a workload only seems not to have started.
+  const isDoubtful = verdict === 'ready' || (verdict === 'cannotBeJudged' && unread.includes('pods'));
+  if (isDoubtful && unread.length > 0) {
+    const reason = `no obstacle is known, but you cannot read ${unread.join(', ')}`;
+    return { verdict: 'cannotBeJudged', cause: 'unreadable', reason, ...common };
+  }
+  const reasons = gaps
+    .filter(({ isBlocking }) => !isBlocking)
+    .map((gap) => `${describeGap(gap)}, before its last start`);
+  if (obstacle !== undefined) reasons.unshift(obstacle.reason);
+  return { verdict, cause: obstacle?.cause, reason: reasons.join('; '), ...common };
+}

@@ -1,0 +1,52 @@
+// The note for a workload whose shell commands no entry can list. It needs an offer for each recorded command, which
+// takes longer than all other columns of `workloads`.
+import { recordsOf } from '@runtime-enforcer/api/policy/links';
+import { scopeFor } from '@runtime-enforcer/api/policy/narrow-scope';
+import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
+import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { groupsOf } from '../base/groups.ts';
+import type { WorkloadRow } from '../output/workload-row.ts';
+import { findUnlistable } from './shell-offer.ts';
+import { rulesFor } from './violation-remedies.ts';
+import type { WorkloadKey } from './workload-pods.ts';
+import { workloadOfViolation } from './workload-rows.ts';
+
+export const UNLISTABLE_NOTE =
+  'its shell texts vary, and no entry can list them, so protect mode denies them';
+
+/** @param showsNote whether the caller prints the note of a row. The other rows stay as they are. */
+export function withUnlistableNotes<Row extends WorkloadRow>(
+  rows: readonly Row[],
+  policies: readonly WorkloadPolicy[],
+  showsNote: (row: Row) => boolean = () => true,
+): Row[] {
+  const keyOf = ({ kind, name }: Row): WorkloadKey => `${kind}/${name}`;
+  const asked = new Set(rows.filter(showsNote).map(keyOf));
+  const found = new Set(
+    policies.filter(isReadable).flatMap((policy) => findUnlistableWorkloads(policy, asked)),
+  );
+  return rows.map((row) =>
+    found.has(keyOf(row)) ? { ...row, note: [row.note, UNLISTABLE_NOTE].filter(Boolean).join('; ') } : row,
+  );
+}
+
+function findUnlistableWorkloads(policy: WorkloadPolicy, asked: ReadonlySet<WorkloadKey>): WorkloadKey[] {
+  const doubtful: ViolationRecord[] = [];
+  const callerKey = (record: ViolationRecord): string =>
+    JSON.stringify([scopeFor(policy, record), record.containerName, record.caller]);
+  for (const records of groupsOf(recordsOf(policy), callerKey)) {
+    const wanted = records.filter((record) => asked.has(workloadOfViolation(record)));
+    if (wanted.length === 0) continue;
+    // The adviser also compiles each entry that it offers, so it is asked only where a command has no offer.
+    const seen = records
+      .flatMap((record) => toShellCommand(record) ?? [])
+      .map((each) => ({ ...each, count: 1 }));
+    const offers = offerCommands(seen, rulesFor(policy, records[0]).executables);
+    if (offers.some(({ kind }) => kind !== 'listed')) doubtful.push(...wanted);
+  }
+  const byWorkload = Map.groupBy(doubtful, workloadOfViolation);
+  return [...byWorkload].flatMap(([key, own]) => (findUnlistable(policy, own) === undefined ? [] : key));
+}

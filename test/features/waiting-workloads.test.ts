@@ -1,0 +1,119 @@
+// `workloads`, `doctor` and the page show the verdict of the preview, and who waits.
+import { ApiError } from '@runtime-enforcer/kube/api-error';
+import { expect, it } from 'vitest';
+import type { ListedWorkload } from '../../kubectl-plugin/src/output/workload-row.ts';
+import { ClusterCache } from '../../kubectl-plugin/src/ui/server/cluster-cache.ts';
+import { parseRoute } from '../../kubectl-plugin/src/ui/server/route.ts';
+import { toFrame } from '../../kubectl-plugin/src/ui/server/views.ts';
+import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
+
+const ROUND = 'protect cluster --mode protect --ready-after 5s --yes';
+const SHELL = { command: ['sh', '-c', 'date'] };
+
+async function startShop() {
+  const cluster = await startCluster();
+  await cluster.deploy('old');
+  await cluster.run('protect cluster --restrict --yes');
+  await cluster.untilQuiet();
+  await cluster.deploy('quiet');
+  (await cluster.deploy('api')).exec('/bin/sh', SHELL);
+  (await cluster.deploy('web')).exec('/tmp/miner', { fileState: 'Created' });
+  const report = await cluster.deploy('report', { kind: 'CronJob' });
+  await (await report.trigger()).finish();
+  const hook = await cluster.deploy('hook', { kind: 'Job' });
+  hook.exec('/bin/sh', SHELL);
+  await hook.pod.finish();
+  await cluster.untilQuiet();
+  return cluster;
+}
+
+async function listRows(cluster: MemoryCluster): Promise<Record<string, ListedWorkload>> {
+  const rows = JSON.parse((await cluster.tryRun('workloads -o json')).stdout) as ListedWorkload[];
+  return Object.fromEntries(rows.map((row) => [row.name, row]));
+}
+
+async function viewOf(cluster: MemoryCluster, query: string) {
+  const cache = new ClusterCache(cluster.api.client, undefined);
+  cache.start();
+  await cluster.advance('1s');
+  const { view } = toFrame(cache.snapshot(), parseRoute(query), { context: '', scope: '' });
+  await cluster.finish(cache.stop());
+  return view;
+}
+
+it('shows each verdict before the switch', async () => {
+  const cluster = await startShop();
+  const table = await cluster.run('workloads');
+  expect(table).toMatch(/ SHELL +READINESS\n/);
+  expect(table).toMatch(/ quiet .* ready, observed for \d+s\n/);
+  expect(table).toMatch(/ api .* needs a change: shell command not allowed\n/);
+  expect(table).toMatch(/ old .* cannot be judged: no start seen\n/);
+  expect(await cluster.run('workloads -o wide')).toMatch(/ web .* possible intruder .*\/tmp\/miner/);
+  expect(await viewOf(cluster, 'only=needsChange')).toMatchObject({
+    verdicts: { ready: 2, needsChange: 2, cannotBeJudged: 1 },
+    waiting: 0,
+    workloads: { rows: [{ name: 'web' }, { name: 'api' }] },
+  });
+  expect((await cluster.tryRun('doctor')).stdout).not.toContain('waiting in monitor mode');
+});
+
+it('shows who waits and for what, also a Job that has ended', async () => {
+  const cluster = await startShop();
+  await cluster.run(ROUND);
+  await cluster.untilQuiet();
+  const ofHook = 'Job shop/hook (no running pod) waits: shell command not allowed';
+  const table = await cluster.run('workloads');
+  expect(table).toMatch(/ old .* monitored .* waits: no start seen\n/);
+  expect(table).toContain(ofHook);
+  expect((await listRows(cluster))['quiet']).not.toHaveProperty('readiness');
+  expect(await viewOf(cluster, '')).toMatchObject({
+    waiting: 3,
+    absentWaiting: { rows: [expect.stringContaining(ofHook)] },
+  });
+  const { stdout } = await cluster.tryRun('doctor');
+  expect(stdout).toContain(
+    '(possible intruder: 1, shell command not allowed: 2, no start seen: 1): Deployment shop/web,',
+  );
+  expect(stdout).not.toContain('no container fits');
+});
+
+it.each(['cluster', 'namespace shop'])(
+  'has a next step that protects a workload which waits in the %s',
+  async (scope) => {
+    const cluster = await startCluster();
+    const old = await cluster.deploy('old');
+    await cluster.run(`protect ${scope} --yes`);
+    await cluster.run(ROUND.replace('cluster', scope));
+    await cluster.untilQuiet();
+    expect(await cluster.run((await listRows(cluster))['old']?.nextStep ?? '')).toContain(
+      'Deployment shop/old',
+    );
+    await old.rollOut();
+    await cluster.skip('8d');
+    await cluster.advance('3m');
+    expect(await cluster.run('workloads')).toContain('waits: ready, observed for 8d');
+    await cluster.run((await listRows(cluster))['old']?.nextStep ?? '', { answer: 'y' });
+    expect(old.exec('/tmp/miner', { fileState: 'Created' })).toBe('denied');
+  },
+);
+
+it('counts a start only after the latest rules of the cluster policy', async () => {
+  const cluster = await startShop();
+  await cluster.run('protect cluster --deny /usr/bin/apt --yes');
+  await cluster.untilQuiet();
+  expect((await listRows(cluster))['quiet']?.readiness).toMatchObject({ cause: 'notStarted' });
+});
+
+it.each(['clusterworkloadpolicies', 'workloadpolicyproposals', 'pods'])(
+  'calls no workload ready for a user who may not list %s',
+  async (plural) => {
+    const cluster = await startShop();
+    cluster.api.intercept = (_moment, { path }) => {
+      if (path.endsWith(`/${plural}`)) throw new ApiError(path, 403, { reason: 'Forbidden' });
+    };
+    expect(await listRows(cluster)).toMatchObject({
+      quiet: { readiness: { verdict: 'cannotBeJudged', cause: 'unreadable' } },
+      api: { readiness: { verdict: 'needsChange' } },
+    });
+  },
+);
