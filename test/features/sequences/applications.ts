@@ -39,6 +39,9 @@ export const APPLICATIONS: readonly Application[] = [
 /** It is deployed when it first makes noise. It names no policy, so it shares those of its namespace. */
 export const NEIGHBOUR: Application = { namespace: 'shop', name: 'ci' };
 
+/** It has the workloads of switch-in-rounds.ts, which checks them itself. The world does not know their violations. */
+export const CROWDED_NAMESPACE = 'crowd';
+
 export function imageOf({ namespace, name }: Application): string {
   return `${namespace}/${name}:1`;
 }

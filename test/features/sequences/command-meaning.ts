@@ -26,6 +26,7 @@ export interface Meaning {
 
 /** Undefined for a command that only reads. */
 export function meaningOf(words: readonly string[]): Meaning | undefined {
+  if (words.includes('--dry-run')) return undefined;
   if (words[0] === 'protect') return meaningOfProtect(words);
   if (words[0] === 'unprotect') return meaningOfUnprotect(words);
   if (words[0] === 'policy' && words[1] === 'allow') return meaningOfAllow(words);
@@ -43,7 +44,13 @@ function meaningOfProtect(words: readonly string[]): Meaning {
     const { exec } = after;
     const isChecked = isViolation(lasting, role) || (role === 'cluster' && isViolation(lasting, 'trial'));
     if (exec === 'miner' && !isViolation(lasting, role)) return 'protect';
-    if (exec === 'miner' && mode === 'protect' && lasting.verdicts.get(role) !== 'denied')
+    const waits = lasting.waitsUnder.includes(role);
+    const isRound = words.includes('--ready-after');
+    if (waits && !before.waitsUnder.includes(role) && (!isRound || before.verdicts.get(role) === 'denied'))
+      return 'that only the first round lets a workload wait';
+    const beginsToDeny = before.verdicts.get(role) !== 'denied' && after.verdicts.get(role) === 'denied';
+    if (isRound && beginsToDeny && after.application.habit === exec) return '--ready-after';
+    if (exec === 'miner' && mode === 'protect' && !waits && lasting.verdicts.get(role) !== 'denied')
       return '--mode protect';
     if (mode === 'monitor' && after.verdicts.get(role) === 'denied') return '--mode monitor';
     if (exec === 'injection' && asked.includes(exec) && !isChecked) return '--restrict';

@@ -7,6 +7,7 @@ import {
 } from '@runtime-enforcer/api/policy/applied-policies';
 import type { EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { decide } from '@runtime-enforcer/api/policy/matcher';
+import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { toExecAttempt } from '../../harness/memory-cluster/exec-attempt.ts';
 import type { Verdict } from '../../harness/memory-cluster/memory-kernel.ts';
@@ -28,6 +29,8 @@ export interface Right {
   /** Under each policy that applies. */
   readonly verdicts: ReadonlyMap<PolicyRole, Verdict>;
   readonly policyNames: ReadonlyMap<PolicyRole, string>;
+  /** The policies under which the application waits for a further round of the switch. */
+  readonly waitsUnder: readonly PolicyRole[];
   readonly isDenied: boolean;
 }
 
@@ -58,10 +61,11 @@ export function findApplied(
 export function decideRights(subject: Subject, policies: readonly WorkloadPolicy[], nowMs: number): Right[] {
   const applied = findApplied(subject, policies, nowMs);
   const policyNames = new Map(applied.map(({ role, policy }) => [role, policy.metadata.name]));
+  const waitsUnder = applied.filter(({ rules }) => rules.exceptions.some(isWaiting)).map(({ role }) => role);
   return EXEC_NAMES.map((exec) => {
     const verdicts = new Map(applied.map(({ role, rules }) => [role, verdictUnder(rules, EXECS[exec])]));
     const isDenied = [...verdicts.values()].includes('denied');
-    return { application: subject.application, exec, verdicts, policyNames, isDenied };
+    return { application: subject.application, exec, verdicts, policyNames, waitsUnder, isDenied };
   });
 }
 

@@ -12,6 +12,7 @@ import { PASS_TIME } from './steps/pass-time.ts';
 import { REPAIR } from './steps/repair.ts';
 import { RESTART } from './steps/restart.ts';
 import { SPARING_TRIAL } from './steps/sparing-trial.ts';
+import { SWITCH_IN_ROUNDS } from './steps/switch-in-rounds.ts';
 import { SYNC } from './steps/sync.ts';
 import { VIOLATE } from './steps/violate.ts';
 import type { StepKind } from './world.ts';
@@ -36,6 +37,7 @@ export const STEP_KINDS: readonly StepKind[] = [
   SAVED_FILE,
   SKEW_CLOCK,
   SPARING_TRIAL,
+  SWITCH_IN_ROUNDS,
   SYNC,
   UNREADABLE_POLICY,
   VIOLATE,

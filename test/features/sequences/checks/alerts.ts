@@ -1,6 +1,6 @@
 import { ALERT_WINDOW_MS } from '@runtime-enforcer/api/status/violation-alerts';
 import { isAcknowledged, isSilenced } from '../acknowledged.ts';
-import { NEIGHBOUR } from '../applications.ts';
+import { CROWDED_NAMESPACE, NEIGHBOUR } from '../applications.ts';
 import { listPolicies } from '../intent.ts';
 import { findApplied, verdictUnder } from '../rights.ts';
 import { findAlertsBeyondLimit } from '../series-limit.ts';
@@ -20,6 +20,7 @@ export const checkAlerts: Check = async (world) => {
   const ageOf = ({ atMs }: Violation): number => Date.now() - atMs;
   const recent = world.violations.filter((violation) => ageOf(violation) < ALERT_WINDOW_MS + MARGIN_MS);
   for (const labels of alerts) {
+    if (labels['k8s_namespace_name'] === CROWDED_NAMESPACE) continue;
     const causes = recent.filter((violation) => isAbout(labels, violation) && hasOutcome(labels, violation));
     if (causes.length === 0) world.report('an alert has no violation', JSON.stringify(labels));
     else if (causes.every((violation) => isAcknowledged(world, violation)))

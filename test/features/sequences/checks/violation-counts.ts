@@ -1,4 +1,5 @@
 import { recordOf } from '../../../../kubectl-plugin/src/base/kube-types.ts';
+import { CROWDED_NAMESPACE } from '../applications.ts';
 import { listPolicies } from '../intent.ts';
 import type { Check } from '../world.ts';
 
@@ -6,6 +7,7 @@ import type { Check } from '../world.ts';
 export const checkViolationCounts: Check = (world) => {
   for (const { metadata, status } of listPolicies(world.cluster)) {
     const { namespace, name, uid } = metadata;
+    if (namespace === CROWDED_NAMESPACE) continue;
     const ofNamespace = world.violations.filter(
       ({ instance }) => instance.application.namespace === namespace,
     );

@@ -6,6 +6,7 @@ const BEGINNINGS = [
   ['protect namespace shop --mode protect'],
   ['protect cluster --mode protect'],
   ['protect cluster --mode protect', 'protect cluster --restrict'],
+  ['protect cluster --restrict', 'protect cluster --mode protect --ready-after 10s'],
   ['sync', 'protect cluster --restrict'],
   ['protect deploy/web -n shop', 'protect deploy/web -n shop --mode protect'],
 ];

@@ -50,6 +50,7 @@ function drawCommand(random: SeededRandom): string {
   return random.pick([
     'protect cluster --mode monitor',
     'protect cluster --mode protect',
+    `protect ${random.pick(['cluster', `namespace ${namespace}`])} --mode protect --ready-after 10s`,
     `protect cluster ${mode} ${restrict}`,
     `protect cluster ${mode} --deny ${EXECS.apt.path}`,
     `protect namespace ${namespace} ${mode} ${restrict}`,
