@@ -137,7 +137,12 @@ function adviseOnCause(
       const lead = waiting.has(workload)
         ? 'After the switch, the command below a workload protects it at once. '
         : '';
-      const commands = [`${PLUGIN} violations --workload ${operand} -n ${workload.namespace}`];
+      const [first] = workload.denied;
+      const words =
+        first?.source === 'learning'
+          ? `proposal review ${first.proposal}`
+          : `violations --workload ${operand}`;
+      const commands = [`${PLUGIN} ${words} -n ${workload.namespace}`];
       return [{ text: `${lead}To see the evidence:`, commands }];
     }
     case 'file': {
@@ -149,7 +154,10 @@ function adviseOnCause(
       return context.offersShells ? [] : [adviseOnShell(workload)];
     case 'unconfirmed':
       return [
-        { text: 'After an edit, this takes a few seconds. If it lasts:', commands: [`${PLUGIN} doctor`] },
+        {
+          text: 'An edit takes a few seconds, and a pod that ran unchecked needs a new start. To check the nodes:',
+          commands: [`${PLUGIN} doctor`],
+        },
       ];
     case 'lostEvidence':
       return [

@@ -32,6 +32,7 @@ import {
   toAbsentTraces,
   type WorkloadTraces,
 } from './observed-workloads.ts';
+import { describeUncheckedStarts } from './pod-protection.ts';
 import { type Finding, findUnreported } from './workload-findings.ts';
 import type { WorkloadKey } from './workload-pods.ts';
 import { type WorkloadFacts, workloadKeyOf, workloadOfViolation } from './workload-rows.ts';
@@ -221,7 +222,9 @@ class NamespaceEvidence {
     const subjects = containers.map(([container, image]) => ({ container, image, workload }));
     const node = { name, hasReadyAgent: agentNodes?.has(name) };
     const problem = findEnforcementProblem({ node, outage, subjects }, [witness]);
-    return problem && { ...problem, note: `node ${name}: ${problem.note}` };
+    if (problem !== undefined) return { ...problem, note: `node ${name}: ${problem.note}` };
+    const [unchecked] = describeUncheckedStarts([pod], events);
+    return unchecked === undefined ? undefined : { kind: 'failed', note: unchecked };
   }
 }
 

@@ -64,6 +64,20 @@ describe('a start', () => {
     expect(await preview(cluster)).toMatch(/shop\/web: node .*: no agent is ready/);
   });
 
+  it('does not count if no agent was there to check it', async () => {
+    const cluster = await startRecording();
+    const [node] = cluster.nodes;
+    await node.agent.stop();
+    const web = await cluster.deploy('web', { nodeName: node.name });
+    await cluster.advance('30s');
+    await node.agent.start();
+    await cluster.advance('90s');
+    expect(web.pod.isRunning).toBe(true);
+    expect(await preview(cluster)).toContain('1 cannot be judged');
+    await web.rollOut();
+    expect(await preview(cluster)).toMatch(READY);
+  });
+
   it('does not reset the time of observation, which begins with the rules or with the workload', async () => {
     const cluster = await startRecording();
     const web = await cluster.deploy('web');
@@ -111,7 +125,7 @@ describe('what would be denied', () => {
     await monitor(cluster);
     await web.rollOut();
     const text = await preview(cluster);
-    expect(text).toContain('starts /tmp/miner, as learning has seen');
+    expect(text).toContain('starts /tmp/miner, which it may have written, as learning has seen');
     expect(findCommands(text, 'policy')).toEqual([]);
   });
 
@@ -121,6 +135,19 @@ describe('what would be denied', () => {
     const text = await preview(cluster);
     expect(text).toMatch(READY);
     expect(text).toMatch(/sessions of kubectl exec.*\n {2}Deployment shop\/web: \/tmp\/tool\n/);
+  });
+
+  it('names a Job that has ended and whose violation the status has lost', async () => {
+    const cluster = await startRecording();
+    const hook = await cluster.deploy('migrate', { kind: 'Job' });
+    hook.exec(...shell('migrate up'));
+    await cluster.untilQuiet();
+    await hook.delete();
+    // The exception removes the record, and ends.
+    await cluster.run(
+      "policy set only-images app 'allowedShellCommands+=migrate up' --image shop/migrate --for 1h",
+    );
+    expect(await preview(cluster)).toMatch(/shop\/migrate in container app: the status lost/);
   });
 
   it('does not take the child of a probe for a session', async () => {
@@ -162,7 +189,7 @@ it('calls no shell without its command denied beside an entry, and waits for a s
   await web.rollOut();
   expect(await preview(cluster)).toMatch(READY);
   expect(await preview(cluster)).toMatch(
-    /have started again.*\n {2}Deployment shop\/web: .*not recorded at /,
+    /have started again.*\n {2}Deployment shop\/web: .*not recorded in full at /,
   );
 });
 

@@ -9,6 +9,7 @@ import {
   type RecordedExec,
 } from '../policy/recorded-exec.ts';
 import { listedTexts } from '../policy/shell-offer/command-offer.ts';
+import { isChanged } from '../resources/file-state.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { hasShellName, isMultiCall } from '../shell/known-programs.ts';
 import type { EnforcementProblem } from './confirmation.ts';
@@ -174,7 +175,8 @@ function causeOf(
   { after, intrusions }: ProtectionChange,
   { exec }: KnownExec,
 ): 'intrusion' | 'file' | 'shell' {
-  if (intrusions.has(exec)) return 'intrusion';
+  // Learning, or another policy, can have seen a dropped program before these rules.
+  if (intrusions.has(exec) || (exec.loadedAs !== 'Library' && isChanged(exec.fileState))) return 'intrusion';
   if (!hasShellName(exec.executablePath, 'restricted')) return 'file';
   const decision = decideRecorded(rulesForRecord(after, exec, AFTER_ALL_ENDS), exec);
   return decision.outcome === 'violation' && decision.reason === 'Caller' ? 'shell' : 'file';
