@@ -175,7 +175,7 @@ function causeOf(
   { after, intrusions }: ProtectionChange,
   { exec }: KnownExec,
 ): 'intrusion' | 'file' | 'shell' {
-  // Learning, or another policy, can have seen a dropped program before these rules.
+  // Learning, or another policy, can have seen a dropped program that is older than these rules.
   if (intrusions.has(exec) || (exec.loadedAs !== 'Library' && isChanged(exec.fileState))) return 'intrusion';
   if (!hasShellName(exec.executablePath, 'restricted')) return 'file';
   const decision = decideRecorded(rulesForRecord(after, exec, AFTER_ALL_ENDS), exec);
