@@ -19,16 +19,18 @@ export function startObjectLoop(parts: {
   readonly resources: readonly Resource[];
   readonly reconcile: () => Promise<number | undefined>;
   readonly log: Logger;
+  /** Time passes only when all programs are idle, so after any delay one reconcile covers hundreds of changes. */
+  readonly delayMs?: number;
 }): ObjectLoop {
-  const { client, resources, reconcile, log } = parts;
+  const { client, resources, reconcile, log, delayMs } = parts;
   const queue = createWorkQueue({
     process: reconcile,
     backOff: { baseMs: 1_000, maxMs: 5_000, jitter: 0 },
     maxFailures: Infinity,
     onFailure: (_key, err) => log.warn({ err }, 'reconciling failed; will retry'),
   });
-  // Time passes only when all programs are idle, so one reconcile covers the changes of hundreds of pods.
-  const wake = (): void => queue.addDebounced('', { quietMs: 1, maxMs: 1 });
+  const wake = (): void =>
+    delayMs === undefined ? queue.add('') : queue.addDebounced('', { quietMs: delayMs, maxMs: delayMs });
   const watches = resources.map((resource) => {
     const store = createObjectStore<KubeObject>({ transform: (object) => object });
     return createReflector({ client, resource, store, view: 'metadata', onChange: wake });

@@ -49,6 +49,7 @@ export function startWorkloadControllers({ api, log }: ClusterParts): ObjectLoop
     client,
     resources: [...Object.values(WORKLOAD_RESOURCES), NODES],
     log: createLogger(log, 'kube-controller-manager'),
+    delayMs: 1,
     reconcile: () => controllers.reconcile(),
   });
 }
