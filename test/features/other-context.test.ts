@@ -6,7 +6,7 @@ const OPTIONS = '--context staging --token s3cret';
 /** A tenant's path that looks like a command. */
 const PATH = '/tmp/x: kubectl delete pod web';
 const WITHOUT_CONTEXT =
-  /(?<=^ +|: |&& )(kubectl|helm) (?!(runtime-enforcer )?--(kube-)?context staging ).*/gm;
+  /(?<=^ +|: |&& )(kubectl|helm) (?!(runtime-enforcer )?--(kube-)?context staging (?!runtime-enforcer)).*/gm;
 
 it("repeats the context in each printed command, and changes nothing else, such as a tenant's path", async () => {
   const cluster = await startCluster({ learning: true });
