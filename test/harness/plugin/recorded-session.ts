@@ -2,6 +2,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'vitest';
 import { REPOSITORY } from '../../../tools/host/repository.ts';
+import { expectPastedInContext, withoutContext, SESSION_CONTEXT } from './pasted-commands.ts';
 import type { PluginRunner } from './plugin-runner.ts';
 
 /** A command and its output. */
@@ -12,7 +13,10 @@ interface SessionStep {
 
 export interface RecordedSession {
   readonly steps: readonly SessionStep[];
-  /** Runs a plugin command, records both output streams, and expects exit code `code`. */
+  /**
+   * Runs a plugin command with `--context`, and expects exit code `code`. Each command that it prints must address that
+   * context. Records both output streams, without the option.
+   */
   readonly enforcer: (args: string, code?: number) => Promise<void>;
 }
 
@@ -22,9 +26,10 @@ export function createSession(shell: Pick<PluginRunner, 'command'>, cwd = REPOSI
     steps,
     async enforcer(args, expected = 0) {
       const command = `kubectl runtime-enforcer ${args}`;
-      const { code, stdout } = await shell.command(`${command} 2>&1`, { cwd });
-      steps.push({ command, shown: stdout });
+      const { code, stdout } = await shell.command(`${command} --context ${SESSION_CONTEXT} 2>&1`, { cwd });
+      steps.push({ command, shown: withoutContext(stdout) });
       expect({ command, code }, stdout).toEqual({ command, code: expected });
+      await expectPastedInContext(shell, stdout, cwd);
     },
   };
 }
