@@ -11,6 +11,17 @@ import { recordOf, type Stored } from '../base/kube-types.ts';
 import { PLUGIN } from '../base/programs.ts';
 
 const OWN_MANAGERS: readonly unknown[] = [PLUGIN_MANAGER, TEMPORARY_EXCEPTIONS_MANAGER];
+/** Of the resource `kubernetes_manifest`, also under OpenTofu. */
+const TERRAFORM_MANAGER = 'Terraform';
+const TOOL_MANAGERS: readonly unknown[] = [
+  'argocd-controller',
+  'kustomize-controller',
+  'helm-controller',
+  'helm',
+  TERRAFORM_MANAGER,
+];
+/** Of `kubectl apply --server-side`. */
+const KUBECTL_MANAGER = 'kubectl';
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 const RULE_FIELDS = ['executables', 'defaultRules', 'rulesByContainer'];
 const CONTAINERS = 'f:rulesByContainer';
@@ -90,9 +101,15 @@ function findUnappliedParts(object: Stored): FieldPath[] {
 }
 
 /** The entries of those that have written fields of the spec without applying them. */
-export function listWriters({ metadata }: Stored): FieldsEntry[] {
-  return (metadata.managedFields ?? []).filter(
-    (entry) => entry.operation !== 'Apply' && !entry.subresource && specFieldsOf(entry) !== undefined,
+function listWriters(object: Stored): FieldsEntry[] {
+  return listOtherOwners(object).filter(({ operation }) => operation !== 'Apply');
+}
+
+/** The entries of all that own fields of the spec, except that of {@link findApplier}. */
+export function listOtherOwners(object: Stored): FieldsEntry[] {
+  const applier = findApplier(object);
+  return (object.metadata.managedFields ?? []).filter(
+    (entry) => entry !== applier && !entry.subresource && specFieldsOf(entry) !== undefined,
   );
 }
 
@@ -129,14 +146,36 @@ export function withPassedFields(
 
 /**
  * The entry of the latest server-side apply of the policy's rules. A manager that applies only single fields, such as the
- * mode, does not count: its next apply would remove all rules that it was given.
+ * mode, does not count: its next apply would remove all rules that it was given. One apply by hand does not take
+ * the policy from the tool that applies it at each sync.
  */
-export function findApplier({ metadata }: Stored): FieldsEntry | undefined {
-  const appliers = (metadata.managedFields ?? []).filter((entry) => {
+export function findApplier(object: Stored): FieldsEntry | undefined {
+  const appliers = (object.metadata.managedFields ?? []).filter((entry) => {
     const hasRules = RULE_FIELDS.some((field) => recordOf(specFieldsOf(entry))[`f:${field}`] !== undefined);
     return entry.operation === 'Apply' && !entry.subresource && hasRules;
   });
-  return appliers.sort((one, other) => compareText(one.time ?? '', other.time ?? '')).at(-1);
+  appliers.sort((one, other) => compareText(one.time ?? '', other.time ?? ''));
+  const ofTool =
+    appliers.findLast(({ manager }) => TOOL_MANAGERS.includes(manager)) ??
+    appliers.findLast(({ manager }) => manager !== KUBECTL_MANAGER);
+  if (ofTool !== undefined) return ofTool;
+  return isAppliedOnClient(object) ? undefined : appliers.at(-1);
+}
+
+/** `kubectl apply --server-side` takes the annotation from a client-side apply, and the next one takes it back. */
+function isAppliedOnClient({ metadata }: Stored): boolean {
+  const keys = ['f:metadata', 'f:annotations', `f:${LAST_APPLIED}`];
+  return (
+    (metadata.managedFields ?? []).some(({ manager, operation, fieldsV1 }) => {
+      if (operation === 'Apply' || OWN_MANAGERS.includes(manager)) return false;
+      return TOOL_MANAGERS.includes(manager) || valueAt(recordOf(fieldsV1), keys) !== undefined;
+    }) && readAppliedFile({ metadata }) !== undefined
+  );
+}
+
+/** Terraform's provider applies the stored value of each field that its file never had, and so removes no such field. */
+export function isAppliedByTerraform(object: Stored): boolean {
+  return findApplier(object)?.manager === TERRAFORM_MANAGER;
 }
 
 export function specFieldsOf({ fieldsV1 }: { readonly fieldsV1?: unknown }): unknown {

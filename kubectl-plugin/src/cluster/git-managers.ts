@@ -9,7 +9,7 @@ import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isKubeObject } from '@runtime-enforcer/kube/kube-object';
 import { recordOf, type Stored } from '../base/kube-types.ts';
 import { type Terminal, writeNote } from '../base/terminal.ts';
-import { findApplier, hasApplyRecord } from './applied-fields.ts';
+import { findApplier, hasApplyRecord, isAppliedByTerraform } from './applied-fields.ts';
 import type { Connection } from './connection.ts';
 import { findBuiltInWorkload, templatePolicy } from './workloads.ts';
 
@@ -95,6 +95,8 @@ function isFromFile(object: Stored): boolean {
 function describeFate(object: Stored, write: 'changed' | 'deleted'): string {
   const title = `${object.kind ?? 'object'} ${quote(object.metadata.name)}`;
   const tool = findTool(object);
+  if (write === 'changed' && isAppliedByTerraform(object))
+    return `Terraform manages ${title}, and this change can stay although its plan shows nothing; policy diff shows it`;
   if (tool === undefined) return `${title} is applied from a file, and its next apply undoes this change`;
   if (tool === 'Helm' && write === 'changed' && POLICY_KINDS.has(object.kind) && !hasApplyRecord(object))
     return `Helm manages ${title}, and this change stays until the chart changes that field`;

@@ -7,16 +7,13 @@ import { counted, shortList } from '../output/named.ts';
 import {
   type FieldPath,
   findApplier,
-  listWriters,
+  listOtherOwners,
   readAppliedFile,
   specFieldsOf,
   valueAt,
   withLastApplied,
   withPassedFields,
 } from './applied-fields.ts';
-
-/** The controller names no manager when it promotes, so the API server records its user agent. */
-const CONTROLLER_MANAGER = 'runtime-enforcer';
 
 interface OwnedField {
   /** Its keys in the format FieldsV1: `f:NAME`, and `v:VALUE` for an item of a set. */
@@ -40,7 +37,7 @@ export function findHeldFields(policy: Stored): HeldFields | undefined {
     const removed = findUnrecorded(policy).map(({ text }) => text);
     return removed.length === 0 ? undefined : { removed, shared: [] };
   }
-  const fields = listOwnedFields(policy, listWriters(policy).map(specFieldsOf));
+  const fields = listOwnedFields(policy, listOtherOwners(policy).map(specFieldsOf));
   if (fields.length === 0) return undefined;
   const applied = recordOf(specFieldsOf(applier));
   const isApplied = ({ keys }: OwnedField): boolean => valueAt(applied, keys) !== undefined;
@@ -62,7 +59,7 @@ export function describeHeldFields({ removed, shared }: HeldFields): string {
 
 /** The policy with all fields of its spec recorded as applied. The next sync then removes what its file lacks. */
 export function withHandedOverFields(policy: Stored): KubeObject | undefined {
-  if (findApplier(policy) !== undefined) return withPassedFields(policy, listWriters(policy));
+  if (findApplier(policy) !== undefined) return withPassedFields(policy, listOtherOwners(policy));
   const fields = new Set(findUnrecorded(policy).flatMap(({ path }) => path[0] ?? []));
   return withLastApplied(
     policy,
@@ -70,12 +67,11 @@ export function withHandedOverFields(policy: Stored): KubeObject | undefined {
   );
 }
 
-/** A client-side apply replaces whole lists, but keeps each promoted field that none of its files has had. */
+/** A client-side apply replaces whole lists, but keeps each field that none of its files has had. */
 function findUnrecorded(policy: Stored): OwnedField[] {
   const file = readAppliedFile(policy);
   if (file === undefined) return [];
-  const promoted = listWriters(policy).filter(({ manager }) => manager === CONTROLLER_MANAGER);
-  const fields = listOwnedFields(policy, promoted.map(specFieldsOf));
+  const fields = listOwnedFields(policy, listOtherOwners(policy).map(specFieldsOf));
   return fields.filter(({ path }) => valueAt(file, ['spec', ...path]) === undefined);
 }
 

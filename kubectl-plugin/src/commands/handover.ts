@@ -1,6 +1,6 @@
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { PluginError } from '../base/plugin-error.ts';
-import { hasApplyRecord } from '../cluster/applied-fields.ts';
+import { hasApplyRecord, isAppliedByTerraform } from '../cluster/applied-fields.ts';
 import { CLUSTER_POLICIES, objectAt, POLICIES } from '../cluster/objects.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { findHeldFields, withHandedOverFields } from '../cluster/second-owners.ts';
@@ -24,6 +24,8 @@ export const handOver = createWriteCommand(EDITING, async ({ connect }, [operand
   const steps = [{ write, ...reporting('Handed', 'hand', `${title} over to the tool that applies it`) }];
   if (held.removed.length === 0) return { steps };
   const details = held.removed.map((field) => `  ${escapeUnprintable(field)}`);
-  const warning = 'the next sync removes these fields, unless you commit them first:';
+  const warning = isAppliedByTerraform(policy)
+    ? 'Terraform keeps these fields although its file lacks them, so commit them or remove them yourself:'
+    : 'the next sync removes these fields, unless you commit them first:';
   return { notes: [{ warning, details }], question: CONTINUE, steps };
 });

@@ -158,3 +158,43 @@ describe.each([
     expect(await findHeld()).toEqual([]);
   });
 });
+
+describe('an exception that git lacks', () => {
+  const BY_ARGO = 'apply --field-manager argocd-controller';
+  const BY_PLUGIN = 'create --field-manager kubectl-runtime_enforcer';
+  const BY_HAND = 'apply --server-side';
+  const IN_GIT = toSpec('protect', '/server');
+  const WIDER = { ...IN_GIT, exceptions: [{ container: 'app', executables: { allowed: ['/sh'] } }] };
+
+  async function send(verb: string, name: string, spec: object): Promise<string> {
+    const file = { apiVersion: API_VERSION, kind: 'WorkloadPolicy', metadata: { name }, spec };
+    return await succeed(`echo '${JSON.stringify(file)}' | kubectl ${verb} -f - -o 'jsonpath={.spec}'`);
+  }
+
+  async function expectHandover(name: string, sync: string): Promise<void> {
+    expect(await send(sync, name, IN_GIT)).toContain('"/sh"');
+    expect(await succeed(`${PLUGIN} policy handover ${name}`)).toMatch(/next sync removes.*\n +exceptions\n/);
+    expect(await send(sync, name, IN_GIT)).not.toContain('"/sh"');
+    expect(await succeed(`${PLUGIN} policy handover ${name}`)).toContain('has no second owner');
+  }
+
+  it.each([
+    ['plugin-then-argo', BY_PLUGIN, BY_ARGO],
+    ['hand-then-argo', BY_HAND, BY_ARGO],
+    ['hand-then-kubectl', BY_HAND, 'apply'],
+  ])('ends after a handover to a client-side apply: %s', async (name, create, sync) => {
+    await send(create, name, WIDER);
+    await expectHandover(name, sync);
+  });
+
+  it.each([
+    ['argocd-controller', 'kubectl'],
+    ['helm', 'oncall'],
+    ['ci', 'kubectl'],
+  ])('ends after a handover to %s, although %s has applied it later', async (tool, person) => {
+    const sync = `apply --server-side --field-manager ${tool}`;
+    await send(sync, tool, IN_GIT);
+    await send(`${BY_HAND} --field-manager ${person}`, tool, WIDER);
+    await expectHandover(tool, sync);
+  });
+});
