@@ -73,19 +73,19 @@ function* commandWarnings(own: Settings): Generator<string> {
 export function* shellCommandWarnings(settings: Settings): Generator<string> {
   const commands = listApplicationCommands(settings);
   for (const entry of settings.allowedShellCommands ?? []) {
-    const subject = `the shell command ${quote(showMarks(redactShellEntry(entry)))}`;
+    const subject = (): string => `the shell command ${quote(showMarks(redactShellEntry(entry)))}`;
     const chosen = findChosenCode(['sh', '-c', entry], commands);
-    if (chosen !== undefined) yield `${subject} can run any command: ${chosen}`;
+    if (chosen !== undefined) yield `${subject()} can run any command: ${chosen}`;
     const mistake = findEntryMistake(entry);
-    if (mistake !== undefined) yield `${subject} ${mistake}`;
+    if (mistake !== undefined) yield `${subject()} ${mistake}`;
     if (isOpenShell({ command: ['sh', '-c', entry] }))
-      yield `${subject} gives the application a shell that runs anything`;
+      yield `${subject()} gives the application a shell that runs anything`;
     const review = reviewEntry(entry);
     if (!review.ok || review.risks.length === 0) continue;
     const risks = review.risks.join(', and ');
     yield review.opensShell
-      ? `${subject} can run any command: ${risks}; only ${HOLE} outside of quotes keeps shell syntax from it`
-      : `in ${subject}, ${risks}; check what an attacker's value can do`;
+      ? `${subject()} can run any command: ${risks}; only ${HOLE} outside of quotes keeps shell syntax from it`
+      : `in ${subject()}, ${risks}; check what an attacker's value can do`;
   }
 }
 

@@ -12,16 +12,31 @@ import { readShellOperand, simpleCommandsOf } from './shell-command.ts';
 
 type Command = readonly string[];
 
+/** The files that commands may write. Sets keep the comparison of all entries with each other linear. */
+class WrittenFiles {
+  /** One file has several paths, so only its name is compared. */
+  readonly names = new Set<string>();
+  /** The operands of the programs that fill a directory, and the directories in which a value names a file. */
+  readonly directories = new Set<string>();
+
+  addDirectory(path: string): void {
+    this.directories.add(path.includes(HOLE) ? dirname(path) : path.replace(/(?<=.)\/$/, ''));
+  }
+
+  has(script: string): boolean {
+    for (let at = script.indexOf('/', 1); at >= 0; at = script.indexOf('/', at + 1))
+      if (this.directories.has(script.slice(0, at))) return true;
+    return this.names.has(basename(script));
+  }
+}
+
 /** What one listed command does with files. */
 interface FileUses {
   /** A clause, if the command alone lets the application choose. */
   problem: string | undefined;
   /** The scripts that a shell reads. */
   readonly scripts: string[];
-  /** The files that it may write. */
-  readonly named: string[];
-  /** The operands of the programs that fill a directory. */
-  readonly filled: string[];
+  readonly written: WrittenFiles;
 }
 
 const MAX_DEPTH = 4;
@@ -36,6 +51,7 @@ const PATTERN = /[*?]|\[.+\]/;
 const MAY_CHOOSE = /sh\b|\bsource\b|\beval\b|(?<![^\s;&|('"])\.\s|[$`*[]|(?<!\}|-)\?/;
 
 const usesByCommand = new Map<string, FileUses>();
+const writtenByList = new WeakMap<readonly Command[], WrittenFiles>();
 
 /** The commands with which the application may start a shell or a wrapper. An entry keeps its placeholders. */
 export function listApplicationCommands({
@@ -57,22 +73,27 @@ export function findChosenCode(command: Command, others: readonly Command[]): st
   if (isShellCommand && !MAY_CHOOSE.test(command[2] ?? '')) return undefined;
   const { problem, scripts } = usesOf(command);
   if (problem !== undefined) return problem;
-  const written = scripts.find((script) => others.some((other) => mayWrite(usesOf(other), script)));
+  const written = scripts.find((script) => writtenBy(others).has(script));
   return written && `a shell runs ${quote(written)}, which another shell command can write`;
 }
 
-function mayWrite({ named, filled }: FileUses, script: string): boolean {
-  const isBeside = (file: string) =>
-    file.includes(HOLE) && file.includes('/') && dirname(file) === dirname(script);
-  if (named.some((file) => basename(file) === basename(script))) return true;
-  return filled.some((file) => isBeside(file) || script.startsWith(`${file.replace(/(?<=.)\/$/, '')}/`));
+function writtenBy(commands: readonly Command[]): WrittenFiles {
+  let all = writtenByList.get(commands);
+  if (all !== undefined) return all;
+  all = new WrittenFiles();
+  for (const { written } of commands.map(usesOf)) {
+    for (const name of written.names) all.names.add(name);
+    for (const directory of written.directories) all.directories.add(directory);
+  }
+  writtenByList.set(commands, all);
+  return all;
 }
 
 function usesOf(command: Command): FileUses {
   const key = JSON.stringify(command);
   let uses = usesByCommand.get(key);
   if (uses === undefined) {
-    uses = { problem: undefined, scripts: [], named: [], filled: [] };
+    uses = { problem: undefined, scripts: [], written: new WrittenFiles() };
     readCommand(command, uses, { text: '', directory: '', depth: 0 });
   }
   setNewest(usesByCommand, key, uses, CACHED_COMMANDS);
@@ -88,10 +109,11 @@ interface Surroundings {
 }
 
 function readCommand(words: Command, uses: FileUses, around: Surroundings): void {
+  if (uses.problem !== undefined) return;
   const [program = '', ...operands] = words.slice(findProgramWords(words).at(-1));
   const name = basename(program);
   if (name === 'eval' || isComputed(program, around)) {
-    uses.problem ??= 'a shell computes the name of a program';
+    uses.problem = 'a shell computes the name of a program';
   } else if (name === '.' || name === 'source') {
     readScript(operands[0] ?? '', uses, around);
   } else if (namesShell(program)) {
@@ -104,8 +126,10 @@ function readCommand(words: Command, uses: FileUses, around: Surroundings): void
     const files = operands
       .map((operand) => operand.replace(/^[\w-]+=|^-[a-zA-Z](?=.)|\?.*/gs, ''))
       .filter(Boolean);
-    uses.named.push(...files);
-    if (FILLERS.has(name)) uses.filled.push(...files);
+    for (const file of files) {
+      uses.written.names.add(basename(file));
+      if (FILLERS.has(name)) uses.written.addDirectory(file);
+    }
   }
 }
 
@@ -114,9 +138,10 @@ function readText(text: string, uses: FileUses, { directory, depth }: Surroundin
     uses.problem ??= 'it has too many shells within one another to show what they run';
     return;
   }
-  const outputs = Array.from(text.matchAll(OUTPUT), ([, file = '']) => file);
-  uses.named.push(...outputs);
-  uses.filled.push(...outputs.filter((file) => file.includes(HOLE)));
+  for (const [, file = ''] of text.matchAll(OUTPUT)) {
+    uses.written.names.add(basename(file));
+    if (file.includes(HOLE)) uses.written.addDirectory(file);
+  }
   const around = { text, directory, depth: depth + 1 };
   for (const { words } of simpleCommandsOf(text)) readCommand(words, uses, around);
 }
@@ -125,11 +150,11 @@ function readScript(script: string, uses: FileUses, { directory }: Surroundings)
   if (script === '') return;
   const path = script.startsWith('/') || directory === '' ? script : `${directory}/${script}`;
   // A download or an archive can put any name into the working directory.
-  const mayBeUnpacked = !script.startsWith('/') && uses.filled.length > 0;
+  const mayBeUnpacked = !script.startsWith('/') && uses.written.directories.size > 0;
   uses.scripts.push(path);
   if (path.includes('$') || PATTERN.test(path)) uses.problem ??= 'a shell computes the name of its script';
   else if (isWorldWritable(path)) uses.problem ??= `a shell runs the temporary file ${quote(path)}`;
-  else if (mayBeUnpacked || mayWrite(uses, path))
+  else if (mayBeUnpacked || uses.written.has(path))
     uses.problem ??= `a shell runs ${quote(path)}, which the same shell command can write`;
 }
 
@@ -137,5 +162,6 @@ function readScript(script: string, uses: FileUses, { directory }: Surroundings)
 function isComputed(program: string, { text }: Surroundings): boolean {
   if (basename(program).includes('$') || PATTERN.test(program)) return true;
   const variables = Array.from(program.matchAll(/\$\{?(\w*)/g), ([, name = '']) => name);
-  return variables.some((name) => name === '' || new RegExp(String.raw`(?<![\w{$])${name}\b`).test(text));
+  const isSet = (name: string) => text.replaceAll(`$${name}`, '').replaceAll(`\${${name}`, '').includes(name);
+  return variables.some(isSet);
 }
