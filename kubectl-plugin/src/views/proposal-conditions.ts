@@ -2,7 +2,6 @@ import {
   describeClosed,
   describeInterpreters,
   conditionWarnings,
-  listSome,
   TREE_TITLES,
 } from '@runtime-enforcer/api/learning/condition-texts';
 import type { ProgramNode } from '@runtime-enforcer/api/learning/program-tree';
@@ -23,7 +22,7 @@ export function treeNotes(container: ContainerConditions): readonly string[] {
   const lines = [`Programs of container ${containerName}:`];
   for (const part of parts) lines.push(`  ${TREE_TITLES[part]}`, ...drawNodes(tree[part], '  '));
   if (inBoth.length > 0) {
-    const ambiguity = `  Start-up and the application use the same shell, so either may be what ran ${listSome(inBoth)}.`;
+    const ambiguity = `  Start-up and the application use the same shell, so either may be what ran ${inBoth.join(', ')}.`;
     lines.push(escapeUnprintable(ambiguity));
   }
   return lines;

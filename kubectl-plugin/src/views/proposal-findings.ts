@@ -1,6 +1,5 @@
 // The findings that `proposal review`, `promote` and `doctor` share. All texts are safe to print.
 import type { Call } from '@runtime-enforcer/api/learning/call-graph';
-import { listSome } from '@runtime-enforcer/api/learning/condition-texts';
 import { dangerOf } from '@runtime-enforcer/api/policy/dangerous-executables';
 import { withDraftedCalls } from '@runtime-enforcer/api/learning/drafted-calls';
 import { learningCoverage, type ContainerCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
@@ -20,7 +19,7 @@ import { editProposal, type RuleChange } from '../rules/rule-edits.ts';
 export function dangerNotes(paths: readonly string[]): readonly string[] {
   return groupsOf(new Set(paths), (path) => dangerOf(path)?.class).flatMap(([first, ...others]) => {
     const danger = dangerOf(first);
-    const more = others.length === 0 ? '' : `; the same holds for ${listSome(others)}`;
+    const more = others.length === 0 ? '' : `; the same holds for ${others.join(', ')}`;
     return danger === undefined
       ? []
       : [escapeUnprintable(`${first} ${danger.why} (${danger.source})${more}`)];

@@ -68,13 +68,11 @@ export function findUnlistable(policy: WorkloadPolicy, all: readonly ViolationRe
 /**
  * Who starts which shell, each entry with its evidence, and the commands that a place may print. Offers that differ only in
  * their containers, and in when and how often a text was seen, are printed once. The lines are not escaped.
- * @param maxCommands for so many of equal offers
  */
 export function describeOffers<Offer extends ShellOffer>(
   offers: readonly Offer[],
   place: Place,
   adviseOn: (offer: Offer) => Advice[] = () => [],
-  maxCommands = Infinity,
 ): Line[] {
   const keyOfEntry = (offer: Offer, entry: OfferedEntry) => [
     entry.kind,
@@ -91,7 +89,7 @@ export function describeOffers<Offer extends ShellOffer>(
     ]);
   const lines: Line[] = [];
   for (const [first, ...others] of groupsOf(offers, keyOf)) {
-    const shown = [first, ...others].slice(0, maxCommands);
+    const shown = [first, ...others];
     const adviseOnAll = (adviceOf: (offer: Offer) => Advice[]) =>
       formatAdvice(joinEqualAdvice(shown.flatMap(adviceOf))).map(indentLine);
     const byCaller = Map.groupBy(first.entries, ({ starts }) => starts[0]?.caller ?? 'an unknown program');

@@ -15,7 +15,7 @@ const COMMANDS = 24;
 const TAIL = 'Zq7Xk2Vb';
 const CHARACTERS = Array.from('aaa7-+=/ !$;\'"\\é');
 /** `%` stands for the secret. The last form has that of the container's environment. */
-const FORMS = ['PGPASSWORD=% true', 'true --password=%', 'true --token %', "true 'X-Api-Key: a'%", 'true %'];
+const FORMS = ['PGPASSWORD=% true', 'true --password=%', 'true --token %', "true 'X-Api-Key: '%", 'true %'];
 const QUOTINGS: readonly ((secret: string) => string)[] = [
   quoteWord,
   (secret) => `"${secret.replaceAll(/["$\\]/g, '\\$&')}"`,

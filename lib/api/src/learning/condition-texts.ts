@@ -21,7 +21,10 @@ export function describeClosed({ containerName, executables }: ContainerConditio
   if (executables === undefined) return undefined;
   const rank = (path: string): number => Number(dangerOf(path) === undefined);
   const paths = entriesOf(executables, 'allowedInScripts').toSorted((one, other) => rank(one) - rank(other));
-  const programs = paths.length === 0 ? '' : `the application may not start ${listSome(paths)}, and `;
+  const more =
+    paths.length > SHOWN_PATHS ? ` and ${paths.length - SHOWN_PATHS} more in allowedInScripts` : '';
+  const shown = paths.slice(0, SHOWN_PATHS).join(', ') + more;
+  const programs = paths.length === 0 ? '' : `the application may not start ${shown}, and `;
   return escapeUnprintable(`${programs}kubectl exec into container ${containerName} is denied`);
 }
 
@@ -55,15 +58,10 @@ export function conditionWarnings({ containerName, obstacle, findings }: Contain
   return texts.map((text) => escapeUnprintable(`container ${containerName}: ${text}`));
 }
 
-export function listSome(paths: readonly string[]): string {
-  const more = paths.length > SHOWN_PATHS ? ` and ${paths.length - SHOWN_PATHS} more` : '';
-  return `${paths.slice(0, SHOWN_PATHS).join(', ')}${more}`;
-}
-
 function describeObstacle(obstacle: Obstacle): string {
   switch (obstacle.kind) {
     case 'noCallers':
-      return `an earlier version learned ${listSome(obstacle.paths)} without callers; complete the upgrade, delete the proposal and restart the workload`;
+      return `an earlier version learned ${obstacle.paths.join(', ')} without callers; complete the upgrade, delete the proposal and restart the workload`;
     case 'noStart':
       return 'no start was seen, so the programs of start-up are not known; restart the workload';
     case 'noPodSpec':
@@ -114,9 +112,9 @@ export function describeFinding(finding: ConditionFinding): string {
     case 'textsNotKept':
       return `at least ${finding.count} of the texts of ${finding.caller} could not be kept, being too long or too many; each will be denied unless it fits a listed one`;
     case 'receiverHasShell':
-      return `a listed text starts ${listSome(finding.paths)}, which may start a shell with any text; check that no value reaches that shell`;
+      return `a listed text starts ${finding.paths.join(', ')}, which may start a shell with any text; check that no value reaches that shell`;
     case 'undeclared':
-      return `its pods ran probes or hooks with ${listSome(finding.programs)}, which the pod spec does not have; if admission changes their commands, those are denied`;
+      return `its pods ran probes or hooks with ${finding.programs.join(', ')}, which the pod spec does not have; if admission changes their commands, those are denied`;
     case 'keepsRunning':
       return `a process keeps running ${finding.paths.join(', ')}, and may start every script program; if that is the application, conditions do not confine it`;
     case 'leftOut':

@@ -2,7 +2,6 @@
 import { entriesOf, isPattern, SWITCHES } from '../resources/rule-settings.ts';
 import type { WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { escapeUnprintable } from '../schema/printable-text.ts';
-import { listSome } from './condition-texts.ts';
 import type { ContainerCoverage } from './learning-coverage.ts';
 import type { ReviewedPattern } from './pattern-review.ts';
 import type { Concern } from './proposal-review.ts';
@@ -48,7 +47,7 @@ export function suggestionNotes(patterns: readonly ReviewedPattern[]): readonly 
   return patterns.flatMap((each) => {
     if (each.replaces === undefined) return [];
     const { containerName, pattern, replaces } = each;
-    const line = `container ${containerName}: --patterns would replace ${listSome(replaces)} with ${pattern}`;
+    const line = `container ${containerName}: --patterns would replace ${replaces.join(', ')} with ${pattern}`;
     return [line, ...risksOf(each).map((risk) => `  warning: it ${risk}`)].map(escapeUnprintable);
   });
 }
@@ -67,19 +66,19 @@ export function ruleWarnings(
       .flatMap((each) => risksOf(each).map((risk) => `the pattern ${each.pattern} ${risk}`));
     if (executables.foreignRoot === 'Allow')
       warnings.push(
-        `foreignRoot: Allow is dangerous, because it allows every program of the host; seen: ${listSome(hostFiles) || 'none'}`,
+        `foreignRoot: Allow is dangerous, because it allows every program of the host; seen: ${hostFiles.join(', ') || 'none'}`,
       );
     else if (hostFiles.length > 0)
-      warnings.push(`it ran host files (${listSome(hostFiles)}), which need foreignRoot: Allow`);
+      warnings.push(`it ran host files (${hostFiles.join(', ')}), which need foreignRoot: Allow`);
     if (executables.imageFiles === 'All')
       warnings.push('imageFiles: All allows every program of the image, not only the listed ones');
     if (executables.allowedLibraries !== undefined)
       warnings.push(
-        `allowedLibraries lets it load code that is not from the image: ${listSome(executables.allowedLibraries)}`,
+        `allowedLibraries lets it load code that is not from the image: ${executables.allowedLibraries.join(', ')}`,
       );
     const inScripts = entriesOf(executables, 'allowedInScripts').filter(isPattern);
     if (inScripts.length > 0)
-      warnings.push(`allowedInScripts lets scripts run all that matches ${listSome(inScripts)}`);
+      warnings.push(`allowedInScripts lets scripts run all that matches ${inScripts.join(', ')}`);
     if (executables.violationArguments === 'Record')
       warnings.push(`with violationArguments: Record, ${SWITCHES.violationArguments.opens}`);
     if (mode !== undefined) warnings.push(`it stays in ${mode} mode, whatever the mode of the policy`);

@@ -17,7 +17,6 @@ import {
   unresolvedCommands,
   withoutPersonalCalls,
 } from './call-graph.ts';
-import { listSome } from './condition-texts.ts';
 import { findStrayFiles, groupByEntry, loadsOf, msAfterStart, STARTUP_MS } from './learned-files.ts';
 import { observationsOfRules } from './learned-paths.ts';
 import { execsOfProposal, simulate, type SimulatedExec } from './simulation.ts';
@@ -156,7 +155,7 @@ function reviewUnlisted({ name, learnedRules, proposal }: ReplayedContainer, fin
     .filter((each) => !each.foreignRoot && !isListed(each))
     .map(({ executablePath }) => executablePath);
   if (paths.length > 0)
-    findings.add('notes', name, `it ran ${listSome(paths)}, which the proposal does not list`);
+    findings.add('notes', name, `it ran ${paths.join(', ')}, which the proposal does not list`);
 }
 
 /**
@@ -200,7 +199,7 @@ function describeRuns(runs: readonly Observation[], all: readonly Observation[])
   const callers = [...new Set(runs.flatMap((each) => each.callers ?? []).map(({ caller }) => caller))].filter(
     isProgram,
   );
-  const startedBy = callers.length > 0 ? `, started by ${listSome(callers)}` : '';
+  const startedBy = callers.length > 0 ? `, started by ${callers.join(', ')}` : '';
   return `it ran ${count === 1 ? 'once,' : `${count} times, first`} ${when}${startedBy}`;
 }
 
