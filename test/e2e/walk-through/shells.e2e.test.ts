@@ -106,8 +106,8 @@ it('tries --restrict, whose preview offers to record the texts, and gives npm it
 it('adopts the trial after its preview, and no forbidden exec has run meanwhile', async () => {
   const { tenant } = started();
   const adoption = await plugin('protect cluster --mode protect --yes');
-  expect(adoption).toContain('/usr/bin/dash (container app, namespace shop');
-  expect(adoption).not.toContain(`${CAT} (`);
+  expect(adoption).toContain('Deployment shop/web: container app starts /usr/bin/dash');
+  expect(adoption).not.toContain(`starts ${CAT}`);
   const { attempts } = await loop.counts();
   await expect.poll(async () => (await loop.counts()).attempts, SEEN).toBeGreaterThan(attempts);
   expect((await loop.counts()).passed).toBe(0);
