@@ -1,5 +1,8 @@
 // One command grants all workloads their shell commands. Each cause for leaving one out has a case in which only it applies.
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
+import { POLICIES } from '../../kubectl-plugin/src/cluster/objects.ts';
 import { type MemoryCluster, startCluster } from '../harness/memory-cluster/cluster.ts';
 import type { MemoryWorkload } from '../harness/memory-cluster/memory-workload.ts';
 
@@ -171,3 +174,17 @@ it.each(['app', '--id 1', '--for 1h', '--allow-drift'])(
     expect((await cluster.tryRun(`${GRANT} ${extra}`)).stderr).toContain('requires --image or --workload');
   },
 );
+
+it('writes no exception for a whole namespace, if a violation names no workload and no image', async () => {
+  const { cluster, web } = await startMonitoring();
+  shell(web, 'uptime');
+  await cluster.untilQuiet();
+  await cluster.controller.stop();
+  const place = { resource: POLICIES, namespace: 'shop', name: 'cluster-policy' };
+  const stored = JSON.stringify(cluster.policy(place.name), (field, value: unknown) =>
+    ['workloadKind', 'workloadName', 'image'].includes(field) ? undefined : value,
+  );
+  cluster.api.put(objectPath(place), JSON.parse(stored) as KubeObject);
+  expect(await cluster.run(`${GRANT} --yes`)).toContain('names neither a workload nor an image');
+  expect(specOf(cluster)).not.toHaveProperty('exceptions');
+});

@@ -130,3 +130,14 @@ it('raises nothing for a container that is bound before its first exec', async (
   expect(lateEvents(cluster)).toEqual(before);
   expect(await pod.node.agent.metrics()).toMatch(/^runtime_enforcer_containers_bound_late_total 0$/m);
 });
+
+it("does not merge a program that runs into another policy's denial of the same moment", async () => {
+  const cluster = await startCluster();
+  const web = await cluster.deploy('web');
+  await cluster.run(PROTECT);
+  keepRunning(MINER);
+  web.exec(MINER, { fileState: 'Created' });
+  await cluster.run('protect namespace shop --yes');
+  await cluster.untilQuiet();
+  expect(await cluster.run('violations')).toContain('1 denied (ACTION protect), 1 reported');
+});

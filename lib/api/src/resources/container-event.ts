@@ -37,7 +37,7 @@ export function describeUncheckedStart({ policyName, fromMs, untilMs }: Unchecke
   return `ran unchecked from ${from} to ${until}, although policy ${policyName} existed`;
 }
 
-/** Undefined for any other Event, such as that of a new policy or of an agent before 0.7.0. */
+/** Undefined for any other Event, such as that of a new policy or of an agent up to 0.6.0. */
 export function parseUncheckedStart(
   event: Readonly<Record<'reason' | 'message', string>>,
 ): UncheckedStart | undefined {
