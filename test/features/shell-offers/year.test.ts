@@ -144,7 +144,7 @@ async function adoptTrial(starts: readonly Start[]): Promise<Adoption> {
   const preview = (await run('protect cluster --mode protect --no-wait')).split('\n');
   return {
     rules: rulesForRecord(toManagedPolicy(policy(), 'shop').spec, PLACE, Date.now()),
-    isNamed: preview.some((each) => each.includes(`StatefulSet web: ${SHELL}`) && !each.includes('may fit')),
+    isNamed: preview.some((each) => /StatefulSet shop\/web\b.*: container app starts /.test(each)),
     isPlainOnly: offer.includes('any other character will be denied'),
   };
 }
