@@ -114,6 +114,7 @@ function toListed(
   const reasons = gaps
     .filter(({ isBlocking }) => !isBlocking)
     .map((gap) => `${describeGap(gap)}, before its last start`);
+  if (obstacle?.cause === 'lostEvidence') reasons.unshift('it must start again without a loss');
   if (obstacle !== undefined) reasons.unshift(obstacle.reason);
   return { verdict, cause: obstacle?.cause, reason: reasons.join('; '), ...common };
 }

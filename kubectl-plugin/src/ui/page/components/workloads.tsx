@@ -104,7 +104,9 @@ export function WorkloadTable(props: {
         State: (workload) => (
           <>
             <State state={workload.state} /> <Opening {...workload} /> <Readiness {...workload} />{' '}
-            <small>{describeNote(workload)}</small>
+            <div>
+              <small>{describeNote(workload)}</small>
+            </div>
           </>
         ),
         Violations: ({ namespace, name, kind, violations }) =>
@@ -144,7 +146,7 @@ export function Readiness({ readiness }: ShownWorkload) {
 /** The reason of its verdict, and its note unless that only repeats the end of its opening. */
 export function describeNote({ note, openUntil, readiness }: ShownWorkload): string {
   const isRepeat = openUntil !== undefined && note.startsWith('opened until ');
-  return [readiness?.reason ?? '', isRepeat ? '' : note].filter(Boolean).map(toSentence).join(' ');
+  return toSentence([readiness?.reason ?? '', isRepeat ? '' : note].filter(Boolean).join('; '));
 }
 
 /** Closes an opening in every policy that has an entry of it. */

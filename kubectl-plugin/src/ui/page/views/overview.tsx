@@ -15,6 +15,8 @@ import { formatAge } from '../../../base/duration.ts';
 import type { ViolationGroup } from '../../server/violation-groups.ts';
 import { clusterNowMs } from '../../../base/cluster-clock.ts';
 
+/** More would push the workloads off the screen, so they follow them. Each waiting workload has one. */
+const MAX_LEADING_EXCEPTIONS = 5;
 const MINUTE_MS = 60_000;
 /** Lengths of the axis whose quarters are round times. */
 const SPANS_MS = [4, 20, 60, 4 * 60, 12 * 60, 24 * 60].map((minutes) => minutes * MINUTE_MS);
@@ -23,6 +25,7 @@ const FOUR_DAYS_MS = 4 * 24 * 60 * MINUTE_MS;
 /** @param namespace empty for all */
 export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namespace: string }) {
   const { counts, allowLists, namespaces, common, exceptions, nodes, worst, verdicts } = view;
+  const hasManyExceptions = exceptions.length > MAX_LEADING_EXCEPTIONS;
   const stages = ALLOW_LIST_STAGES.filter((each) => each !== 'mixed' || allowLists?.mixed !== 0);
   return (
     <>
@@ -35,7 +38,7 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
       {common.map((policy) => (
         <CommonPolicy key={policy.name} {...policy} />
       ))}
-      {exceptions.length > 0 && <Exceptions rows={exceptions} />}
+      {exceptions.length > 0 && !hasManyExceptions && <Exceptions rows={exceptions} />}
       <div class="overview">
         <div class="stack">
           <NodeProblems nodes={nodes.rows}>
@@ -88,6 +91,7 @@ export function Overview({ view, namespace }: { view: ViewOf<'overview'>; namesp
           <WorkloadCard paged={view.workloads} />
         </div>
       </div>
+      {hasManyExceptions && <Exceptions rows={exceptions} />}
     </>
   );
 }

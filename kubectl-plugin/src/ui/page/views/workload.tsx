@@ -31,6 +31,16 @@ export function Workload({ view: { workload, violations, pods } }: { view: ViewO
       >
         {hasStep && <ProtectWorkloads workloads={[workload]} />}
       </Heading>
+      {workload.readiness?.isWaiting === true && workload.nextStep !== '' && (
+        <Card
+          title="Next step"
+          lead="It waits until a further round finds it ready. Run this command of the kubectl plugin"
+        >
+          <p class="padded">
+            <code>{workload.nextStep}</code>
+          </p>
+        </Card>
+      )}
       <Card title="Violations" lead={violations.total > 0 && 'Open a row to allow or acknowledge it'}>
         <ViolationTable
           isOfOneWorkload
