@@ -19,7 +19,7 @@ function toPolicy(version: string) {
   return examplePolicy('web', { app: ['/bin/a'] }, { exceptions });
 }
 
-/** Edits the policy of three containers, and ends the second one before this step. */
+/** Edits the policy of three containers, and ends the second container at this step. */
 async function editWithEnd(change: 'edited' | 'created again', endingStep: number) {
   const maps = createMemoryMaps();
   const table = await createPolicyTable({

@@ -160,7 +160,7 @@ export function readEarliestBegin(layout: InitLayout, status: InitStatus): numbe
       if (!(endedMs <= startedMs)) return undefined;
       beginMs = Math.max(beginMs, endedMs);
     } else if (first?.restartCount !== 0 && instances.length <= restartCount) {
-      // The status has only the last two instances of a container, and the one before this run is not among them.
+      // The status has only the last two instances of a container, and that of the previous run is not among them.
       return undefined;
     }
   }
