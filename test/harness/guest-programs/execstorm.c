@@ -7,7 +7,8 @@
  *
  * Options: --seconds N (default 10); --count N: end as soon as the first path of the first loop was tried so
  * often; --cpu N: all children on that CPU; --fifo N: the first loop with that real-time priority;
- * --cgroup DIRECTORY: join it first; --text TEXT: pass -c TEXT to each program.
+ * --cgroup DIRECTORY: join it first; --text TEXT: pass -c TEXT to each program;
+ * --library PATH: the loops map that path as code instead of starting it.
  * SIGTERM ends it early. In the end it prints one line of JSON:
  * {"seconds":1.5,"paths":{"/bin/a":{"ran":10,"denied":0,"other":0}}}
  * and exits with 0 whatever was counted.
@@ -15,6 +16,7 @@
 #include "exec-report.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -59,7 +61,7 @@ struct options {
 	double seconds;
 	unsigned long count;
 	int cpu, fifo;
-	const char *cgroup, *text;
+	const char *cgroup, *text, *library;
 };
 
 static struct shared *shared;
@@ -162,6 +164,22 @@ static void count_in_loop(void *state, int outcome)
 		usleep((run->random >> 8) % run->loop->pause_us);
 }
 
+/* Maps the file as a loader does. Mapping it counts as running it. */
+static void map_each(struct run *run, const char *path)
+{
+	int file = open(path, O_RDONLY);
+
+	if (file < 0)
+		cannot_attempt("--library");
+	while (next_in_loop(run)) {
+		void *code = mmap(NULL, 1, PROT_READ | PROT_EXEC, MAP_PRIVATE, file, 0);
+
+		count_in_loop(run, code == MAP_FAILED ? errno : 0);
+		if (code != MAP_FAILED)
+			munmap(code, 1);
+	}
+}
+
 static void start_loop(struct loop *loop, const struct options *options, int first, double end)
 {
 	struct run run = {loop, end, options->count, .random = loop->paths[0] + 1};
@@ -179,7 +197,10 @@ static void start_loop(struct loop *loop, const struct options *options, int fir
 		if (sched_setscheduler(0, SCHED_FIFO, &priority))
 			cannot_attempt("--fifo");
 	}
-	exec_each(next_in_loop, count_in_loop, &run, options->text);
+	if (options->library && !strcmp(shared->counts[loop->paths[0]].path, options->library))
+		map_each(&run, options->library);
+	else
+		exec_each(next_in_loop, count_in_loop, &run, options->text);
 	_exit(0);
 }
 
@@ -202,6 +223,8 @@ static int parse_options(int count, char **arguments, struct options *options)
 			options->cgroup = value;
 		else if (!strcmp(name, "--text") && value)
 			options->text = value;
+		else if (!strcmp(name, "--library") && value)
+			options->library = value;
 		else
 			return count;
 	}
@@ -236,7 +259,7 @@ int main(int count, char **arguments)
 		fprintf(
 		    stderr,
 		    "usage: execstorm [--seconds N] [--count N] [--cpu N] [--fifo N] [--cgroup DIRECTORY] "
-		    "[--text TEXT] PATH[,PATH...][@MICROSECONDS]... (1 to %d loops)\n",
+		    "[--text TEXT] [--library PATH] PATH[,PATH...][@MICROSECONDS]... (1 to %d loops)\n",
 		    MAX_LOOPS);
 		return REPORT_USAGE;
 	}

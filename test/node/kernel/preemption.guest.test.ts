@@ -1,12 +1,15 @@
 import { deepStrictEqual, match, ok, strictEqual } from 'node:assert/strict';
+import { copyFile } from 'node:fs/promises';
 import { describe, it } from 'node:test';
 import type { AttachmentKind } from '@runtime-enforcer/agent/kernel/load/attachment';
+import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { enforce, LISTED, createPlace, policyOf } from './bound-place.ts';
 import { attachments, exactAttachments, openKernel, type Kernel } from './kernel.ts';
 import { startStorm, type StormCounts } from './storm.ts';
 
 const ALLOWED = '/usr/bin/allowed';
 const FORBIDDEN = '/usr/bin/forbidden';
+const DROPPED = '/tmp/dropped.so';
 /** Where the kernel preempts; where it does not, a tenth shows that nothing is skipped. */
 const FORBIDDEN_EXECS = 24_000;
 const FORBIDDEN_EXECS_UNPREEMPTED = 2_400;
@@ -18,6 +21,7 @@ const NOISY_LOOPS = 48;
 const NOISY_S = 10;
 const QUIET_EXECS = 200;
 const MEASURED_S = 50;
+const MEASURED_LIBRARY_S = 20;
 
 /** A loop that sleeps is what preempts the others, in the middle of a check. */
 const ATTACK = [...Array.from({ length: 4 }, () => `${FORBIDDEN}@200`), ALLOWED];
@@ -160,6 +164,42 @@ describe('forbidden execs beside allowed ones, on one CPU', () => {
           );
         }
       });
+    });
+
+    it(`figures of skips: a forbidden library is mapped only if its one check by ${kind} is skipped`, async (test) => {
+      const kernel = await openKernel(kind);
+      const place = await createPlace(kernel, `libraries-${kind}`);
+      const bound = await enforce(
+        kernel,
+        place,
+        policyWith({ executables: { imageFiles: 'All', drift: 'Deny' } }),
+      );
+      test.after(async () => {
+        await bound.unbind();
+        await place.close();
+        await kernel.stop();
+      });
+      await copyFile(`/proc/${place.pid}/root${ALLOWED}`, `/proc/${place.pid}/root${DROPPED}`);
+      const countSkips = (): number => Number(kernel.enforcer.missesByProgram().get('mmap'));
+      for (const { name, options, loops } of MEASURED_LOADS) {
+        const before = countSkips();
+        const mapping = loops.map((loop) => loop.replace(FORBIDDEN, DROPPED));
+        const counts = await startStorm(
+          place,
+          MEASURED_LIBRARY_S,
+          '--cpu',
+          '0',
+          '--library',
+          DROPPED,
+          ...options,
+          ...mapping,
+        );
+        const { ran, denied } = counts.of(DROPPED);
+        const skips = countSkips() - before;
+        console.log(`${name}: ${skips} skips, ${ran} of ${ran + denied} forbidden mappings passed`);
+        ok(denied > 0, `${name}: nothing was denied`);
+        ok(ran <= skips, `${name}: a mapping passed without a counted skip`);
+      }
     });
 
     it(`a copy catches nothing where ${kind} is not skipped`, async () => {
