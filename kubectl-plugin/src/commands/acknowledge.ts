@@ -3,7 +3,7 @@ import { UsageError } from '../base/plugin-error.ts';
 import { listObjects, POLICIES } from '../cluster/objects.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { formatTable } from '../output/table.ts';
-import { planAcknowledgements, selectViolations } from '../plans/acknowledgement.ts';
+import { planAcknowledgements, selectViolations } from '../plans/rules/acknowledgement.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
 import { CONTINUE } from '../plans/plan.ts';
 import { readViolationFilter } from '../views/violation-filter.ts';

@@ -4,7 +4,7 @@ import { findCustomWorkload } from '../cluster/custom-workloads.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { findBuiltInWorkload, parseWorkload, splitWorkload } from '../cluster/workloads.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
-import { planBinding } from '../plans/binding.ts';
+import { planBinding } from '../plans/protect/binding.ts';
 
 /** `bind WORKLOAD POLICY` sets the label of the pod template, and `unbind WORKLOAD` removes it. */
 export const bind: RunCommand = createWriteCommand(

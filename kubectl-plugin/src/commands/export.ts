@@ -30,7 +30,7 @@ import {
 } from '../cluster/objects.ts';
 import { isClusterPolicyOperand, policyName } from '../cluster/resource-names.ts';
 import { counted, named } from '../output/named.ts';
-import { preparePromotion, type Promotion } from '../plans/promotion.ts';
+import { preparePromotion, type Promotion } from '../plans/proposals/promotion.ts';
 import { describeCommit } from '../views/binding-step.ts';
 import { readPromotion } from './promote.ts';
 

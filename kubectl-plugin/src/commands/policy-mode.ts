@@ -4,7 +4,7 @@ import { UsageError } from '../base/plugin-error.ts';
 import type { RunCommand } from '../cluster/command-context.ts';
 import { policyName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
-import { planCanary, planMode, planScopeMode } from '../plans/policy-mode.ts';
+import { planCanary, planMode, planScopeMode } from '../plans/rules/policy-mode.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
 import { readScope } from './entries.ts';
 

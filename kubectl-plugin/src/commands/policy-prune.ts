@@ -20,7 +20,7 @@ import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
 import { PLUGIN, reporting, saying } from '../plans/plan.ts';
 import { editPolicy, type RuleChange, toRemoval } from '../rules/rule-edits.ts';
 import { findPolicyName } from '../cluster/policy-lookup.ts';
-import { planRollback } from '../plans/rollback.ts';
+import { planRollback } from '../plans/rules/rollback.ts';
 
 /** Where programs unpack or download other programs. */
 const RUN_TIME_DIRECTORIES = ['/tmp', '/var/tmp', '/var/cache', '/run', '/home', '/root'];

@@ -5,8 +5,8 @@ import { type CommandOptions, modeOf } from '../cluster/command-context.ts';
 import { listObjects, proposalOf, PROPOSALS } from '../cluster/objects.ts';
 import { policyName, proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, PROMOTING, isConfirmed } from '../plans/apply-plan.ts';
-import { planPromotion, type Promotion } from '../plans/promotion.ts';
-import { compareWithDraft } from '../plans/proposal-draft.ts';
+import { planPromotion, type Promotion } from '../plans/proposals/promotion.ts';
+import { compareWithDraft } from '../plans/proposals/proposal-draft.ts';
 import { planAmendments } from '../views/proposal-findings.ts';
 
 /** The choices that `promote` and `export --proposals` share. */

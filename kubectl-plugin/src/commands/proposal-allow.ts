@@ -1,8 +1,8 @@
 import type { RunCommand } from '../cluster/command-context.ts';
 import { proposalName } from '../cluster/resource-names.ts';
 import { createWriteCommand, EDITING } from '../plans/apply-plan.ts';
-import { parseChosenCommands, planChosenCommands } from '../plans/proposal-commands.ts';
-import { parseEntries } from '../plans/proposal-entries.ts';
+import { parseChosenCommands, planChosenCommands } from '../plans/proposals/proposal-commands.ts';
+import { parseEntries } from '../plans/proposals/proposal-entries.ts';
 import { createProposalCommand } from './entries.ts';
 
 const chooseCommands = createWriteCommand(

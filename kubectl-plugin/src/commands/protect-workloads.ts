@@ -19,12 +19,12 @@ import { selectorOf } from '../cluster/resource-names.ts';
 import { isPodType, splitTypeAndName, splitWorkload } from '../cluster/workloads.ts';
 import { shellWord } from '../output/shell-word.ts';
 import { createWriteCommand, ROLLING } from '../plans/apply-plan.ts';
-import { withoutFutileWaits } from '../plans/break-glass.ts';
+import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
 import { PLUGIN } from '../plans/plan.ts';
-import { describeNext, NOTHING_DENIED } from '../plans/protection-writes.ts';
-import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/unseen-starts.ts';
+import { describeNext, NOTHING_DENIED } from '../plans/protect/protection-writes.ts';
+import { type CheckedWorkload, previewFirstStarts, previewRestarts } from '../plans/protect/unseen-starts.ts';
 import { rulesSinceOf } from '../views/workload-readiness.ts';
-import { describeDenying } from '../plans/unprotection.ts';
+import { describeDenying } from '../plans/unprotect/unprotection.ts';
 import {
   type Candidate,
   DEFAULT_PARALLEL,
@@ -32,7 +32,7 @@ import {
   planWorkloads,
   RESULTS,
   type WorkloadPlan,
-} from '../plans/workload-plan.ts';
+} from '../plans/protect/workload-plan.ts';
 import {
   commandFor,
   findStep,
@@ -41,9 +41,9 @@ import {
   manual,
   operandOf,
   type WorkloadStep,
-} from '../plans/workload-steps.ts';
+} from '../plans/protect/workload-steps.ts';
 import type { WorkloadDetails } from '../views/workload-rows.ts';
-import { planOpening, readOpening } from '../plans/opening.ts';
+import { planOpening, readOpening } from '../plans/unprotect/opening.ts';
 import { findNamedPods, resolveWorkload, workloadNotFound } from '../views/workload-names.ts';
 import { listWorkloads } from '../views/workload-pods.ts';
 import type { Note } from '../base/terminal.ts';

@@ -15,15 +15,15 @@ import { POLICIES, typeName } from '../cluster/objects.ts';
 import { namespaceName, policyName, selectorOf } from '../cluster/resource-names.ts';
 import { parseOutputFormat, printObjects } from '../output/print.ts';
 import { createWriteCommand, PROTECTING } from '../plans/apply-plan.ts';
-import { withoutFutileWaits } from '../plans/break-glass.ts';
-import { IMAGE_POLICY } from '../plans/namespace-policy.ts';
-import { planNamespaceProtection } from '../plans/namespace-protection.ts';
-import { planClusterProtection } from '../plans/protection.ts';
-import type { Protection } from '../plans/protection-writes.ts';
-import { planNamespaceMonitoring, planNamespaceRelease } from '../plans/unprotection.ts';
-import { planOpening, readOpening } from '../plans/opening.ts';
+import { withoutFutileWaits } from '../plans/unprotect/break-glass.ts';
+import { IMAGE_POLICY } from '../plans/protect/namespace-policy.ts';
+import { planNamespaceProtection } from '../plans/protect/namespace-protection.ts';
+import { planClusterProtection } from '../plans/protect/protection.ts';
+import type { Protection } from '../plans/protect/protection-writes.ts';
+import { planNamespaceMonitoring, planNamespaceRelease } from '../plans/unprotect/unprotection.ts';
+import { planOpening, readOpening } from '../plans/unprotect/opening.ts';
 import { parseSetting } from '../rules/setting-text.ts';
-import { planClusterEasing, planClusterRelease } from '../plans/cluster-unprotection.ts';
+import { planClusterEasing, planClusterRelease } from '../plans/unprotect/cluster-unprotection.ts';
 import { listPolicies } from '../views/protection-facts.ts';
 
 export const protectCluster = createWriteCommand(PROTECTING, async (context, _operands, options) => {

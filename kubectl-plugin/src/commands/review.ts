@@ -30,7 +30,7 @@ import { proposalName } from '../cluster/resource-names.ts';
 import { counted } from '../output/named.ts';
 import { isDataFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { formatTable, type Column } from '../output/table.ts';
-import { compareWithDraft } from '../plans/proposal-draft.ts';
+import { compareWithDraft } from '../plans/proposals/proposal-draft.ts';
 import { toExportCommand } from '../views/binding-step.ts';
 import { treeNotes, restrictionNotes } from '../views/proposal-conditions.ts';
 import { coverageNotes, dangerNotes, hasVaried, planAmendments } from '../views/proposal-findings.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { PODS, POLICIES } from '../cluster/objects.ts';
-import { createNamespacePolicy, NAMESPACE_POLICY } from '../plans/namespace-policy.ts';
+import { createNamespacePolicy, NAMESPACE_POLICY } from '../plans/protect/namespace-policy.ts';
 import { uncheckedPolicy } from '../base/kube-types.ts';
 import { createFakeCluster } from '../testing/fake-cluster.ts';
 

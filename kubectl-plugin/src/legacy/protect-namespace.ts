@@ -18,19 +18,19 @@ import {
   NAMESPACE_POLICY,
   planVolumes,
   withVolumePlan,
-} from '../plans/namespace-policy.ts';
+} from '../plans/protect/namespace-policy.ts';
 import { PLUGIN, saying, toWarnings } from '../plans/plan.ts';
 import {
   listPreviewed,
   previewDenials,
   previewReach,
   type PreviewTarget,
-} from '../plans/protection-preview.ts';
-import { warnOfRecordings } from '../plans/recording.ts';
-import { previewTasks } from '../plans/workload-tasks.ts';
-import { type NamespaceState, readNamespaces, reportPolicy } from '../plans/protection-writes.ts';
-import { planNamespaceRelease } from '../plans/unprotection.ts';
-import { previewRefusals } from '../plans/refusal-preview.ts';
+} from '../plans/protect/protection-preview.ts';
+import { warnOfRecordings } from '../plans/protect/recording.ts';
+import { previewTasks } from '../plans/protect/workload-tasks.ts';
+import { type NamespaceState, readNamespaces, reportPolicy } from '../plans/protect/protection-writes.ts';
+import { planNamespaceRelease } from '../plans/unprotect/unprotection.ts';
+import { previewRefusals } from '../plans/protect/refusal-preview.ts';
 import { awaitPolicy } from '../plans/waits.ts';
 import { findAgents } from '../views/protection-facts.ts';
 import { remedyNotes } from '../views/next-steps.ts';

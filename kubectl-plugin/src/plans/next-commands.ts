@@ -25,7 +25,7 @@ import {
   isSelected,
   reviewCommand,
   violationsCommand,
-} from './workload-steps.ts';
+} from './protect/workload-steps.ts';
 
 /** The workloads of a namespace with their violations and next steps, sorted by name. */
 export function listWorkloadSteps(

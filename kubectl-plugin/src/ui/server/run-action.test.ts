@@ -7,7 +7,7 @@ import {
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { describe, expect, it } from 'vitest';
-import { createNamespacePolicy } from '../../plans/namespace-policy.ts';
+import { createNamespacePolicy } from '../../plans/protect/namespace-policy.ts';
 import { POLICIES, policyOf, PROPOSALS } from '../../cluster/objects.ts';
 import { type Action, parseAction } from './actions.ts';
 import { isChanged, type ActionPhase } from './confirmed-writes.ts';

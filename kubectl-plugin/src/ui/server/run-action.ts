@@ -9,29 +9,29 @@ import type { Connection } from '../../cluster/connection.ts';
 import { withGitWarnings } from '../../cluster/git-managers.ts';
 import { getObject, POLICIES } from '../../cluster/objects.ts';
 import { parseWorkload } from '../../cluster/workloads.ts';
-import { planAcknowledgements, selectViolations } from '../../plans/acknowledgement.ts';
+import { planAcknowledgements, selectViolations } from '../../plans/rules/acknowledgement.ts';
 import { applyPlan, PROTECTING } from '../../plans/apply-plan.ts';
-import { planBinding } from '../../plans/binding.ts';
-import { IMAGE_POLICY } from '../../plans/namespace-policy.ts';
-import { planOpening } from '../../plans/opening.ts';
+import { planBinding } from '../../plans/protect/binding.ts';
+import { IMAGE_POLICY } from '../../plans/protect/namespace-policy.ts';
+import { planOpening } from '../../plans/unprotect/opening.ts';
 import type { Plan } from '../../plans/plan.ts';
-import { requestChanges, requestRemedies } from '../../plans/policy-entries.ts';
-import { planMode } from '../../plans/policy-mode.ts';
-import { planPromotion } from '../../plans/promotion.ts';
-import { parseEntries, planProposalEdit } from '../../plans/proposal-entries.ts';
-import { planNamespaceProtection } from '../../plans/namespace-protection.ts';
-import { planClusterProtection } from '../../plans/protection.ts';
-import { planRuleUpdate } from '../../plans/rule-update.ts';
-import { planNamespaceRelease } from '../../plans/unprotection.ts';
+import { requestChanges, requestRemedies } from '../../plans/rules/policy-entries.ts';
+import { planMode } from '../../plans/rules/policy-mode.ts';
+import { planPromotion } from '../../plans/proposals/promotion.ts';
+import { parseEntries, planProposalEdit } from '../../plans/proposals/proposal-entries.ts';
+import { planNamespaceProtection } from '../../plans/protect/namespace-protection.ts';
+import { planClusterProtection } from '../../plans/protect/protection.ts';
+import { planRuleUpdate } from '../../plans/rules/rule-update.ts';
+import { planNamespaceRelease } from '../../plans/unprotect/unprotection.ts';
 import {
   type Candidate,
   DEFAULT_PARALLEL,
   listCandidates,
   planWorkloads,
   RESULTS,
-} from '../../plans/workload-plan.ts';
-import { findStep } from '../../plans/workload-steps.ts';
-import { planExceptionRemoval } from '../../plans/withdrawal.ts';
+} from '../../plans/protect/workload-plan.ts';
+import { findStep } from '../../plans/protect/workload-steps.ts';
+import { planExceptionRemoval } from '../../plans/rules/withdrawal.ts';
 import { parseChange } from '../../rules/setting-text.ts';
 import { type Action, type Outcome, parseAction, type Progress, type WorkloadPlace } from './actions.ts';
 import { WriteGuard, type ActionPhase } from './confirmed-writes.ts';

@@ -1,0 +1,336 @@
+// The plan of `promote`. The plugin only labels the proposal; the controller creates the policy and deletes the proposal.
+import { isDeepStrictEqual } from 'node:util';
+import { learningCoverage } from '@runtime-enforcer/api/learning/learning-coverage';
+import { reviewPatterns } from '@runtime-enforcer/api/learning/pattern-review';
+import {
+  promote,
+  PROMOTION_FAILED_CONDITION,
+  proposalWorkload,
+  shortName,
+  strengthenProposal,
+} from '@runtime-enforcer/api/learning/promotion';
+import { type ReviewedPath, reviewProposal } from '@runtime-enforcer/api/learning/proposal-review';
+import {
+  CONCERN_TEXTS,
+  describeGaps,
+  ruleWarnings,
+  suggestionNotes,
+  volumeGaps,
+} from '@runtime-enforcer/api/learning/proposal-texts';
+import type { DangerClass } from '@runtime-enforcer/api/policy/dangerous-executables';
+import {
+  POLICY_LABEL,
+  POLICY_NAME_ANNOTATION,
+  PROMOTE_LABEL,
+  PROMOTED_FROM_LABEL,
+} from '@runtime-enforcer/api/resources/api-names';
+import { POLICY_MODES, type PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import { hasConditions, isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
+import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Line } from '../../base/line.ts';
+import { activeCondition, labelsOf, type PodSpec } from '../../base/kube-types.ts';
+import { PluginError, validValue } from '../../base/plugin-error.ts';
+import { toHandoverCommand } from '../../cluster/applied-fields.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  ignoreForbidden,
+  listObjects,
+  notFound,
+  objectAt,
+  POLICIES,
+  policyOf,
+  proposalOf,
+  PROPOSALS,
+  withSpec,
+} from '../../cluster/objects.ts';
+import { readProposalWorkload } from '../../cluster/proposal-workload.ts';
+import { counted, named } from '../../output/named.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { findBindingStep } from '../../views/binding-step.ts';
+import { type Amendments, coverageNotes, hasVaried } from '../../views/proposal-findings.ts';
+import { type Plan, PLUGIN, saying, toWarnings, type Wait } from '../plan.ts';
+import type { Note } from '../../base/terminal.ts';
+import { KUBECTL } from '../../base/programs.ts';
+
+/** How long the controller may take to replace the failure of a previous attempt. */
+const RETRY_MS = 2_000;
+/** Entrypoints commonly need the other classes, such as shells and interpreters. */
+const UNUSUAL_DANGERS: ReadonlySet<DangerClass> = new Set(['transfer', 'packageManager', 'compiler']);
+
+export interface Promotion {
+  /** The name of the proposal. */
+  readonly name: string;
+  /** The default is the mode that the proposal already asks for, or else monitor. */
+  readonly mode: PolicyMode | undefined;
+  readonly restricts: boolean;
+  readonly deniesDrift: boolean;
+  readonly policyName?: string | undefined;
+  readonly amend?: (proposal: KubeObject, podSpec: PodSpec | undefined) => Promise<Amendments>;
+  /** `amend` adds the paths of the workload's draft. */
+  readonly addsDraft?: boolean;
+  /** Promotes to protect mode although the policy denies an observation. */
+  readonly insists?: boolean;
+}
+
+/** Labels a proposal, and waits until the controller has created its policy. */
+export async function planPromotion(connection: Connection, promotion: Promotion): Promise<Plan> {
+  const { name } = promotion;
+  const { title, namespace, find, update } = objectAt(connection, PROPOSALS, name);
+  const [current, made] = await Promise.all([find(), findPromotedPolicy(connection, name)]);
+  if (made !== undefined) {
+    verify(made, promotion);
+    return { steps: [saying(`${title} is already promoted to WorkloadPolicy.`)] };
+  }
+  if (current === undefined) throw notFound(PROPOSALS, { namespace, name });
+
+  const requested = POLICY_MODES.find((each) => each === labelsOf(current).get(PROMOTE_LABEL));
+  const mode = promotion.mode ?? requested ?? 'monitor';
+  const { prepared, proposal, strengthened, policy, notes, hasGaps, tool } = await preparePromotion(
+    connection,
+    current,
+    { ...promotion, mode },
+  );
+  // The rules and the label are one update, so the controller cannot promote the proposal without them.
+  const write = async () =>
+    await update((object) => {
+      const wanted = strengthen(withRequest(object, prepared), prepared).object;
+      return isDeepStrictEqual(wanted, object) ? undefined : wanted;
+    });
+
+  const result = `to WorkloadPolicy in "${mode}" mode.`;
+  return {
+    notes,
+    question:
+      hasGaps && mode === 'protect'
+        ? ['Protect mode may deny what learning missed. Promote anyway?']
+        : undefined,
+    steps: [
+      {
+        write,
+        done: [`Promoted ${title} ${result}`],
+        would: [
+          `${title} can be promoted ${result} Run again without --dry-run to do it.`,
+          ...describeReview(proposal),
+        ],
+      },
+      awaitPromotion(connection, promotion, failureOf(current)),
+    ],
+    next: [...describeUnusualPaths(strengthened, policy), ...describeNextStep(proposal, policy, tool)],
+  };
+}
+
+/** The policy that a promotion would create, with its findings. Writes nothing. Throws a PluginError if there is none. */
+export async function preparePromotion(
+  connection: Connection,
+  current: KubeObject,
+  promotion: Promotion & { readonly mode: PolicyMode },
+) {
+  const { title } = objectAt(connection, PROPOSALS, promotion.name);
+  const { podSpec, tool } = await readProposalWorkload(connection, proposalOf(current));
+  const amendments = await promotion.amend?.(current, podSpec);
+  const prepared: PreparedPromotion = { ...promotion, title, podSpec, amendments };
+  const labelled = withRequest(current, prepared);
+  const proposal = proposalOf(labelled);
+  const strengthened = strengthen(labelled, prepared);
+  const promoted = promote(strengthened.proposal, promotion.mode);
+  const policy = validValue(promoted, (problems) => new PluginError(`${title}: ${problems}`));
+  const { notes, hasGaps } = reviewLearning(proposal, prepared);
+  notes.push(...strengthened.notes, ...strengthened.warnings.map((warning) => ({ warning })));
+  if (!promotion.deniesDrift && findOverwritable(policy) !== undefined)
+    notes.push('Without --deny-drift, an allowed program still runs after it was overwritten.');
+  return { prepared, proposal, strengthened: strengthened.proposal, policy, notes, hasGaps, tool };
+}
+
+/** A promotion, with what was read from the cluster for it. */
+interface PreparedPromotion extends Promotion {
+  readonly title: string;
+  readonly mode: PolicyMode;
+  readonly podSpec: PodSpec | undefined;
+  readonly amendments: Amendments | undefined;
+}
+
+/** The proposal with its amendments, the label that requests the promotion, and the name of the policy. */
+function withRequest(stored: KubeObject, { amendments, mode, policyName }: PreparedPromotion): KubeObject {
+  const object = amendments?.apply(stored) ?? stored;
+  const { labels, annotations } = object.metadata;
+  const metadata = { ...object.metadata, labels: { ...labels, [PROMOTE_LABEL]: mode } };
+  if (policyName !== undefined)
+    metadata.annotations = { ...annotations, [POLICY_NAME_ANNOTATION]: policyName };
+  return { ...object, metadata };
+}
+
+/** Applies `--restrict` and `--deny-drift`. Throws a PluginError if that is impossible, or would deny what was learned. */
+function strengthen(object: KubeObject, promotion: PreparedPromotion) {
+  const { title, mode, podSpec, restricts, deniesDrift } = promotion;
+  const result = strengthenProposal(proposalOf(object), podSpec, { restricts, deniesDrift });
+  if (!result.ok) {
+    throw new PluginError(
+      `${title} cannot be restricted: ${result.problems.join('; ')}`,
+      'without --restrict, it is promoted without conditions',
+    );
+  }
+  if (result.denials.length > 0 && mode === 'protect' && promotion.insists !== true) {
+    throw new PluginError(
+      `the policy of ${title} would deny what was learned: ${result.denials.join('; ')}`,
+      'promote it with --mode monitor and resolve the violations, or insist with --yes',
+    );
+  }
+  const rulesByContainer = Object.fromEntries(result.proposal.spec.rulesByContainer);
+  return { ...result, object: restricts || deniesDrift ? withSpec(object, { rulesByContainer }) : object };
+}
+
+/** The findings of `proposal review` by which the policy may deny too much, or allows more than single paths. */
+function reviewLearning(
+  proposal: WorkloadPolicyProposal,
+  { podSpec, amendments, addsDraft }: PreparedPromotion,
+): { readonly notes: Note[]; readonly hasGaps: boolean } {
+  const containers = learningCoverage(proposal, podSpec);
+  const withGaps = containers.filter((each) => describeGaps(each).length > 0);
+  const patterns = reviewPatterns(proposal.spec.rulesByContainer, podSpec);
+  const volumes = addsDraft === true ? [] : volumeGaps(containers);
+  const notes = [
+    ...(amendments?.added ?? []).map((each) => `Adding ${each}.`),
+    ...coverageNotes(withGaps),
+    ...suggestionNotes(patterns.filter(hasVaried)),
+    ...toWarnings([...volumes, ...ruleWarnings(proposal, patterns)]),
+  ];
+  return { notes, hasGaps: volumes.length > 0 || withGaps.length > 0 };
+}
+
+/** Only a dry run leaves a proposal to review. */
+function describeReview(proposal: WorkloadPolicyProposal): readonly string[] {
+  const { name, namespace } = proposal.metadata;
+  const { warnings, paths } = reviewProposal(proposal);
+  if (warnings === 0) return [];
+  const command = `${PLUGIN} proposal review ${name} -n ${namespace}`;
+  return [`Review ${warnings} of ${counted(paths.length, 'path')}: ${command}`];
+}
+
+/** The paths of the new policy that an attacker gains most from, and that few workloads need. */
+function describeUnusualPaths(
+  proposal: WorkloadPolicyProposal,
+  { metadata }: WorkloadPolicy,
+): readonly Line[] {
+  const reasonOf = ({ concerns, danger }: ReviewedPath): string | undefined => {
+    if (concerns.includes('writable')) return CONCERN_TEXTS.writable;
+    if (concerns.includes('interactive')) return CONCERN_TEXTS.interactive;
+    return danger !== undefined && UNUSUAL_DANGERS.has(danger.class) ? CONCERN_TEXTS.dangerous : undefined;
+  };
+  const lines: Line[] = [];
+  const { paths } = reviewProposal(proposal);
+  for (const [container, { executables }] of proposal.spec.rulesByContainer) {
+    const unusual = paths
+      .filter((path) => path.containerName === container && executables.allowed.includes(path.executablePath))
+      .flatMap((path) => {
+        const reason = reasonOf(path);
+        return reason === undefined ? [] : `${path.executablePath} (${reason})`;
+      });
+    if (unusual.length === 0) continue;
+    const command = `${PLUGIN} policy set ${metadata.name} ${shellWord(container)} allowed-=PATH -n ${metadata.namespace}`;
+    lines.push({
+      text: `Container ${container} may start ${unusual.join(', ')}. To remove a path that it does not need:`,
+      command,
+    });
+  }
+  return lines;
+}
+
+/** @param tool the tool that applies the workload from a repository */
+function describeNextStep(
+  proposal: WorkloadPolicyProposal,
+  { metadata, spec }: WorkloadPolicy,
+  tool: string | undefined,
+): readonly string[] {
+  const workload = proposalWorkload(proposal);
+  if (spec.binding.autoBind) return ['Next, restart the workload: its new pods are bound to the policy.'];
+  // Their pod templates cannot be changed.
+  if (workload === undefined || workload.kind === 'Job' || workload.kind === 'Pod')
+    return [`Next, create the workload again with the pod label ${POLICY_LABEL}=${metadata.name}.`];
+  const operand = `${workload.kind.toLowerCase()}/${workload.name}`;
+  const { command, inGit } = findBindingStep({ operand, tool }, metadata);
+  const typed = `${PLUGIN} ${command.map(shellWord).join(' ')}`;
+  if (inGit === undefined) return [`Next, bind the workload: ${typed}`];
+  const { name, namespace } = metadata;
+  const handover = toHandoverCommand({ metadata: { name, namespace } });
+  return [
+    `${inGit}.`,
+    `After the first sync, let git remove its paths: ${handover}`,
+    `Next, print the policy: ${typed}`,
+  ];
+}
+
+/** @param before the failure that was reported before the label was set */
+function awaitPromotion(connection: Connection, promotion: Promotion, before: string | undefined): Wait {
+  const { name, namespace, find } = objectAt(connection, PROPOSALS, promotion.name);
+  return {
+    async check({ isLast, waitedMs }) {
+      const policy = await findPromotedPolicy(connection, name);
+      if (policy !== undefined) {
+        verify(policy, promotion);
+        return { done: [`${named('WorkloadPolicy', policy.metadata)} has been created.`] };
+      }
+      const failure = failureOf(await find());
+      if (failure !== undefined && (failure !== before || isLast || waitedMs >= RETRY_MS)) {
+        throw new PluginError(
+          `policy promotion failed: ${failure}`,
+          `see the events: ${KUBECTL} describe wpp ${name} -n ${namespace}`,
+        );
+      }
+      const timeout = new PluginError(
+        'policy promotion did not complete successfully: timed out waiting for the WorkloadPolicy',
+        `the label remains set; check that the controller is running: ${PLUGIN} doctor`,
+      );
+      return { pending: `the controller has not created WorkloadPolicy ${quote(name)} yet`, timeout };
+    },
+  };
+}
+
+/** Why the controller cannot promote a proposal. */
+function failureOf(proposal: KubeObject | undefined): string | undefined {
+  return proposal && activeCondition(proposal, PROMOTION_FAILED_CONDITION)?.message;
+}
+
+/** Ignores an unrelated policy of the same name. */
+async function findPromotedPolicy({ client, namespace }: Connection, proposal: string) {
+  const name = shortName(proposal);
+  let policy = await objectAt({ client, namespace }, POLICIES, name).find();
+  if (policy === undefined || labelsOf(policy).get(PROMOTED_FROM_LABEL) !== name) {
+    const selector = `${PROMOTED_FROM_LABEL}=${name}`;
+    policy = (await listObjects(client, POLICIES, namespace, selector).catch(ignoreForbidden))?.[0];
+  }
+  return policy && policyOf(policy);
+}
+
+/** A container that leaves `drift` at its default, which allows overwritten programs. */
+function findOverwritable({ spec }: WorkloadPolicy): string | undefined {
+  return [...spec.rulesByContainer].find(
+    ([, { executables }]) => executables.drift === undefined && !isEnabled(executables, 'drift'),
+  )?.[0];
+}
+
+/** @throws PluginError if the policy was promoted with less than is asked for now */
+function verify(policy: WorkloadPolicy, { mode, restricts, deniesDrift }: Promotion): void {
+  const { metadata, spec } = policy;
+  const title = named('WorkloadPolicy', metadata);
+  const where = `-n ${metadata.namespace}`;
+  if (mode !== undefined && mode !== spec.mode)
+    throw new PluginError(
+      `${title} is in "${spec.mode}" mode`,
+      `${PLUGIN} policy ${mode} ${metadata.name} ${where}`,
+    );
+  if (restricts && !spec.rulesByContainer.values().some(({ executables }) => hasConditions(executables))) {
+    const workload = spec.binding.workload ?? workloadOfProposal(metadata.name);
+    const operand = workload && shellWord(`${workload.kind.toLowerCase()}/${workload.name}`);
+    const remedy = operand && `to add them: ${PLUGIN} protect ${operand} --restrict ${where}`;
+    throw new PluginError(`${title} was promoted without conditions`, remedy);
+  }
+  const container = deniesDrift ? findOverwritable(policy) : undefined;
+  if (container !== undefined) {
+    const remedy = `${PLUGIN} policy set ${metadata.name} ${container} drift=Deny ${where}`;
+    throw new PluginError(`${title} was promoted without drift: Deny`, remedy);
+  }
+}

@@ -1,0 +1,79 @@
+import { observationsOf } from '@runtime-enforcer/api/learning/call-graph';
+import {
+  CHOSEN_COMMANDS_ANNOTATION,
+  type ChosenCommands,
+  isApplicationCall,
+  readChosenCommands,
+} from '@runtime-enforcer/api/learning/chosen-commands';
+import { MAX_OBSERVED_TEXT_BYTES, MAX_OBSERVED_TEXTS } from '@runtime-enforcer/api/resources/limits';
+import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { PluginError, UsageError } from '../../base/plugin-error.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import { objectAt, proposalOf, PROPOSALS, withReadStatus } from '../../cluster/objects.ts';
+import { parseChange } from '../../rules/setting-text.ts';
+import { type Plan, PLUGIN, reporting } from '../plan.ts';
+
+/** As in `PROGRAM -c -- TEXT`, the longest form that learning records. */
+const MAX_ARGUMENTS = 4;
+
+/** Reads the values of `--command`. Throws a UsageError. */
+export function parseChosenCommands(
+  container: string,
+  { allowed = [] }: Settings,
+  texts: readonly string[],
+): ChosenCommands {
+  const [path] = allowed;
+  if (path === undefined || allowed.length > 1)
+    throw new UsageError('--command needs exactly one executable, and no pattern');
+  const entries = texts.flatMap(
+    (text) => parseChange(container, `allowedCommands+=${text}`).settings.allowedCommands ?? [],
+  );
+  const commands = entries.map(({ command }) => command);
+  const isTooLong = (command: readonly string[]) =>
+    command.length > MAX_ARGUMENTS || command.some((word) => word.length > MAX_OBSERVED_TEXT_BYTES);
+  if (
+    commands.length > MAX_OBSERVED_TEXTS ||
+    commands.some(isTooLong) ||
+    entries.some((each) => each.moreArguments)
+  ) {
+    throw new UsageError(
+      `--command takes at most ${MAX_OBSERVED_TEXTS} whole commands, each with at most ${MAX_ARGUMENTS} arguments of ${MAX_OBSERVED_TEXT_BYTES} characters`,
+    );
+  }
+  return { container, path, commands };
+}
+
+/** Replaces the texts that learning has recorded for a program, also those that it records later. */
+export async function planChosenCommands(
+  connection: Connection,
+  name: string,
+  choice: ChosenCommands,
+): Promise<Plan> {
+  const { container, path } = choice;
+  const { title, namespace, get, update } = objectAt(connection, PROPOSALS, name);
+  const learned = observationsOf(withReadStatus(proposalOf(await get())), container);
+  if (
+    !learned.some(
+      ({ executablePath, callers }) => executablePath === path && callers?.some(isApplicationCall),
+    )
+  ) {
+    throw new PluginError(
+      `in ${title}, the application of container ${quote(container)} has not started ${path}`,
+      `see who starts what: ${PLUGIN} proposal review ${name} -n ${namespace}`,
+    );
+  }
+  function change(object: KubeObject): KubeObject {
+    const others = readChosenCommands(proposalOf(object).metadata.annotations).filter(
+      (each) => each.container !== container || each.path !== path,
+    );
+    const annotations = {
+      ...object.metadata.annotations,
+      [CHOSEN_COMMANDS_ANNOTATION]: JSON.stringify([...others, choice]),
+    };
+    return { ...object, metadata: { ...object.metadata, annotations } };
+  }
+  const write = async () => await update(change);
+  return { steps: [{ write, ...reporting('Replaced', 'replace', `the texts of ${path} in ${title}`) }] };
+}

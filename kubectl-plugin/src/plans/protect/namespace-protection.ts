@@ -1,0 +1,143 @@
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { PluginError } from '../../base/plugin-error.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import { objectAt, POLICIES, policyOf, withSpec } from '../../cluster/objects.ts';
+import { adding, editExceptions } from '../../rules/policy-exceptions.ts';
+import { editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
+import {
+  describeImageSettings,
+  findInitFilesObstacle,
+  type InitFilesObstacle,
+  toNewSettings,
+} from './init-files.ts';
+import { createImagePolicy, IMAGE_POLICY, planVolumes, toAllPods } from './namespace-policy.ts';
+import type { Plan } from '../plan.ts';
+import {
+  type Answers,
+  describeAdditions,
+  describeNext,
+  type Evidence,
+  type NamespaceState,
+  isOnlyProtectMode,
+  toBlindProtection,
+  type PolicyWrite,
+  type Protection,
+  readNamespaces,
+} from './protection-writes.ts';
+import { rulesSinceOf } from '../../views/workload-readiness.ts';
+import { planDraft } from './protection-plan.ts';
+import { toRoundEdit } from './protection-round.ts';
+import { awaitPolicy } from '../waits.ts';
+
+/** Writes a policy for all pods of each namespace. */
+export async function planNamespaceProtection(
+  connection: Connection,
+  names: readonly string[],
+  protection: Protection,
+): Promise<Plan> {
+  const namespaces: NamespaceState[] = [];
+  for (const name of names) namespaces.push((await readNamespaces(connection, name))(name));
+  const initFilesObstacle = await findInitFilesObstacle(connection.client);
+  const request = { ...protection, initFilesObstacle };
+  const toWrites = ({ converted, ...answers }: Answers) =>
+    namespaces.map((state) =>
+      toNamespaceWrite(connection, state, { ...request, converts: converted.includes(state) }, answers),
+    );
+  function describeNextSteps(writes: readonly PolicyWrite[]): readonly string[] {
+    const where = names.length === 1 ? `-n ${names.join('')}` : '-A';
+    const monitored = names.filter((_, index) => writes[index]?.mode === 'monitor');
+    if (monitored.length > 0) return describeNext('monitor', `namespace ${monitored.join(' ')}`, where);
+    return describeNext('protect', `namespace ${names.join(' ')}`, where);
+  }
+  const shellTargets =
+    protection.additions?.shells &&
+    toWrites({ converted: [], exceptions: [] }).flatMap(({ targets }) => targets);
+  const scope = `namespace ${names.join(' ')}`;
+  const draft = { scope, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
+  return await planDraft(connection, draft, protection);
+}
+
+/** Creates the policy for all pods of a namespace, converts its default, or changes the mode of the existing policy. */
+export function toNamespaceWrite(
+  connection: Connection,
+  state: NamespaceState,
+  {
+    mode,
+    converts,
+    additions,
+    initFilesObstacle,
+  }: Protection & { readonly initFilesObstacle: InitFilesObstacle },
+  { exceptions, round }: Omit<Answers, 'converted'>,
+): PolicyWrite {
+  const { namespaceDefault, namespaceWide } = summarizePolicies(state.policies);
+  const previous = converts ? namespaceDefault : namespaceWide;
+  const name = previous?.metadata.name ?? IMAGE_POLICY;
+  const handle = objectAt({ ...connection, namespace: state.name }, POLICIES, name);
+  const existing = state.objects.find(({ metadata }) => metadata.name === name);
+  if (previous === undefined && existing !== undefined) {
+    throw new PluginError(
+      `${handle.title} exists, and does not apply to all pods`,
+      'set spec.binding.allPods: true in it, or delete it',
+    );
+  }
+  if (existing && previous?.unreadable && !converts && isOnlyProtectMode({ mode, additions }))
+    return toBlindProtection(handle, existing, previous.unreadable.cause, (change) =>
+      awaitPolicy(handle, { change }),
+    );
+  const isUntried =
+    previous !== undefined && !hasSettings(previous.spec.defaultRules?.executables ?? {}, additions);
+  const wasDenying = previous?.spec.mode === 'protect';
+  if (isUntried && wasDenying && mode === undefined) {
+    throw new PluginError(
+      `${handle.title} is in "protect" mode, and only a cluster policy can have rules on trial`,
+      'add --mode protect to deny them at once, or --mode monitor to report all violations first',
+    );
+  }
+
+  const own = exceptions.filter(({ namespace }) => namespace === state.name);
+  function withRequest(object: KubeObject): KubeObject {
+    let edited = withSpec(withAdditions(object, additions), mode ? { mode } : {});
+    if (round !== undefined) edited = editExceptions(edited, toRoundEdit(round, state.name));
+    return own.length > 0 ? editExceptions(edited, adding(own)) : edited;
+  }
+  const change = (object: KubeObject) =>
+    withRequest(converts ? toAllPods(object, planVolumes(state)) : object);
+  const current = existing ?? createImagePolicy(state.name, toNewSettings(initFilesObstacle));
+  const policy = policyOf(change(current));
+  let verb: PolicyWrite['verb'] = converts ? 'convert' : 'update';
+  if (existing === undefined) verb = 'create';
+  let evidence: Evidence | undefined;
+  if (policy.spec.mode === 'protect') {
+    if (isUntried) evidence = 'none';
+    else if (converts || !wasDenying) evidence = 'policy';
+  }
+  const allowed =
+    verb === 'update' ? undefined : describeImageSettings(policy.spec.defaultRules?.executables);
+  return {
+    verb,
+    handle,
+    current,
+    change,
+    mode: policy.spec.mode,
+    targets: [{ ...state, policy }],
+    evidence,
+    rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
+    restartsEvidence: isUntried,
+    effects: [allowed, describeAdditions(additions)].filter((each) => each !== undefined),
+    notes: [],
+    losses: [],
+    wait: awaitPolicy(handle, { change: withRequest }),
+  };
+}
+
+/** Adds the settings to the default rules, and to each container that does not extend them. */
+function withAdditions(object: KubeObject, additions: Settings | undefined): KubeObject {
+  if (additions === undefined) return object;
+  const changes: RuleChange[] = [];
+  for (const [container, { extendsDefault }] of writtenRules(policyOf(object).spec))
+    if (extendsDefault !== true) changes.push({ verb: 'allow', container, settings: additions });
+  return editPolicy(object, changes).object;
+}

@@ -1,0 +1,114 @@
+// The part of the preview of `protect cluster` that names the namespaces on which nodes depend, with one command that
+// leaves them out.
+import type { V1APIGroupList } from '@kubernetes/client-node';
+import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
+import { NAMESPACE_NAME_LABEL, termsOf } from '@runtime-enforcer/api/policy/cluster-policy';
+import type { Requirement } from '@runtime-enforcer/api/policy/label-requirement';
+import type {
+  ClusterWorkloadPolicy,
+  NamespaceSelector,
+} from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { labelsOf, listOf, type Pod, unchecked } from '../../base/kube-types.ts';
+import { indentLine } from '../../base/line.ts';
+import type { Warning } from '../../base/terminal.ts';
+import { formatAdvice } from '../../output/advice.ts';
+import { counted } from '../../output/named.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { findAgents } from '../../views/protection-facts.ts';
+import { groupByWorkload, parseWorkloadKey } from '../../views/workload-pods.ts';
+import { clusterScope } from './namespace-policy.ts';
+import { PLUGIN } from '../plan.ts';
+import type { NamespaceState } from './protection-writes.ts';
+
+/** The chart recognises OpenShift by the same group. */
+const OPENSHIFT_GROUP = 'security.openshift.io';
+/** OpenShift refuses these names to its users. On another cluster, anybody can choose them. */
+const OPENSHIFT_NAME = /^openshift(?:-|$)/;
+
+/** @param covered the namespaces that the policy applies to */
+export async function previewPlatform(
+  client: ApiClient,
+  { metadata, spec }: ClusterWorkloadPolicy,
+  covered: readonly NamespaceState[],
+): Promise<Warning[]> {
+  let platform = covered.map(({ name }) => name).filter((name) => OPENSHIFT_NAME.test(name));
+  if (platform.length > 0 && !(await isOpenShift(client))) platform = [];
+  const lines =
+    platform.length === 0
+      ? []
+      : [`OpenShift has ${counted(platform.length, 'namespace')}: ${platform.join(', ')}`];
+  const names = [...platform];
+  const { productNamespaces } = await findAgents(client);
+  for (const namespace of covered.filter(({ name }) => !platform.includes(name))) {
+    const line = describeNodeAgents(namespace, productNamespaces);
+    if (line === undefined) continue;
+    lines.push(line);
+    names.push(namespace.name);
+  }
+  if (names.length === 0) return [];
+
+  const selector = withoutNamespaces(spec.namespaceSelector, names);
+  const advice = {
+    text: 'To leave these namespaces out, with all of their pods:',
+    commands: [`${PLUGIN} protect ${clusterScope(metadata.name)} -l ${shellWord(selector)}`],
+  };
+  return [
+    {
+      warning:
+        'the policy applies to software that nodes may depend on. Such software often starts files of the host, or files that it writes, and a denial can stop a node:',
+      details: [...lines, ...formatAdvice([advice])].map(indentLine),
+    },
+  ];
+}
+
+async function isOpenShift(client: ApiClient): Promise<boolean> {
+  const { groups } = unchecked<V1APIGroupList>(await client.request({ path: '/apis' }));
+  return listOf(groups).some(({ name }) => name === OPENSHIFT_GROUP);
+}
+
+/** A tenant can run such a DaemonSet too, so the line says what else would lose its protection. */
+function describeNodeAgents(
+  state: NamespaceState,
+  productNamespaces: ReadonlySet<string> | undefined,
+): string | undefined {
+  const agents: string[] = [];
+  let others = 0;
+  for (const [key, { template, pods }] of groupByWorkload(state)) {
+    const pod = template ?? pods[0];
+    if (isProductPod({ namespace: state.name, labels: labelsOf(pod ?? {}) }, productNamespaces)) continue;
+    const { kind, name } = parseWorkloadKey(key);
+    if (kind === 'DaemonSet' && isPrivileged(pod)) agents.push(name);
+    else others++;
+  }
+  if (agents.length === 0) return undefined;
+  const rest = others === 0 ? '' : `, and ${counted(others, 'other workload')}`;
+  return `Namespace ${state.name} has the privileged DaemonSet${agents.length === 1 ? '' : 's'} ${agents.join(', ')}${rest}.`;
+}
+
+function isPrivileged(pod: Pod | undefined): boolean {
+  const containers = [...(pod?.spec?.initContainers ?? []), ...(pod?.spec?.containers ?? [])];
+  return containers.some(({ securityContext }) => securityContext?.privileged === true);
+}
+
+/** The value of `--selector`. That option replaces the whole selector, so the value repeats its terms. */
+function withoutNamespaces(selector: NamespaceSelector, names: readonly string[]): string {
+  const { excluding = [], others = [] } = Object.groupBy(termsOf(selector), ({ key, operator }) =>
+    key === NAMESPACE_NAME_LABEL && operator === 'NotIn' ? 'excluding' : 'others',
+  );
+  const values = [...new Set([...excluding.flatMap(valuesOf), ...names])].sort();
+  return [...others, { key: NAMESPACE_NAME_LABEL, operator: 'NotIn', values } as const]
+    .map(formatTerm)
+    .join(',');
+}
+
+function valuesOf(term: Requirement): readonly string[] {
+  return 'values' in term ? [...term.values] : [];
+}
+
+function formatTerm(term: Requirement): string {
+  const { key, operator } = term;
+  if (operator === 'Exists') return key;
+  if (operator === 'DoesNotExist') return `!${key}`;
+  return `${key} ${operator.toLowerCase()} (${valuesOf(term).join(',')})`;
+}

@@ -1,0 +1,144 @@
+// Turns the draft of `protect cluster` or `protect namespace` into a plan: two questions, the preview, the writes and their waits.
+import { isDeepStrictEqual } from 'node:util';
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { toExported } from '@runtime-enforcer/api/resources/exported-policy';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { PluginError } from '../../base/plugin-error.ts';
+import { confirm } from '../../base/terminal.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import { withoutMarks } from '../../cluster/git-managers.ts';
+import { CLUSTER_POLICIES, POLICIES } from '../../cluster/objects.ts';
+import { hasImageFiles } from './namespace-policy.ts';
+import { type Plan, PLUGIN, saying, type Write } from '../plan.ts';
+import { reportRound } from './protection-round.ts';
+import { previewSurvey, type Survey, surveyDraft } from './protection-survey.ts';
+import {
+  type Answers,
+  type NamespaceState,
+  NOTHING_DENIED,
+  type PolicyWrite,
+  type Protection,
+  type ProtectionDraft,
+  reportPolicy,
+} from './protection-writes.ts';
+import { describeCounts } from './readiness-preview.ts';
+import { createWithRules, planRefusalForHelm, writeRules } from '../rules/rule-additions.ts';
+import { offerShellExceptions } from './shell-exceptions.ts';
+
+/** Offers the exceptions for shells, then the conversion of namespace defaults, and continues with the writes. */
+export async function planDraft(
+  connection: Connection,
+  draft: ProtectionDraft,
+  protection: Protection,
+): Promise<Plan> {
+  const { client } = connection;
+  const { allowsLearned: isAccepted = false, readyAfter } = protection;
+  const plain = await surveyDraft(client, draft, { exceptions: [], converted: [] }, readyAfter);
+  const countsOf = ({ monitored, judged }: Survey): string[] =>
+    monitored.size > 0 ? [describeCounts(judged)] : [];
+  async function planAnswers(answers: Answers): Promise<Plan> {
+    const isPlain = answers.exceptions.length + answers.converted.length === 0;
+    const survey = isPlain ? plain : await surveyDraft(client, draft, answers, readyAfter);
+    const plan = await planWrites(client, draft, survey, protection);
+    const changedCounts = countsOf(survey).filter((line) => !countsOf(plain).includes(line));
+    return { ...plan, notes: [...changedCounts, ...(plan.notes ?? [])] };
+  }
+  const continueWith = async (exceptions: readonly PolicyException[]) =>
+    await offerConversion(
+      draft,
+      protection,
+      async (converted) => await planAnswers({ exceptions, converted }),
+    );
+  const plan =
+    draft.shellTargets === undefined
+      ? await continueWith([])
+      : await offerShellExceptions(connection, { targets: draft.shellTargets, isAccepted }, continueWith);
+  return { ...plan, notes: [...countsOf(plain), ...(draft.notes ?? []), ...(plan.notes ?? [])] };
+}
+
+async function offerConversion(
+  draft: ProtectionDraft,
+  { converts, readyAfter }: Protection,
+  makePlan: (converted: readonly NamespaceState[]) => Promise<Plan>,
+): Promise<Plan> {
+  if (readyAfter !== undefined) return await makePlan([]);
+  const candidates = draft.namespaces.filter(({ policies }) => {
+    const { namespaceDefault, namespaceWide } = summarizePolicies(policies);
+    return namespaceWide === undefined && hasImageFiles(namespaceDefault?.spec.defaultRules);
+  });
+  if (candidates.length === 0 || converts) return await makePlan(candidates);
+  const names = candidates.map(({ name }) => name).join(', ');
+  return {
+    notes: [`A namespace default already covers the pods that name no policy, in: ${names}.`],
+    async decide(terminal, mayAsk) {
+      const question = 'Convert it to a policy for all pods, with its mode and its exceptions?';
+      if (mayAsk && (await confirm(terminal, question))) return await makePlan(candidates);
+      const plan = await makePlan([]);
+      const kept = 'It stays in force too. With --convert, it applies to all pods and keeps its exceptions.';
+      return { ...plan, notes: [kept, ...(plan.notes ?? [])] };
+    },
+  };
+}
+
+async function planWrites(
+  client: ApiClient,
+  draft: ProtectionDraft,
+  survey: Survey,
+  { show, readyAfter }: Protection,
+): Promise<Plan> {
+  const { judged, waiting } = survey;
+  const writes = readyAfter === undefined ? survey.writes : survey.writes.map(withUnchangedSpec);
+  for (const { handle, current, change } of writes) {
+    const refusal = await planRefusalForHelm(handle, current, change(current));
+    if (refusal !== undefined) return refusal;
+  }
+  const preview = await previewSurvey(client, survey, draft);
+  const report = waiting === undefined ? {} : reportRound(judged, waiting);
+  if (show) {
+    const changed = writes.map(({ change, current }) => change(current));
+    const objects = readyAfter === undefined ? changed : changed.map(toFile);
+    const notes = [...(preview.notes ?? []), ...(report.would?.slice(1) ?? [])];
+    return { ...preview, notes, steps: [...writes.map(toStep), { show: () => show(objects) }] };
+  }
+  const steps = [
+    ...writes.map((each) => ({ ...toStep(each), ...reportPolicy(each.verb, each.handle.title, each.mode) })),
+    saying(...new Set(writes.flatMap(({ effects }) => effects))),
+    report,
+    ...writes.map(({ wait }) => wait),
+    { done: writes.every(({ mode }) => mode === 'monitor') ? [NOTHING_DENIED] : [], would: [] },
+  ];
+  const next = [...draft.describeNextSteps(writes)];
+  if (readyAfter !== undefined && waiting?.size !== 0)
+    next.unshift(
+      `To protect those that have become ready, repeat: ${PLUGIN} protect ${draft.scope} --mode protect --ready-after ${readyAfter.text}`,
+    );
+  return { ...preview, steps, next };
+}
+
+/** As `export` prints it: a status can hold recorded arguments. JSON drops the fields that a change has made undefined. */
+function toFile(policy: KubeObject): KubeObject {
+  const { kind } = policy.metadata.namespace === undefined ? CLUSTER_POLICIES : POLICIES;
+  const stored = JSON.parse(JSON.stringify(withoutMarks(policy))) as KubeObject;
+  return toExported({ ...stored, kind }) as KubeObject;
+}
+
+/** The verdicts of a round hold only for the spec that was previewed. */
+function withUnchangedSpec(write: PolicyWrite): PolicyWrite {
+  function change(stored: KubeObject): KubeObject {
+    if (isDeepStrictEqual(stored['spec'], write.current['spec'])) return write.change(stored);
+    throw new PluginError(
+      `${write.handle.title} was changed after the preview`,
+      'run the command again for a new preview',
+    );
+  }
+  return { ...write, change };
+}
+
+function toStep({ verb, handle, current, change, restartsEvidence }: PolicyWrite): Write {
+  if (verb === 'create')
+    return { write: async () => await createWithRules(handle, current, change(current)) };
+  if (verb === 'convert') return { write: async () => await handle.update(change) };
+  return { write: async () => await writeRules(handle, change, { restartsEvidence }) };
+}

@@ -1,0 +1,240 @@
+// The preview of `protect`: what a new or stricter policy would deny, as far as pod specs and recorded violations show
+// it.
+import { isProductPod, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
+import { deniedExecs, type DeniedExec } from '@runtime-enforcer/api/status/denied-execs';
+import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
+import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { AFTER_ALL_ENDS, resolveRules, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
+import { EvidenceGaps } from '@runtime-enforcer/api/status/evidence-gaps';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { labelsOf, type Pod } from '../../base/kube-types.ts';
+import { counted } from '../../output/named.ts';
+import { ignoreForbidden, listObjects, proposalOf, PROPOSALS, statusErrorOf } from '../../cluster/objects.ts';
+import { type VolumeMount, volumeMounts } from '../../views/pod-volumes.ts';
+import { findUnlistable } from '../../views/shell-offer.ts';
+import { errorsOf, isParsed, orError } from '../../views/protection-facts.ts';
+import { ownersIn, groupByWorkload, type NamespaceWorkloads } from '../../views/workload-pods.ts';
+import { findWorkloadOf } from '../../cluster/pod-owners.ts';
+import { workloadKeyOf, workloadOfViolation } from '../../views/workload-rows.ts';
+import type { Note, Warning } from '../../base/terminal.ts';
+import { describeDisplaced } from '../../views/displaced-violations.ts';
+import { isChrootIntoHost } from '../../views/spec-starts.ts';
+
+/** The last part of a path or an image that is Node.js, or one of its launchers. */
+const NODE_NAME =
+  /(?:^|\/)(?:node(?:js)?\d*(?:-debian\d+)?|npm|npx|yarn|pnpm|pm2(?:-runtime)?)(?:[:@][^/]*)?$/;
+
+/** A policy as it will be after a change, with the workloads of its namespace. */
+export interface PreviewTarget extends NamespaceWorkloads {
+  /** With the status from before the change, if it has one. */
+  readonly policy: WorkloadPolicy;
+  /** The policies of the namespace before the change. */
+  readonly policies: readonly WorkloadPolicy[];
+}
+
+/** Each workload with its pods, the template first, and the policies of its namespace after the change. */
+export function listPreviewed(target: PreviewTarget) {
+  const { namespace, name } = target.policy.metadata;
+  const policies = [...target.policies.filter(({ metadata }) => metadata.name !== name), target.policy];
+  return Array.from(groupByWorkload(target), ([key, { pods, template }]) => {
+    const title = key.replace('/', ` ${namespace}/`);
+    const [kind = '', workload = ''] = key.split('/');
+    return {
+      title,
+      workload: { kind, name: workload },
+      pods: template === undefined ? pods : [template, ...pods],
+      policies,
+    };
+  });
+}
+
+/** What a policy for all pods means in these namespaces, apart from the tasks of `previewTasks`. */
+export function* previewReach(
+  targets: readonly PreviewTarget[],
+  productNamespaces: ReadonlySet<string> | undefined,
+): Generator<Note> {
+  const shared = new Set<string>();
+  const inHost = new Set<string>();
+  for (const target of targets) {
+    const { namespace } = target.policy.metadata;
+    if (namespace === 'kube-system') {
+      yield {
+        warning:
+          'kube-system runs the network and storage of the cluster, and many of its pods use files of the ' +
+          'host; monitor it through a restart of every node before you protect it',
+      };
+    }
+    if (productNamespaces?.has(namespace) === true && managerOf(target.policy) === undefined)
+      yield `Runtime Enforcer's own pods in ${namespace} are exempt: the policy applies only to the other pods.`;
+    const owners = ownersIn(target);
+    for (const { title, pods, policies } of listPreviewed(target)) {
+      for (const pod of pods) {
+        if (isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces)) continue;
+        if (isChrootIntoHost(pod.spec)) inHost.add(title);
+        for (const volume of findSharedVolumes(pod, findWorkloadOf(pod, owners), target.policy, policies))
+          shared.add(`${title} (volume ${volume})`);
+      }
+    }
+  }
+  if (inHost.size > 0)
+    yield {
+      warning:
+        'these workloads run chroot with the root of the node mounted, as node upgraders do. The programs of the node are ' +
+        `not from an image, so leave their namespaces out, or exempt them with "policy monitor": ${[...inHost].join(', ')}`,
+    };
+  if (shared.size > 0)
+    yield {
+      warning: `a container may run what another one writes to its read-only volume, in: ${[...shared].join(', ')}`,
+    };
+}
+
+/** The volumes whose files `policy` trusts in one container, and that another container writes. */
+function findSharedVolumes(
+  pod: Pod,
+  workload: PodWorkload,
+  policy: WorkloadPolicy,
+  policies: readonly WorkloadPolicy[],
+): string[] {
+  const labels = labelsOf(pod);
+  const images = new Map(imagesOf(pod));
+  const isTrusted = ({ container }: VolumeMount): boolean => {
+    const subject = { container, workload, image: images.get(container) };
+    return (
+      resolveRules(policy.spec, subject, AFTER_ALL_ENDS).executables?.readOnlyVolumes === 'Allow' &&
+      selectAmong({ container, labels }, policies).applied.some((each) => each.policy === policy)
+    );
+  };
+  return volumeMounts(pod.spec)
+    .filter((mount) => mount.isReadOnly && mount.hasOtherWriter && isTrusted(mount))
+    .map(({ volume }) => volume);
+}
+
+/** `isComplete` is false if the user may not list some of them. */
+export async function listProposals(client: ApiClient, targets: readonly PreviewTarget[]) {
+  const isOfCluster = targets.length > 1 && targets.some(({ policy }) => managerOf(policy) !== undefined);
+  // The user of `protect namespace` may have rights only in the named namespaces.
+  const scopes = isOfCluster ? [undefined] : targets.map(({ policy }) => policy.metadata.namespace);
+  const lists = [];
+  for (const scope of scopes) lists.push(await listObjects(client, PROPOSALS, scope).catch(ignoreForbidden));
+  const namespaces = new Set(targets.map(({ policy }) => policy.metadata.namespace));
+  const results = lists
+    .flatMap((list) => list ?? [])
+    .filter(({ metadata }) => namespaces.has(metadata.namespace ?? ''))
+    .map(orError(proposalOf));
+  return {
+    byNamespace: Map.groupBy(results.filter(isParsed), ({ metadata }) => metadata.namespace),
+    errors: errorsOf(results),
+    isComplete: !lists.includes(undefined),
+  };
+}
+
+/** The workloads that run Node.js, as far as learning, their commands or the names of their images show it. */
+export function findNodeWorkloads(
+  target: PreviewTarget,
+  proposals: readonly WorkloadPolicyProposal[],
+  productNamespaces: ReadonlySet<string> | undefined,
+): string[] {
+  const { namespace } = target.policy.metadata;
+  const learned = new Map(proposals.map((each) => [workloadKeyOf(each), each.status?.observations ?? []]));
+  const titles: string[] = [];
+  for (const [key, { template, pods }] of groupByWorkload(target)) {
+    const pod = template ?? pods[0] ?? {};
+    if (isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces)) continue;
+    const containers = (template ?? pods[0])?.spec?.containers ?? [];
+    const names = containers.flatMap(({ image = '', command = [] }) => [image, ...command.slice(0, 1)]);
+    for (const { executablePath, callers = [] } of learned.get(key) ?? [])
+      names.push(executablePath, ...callers.map(({ caller }) => caller));
+    if (names.some((name) => NODE_NAME.test(name))) titles.push(key.replace('/', ` ${namespace}/`));
+  }
+  return titles;
+}
+
+/** Node.js passes `EACCES` to the callback of `exec()`, and throws `EPERM`. */
+export function previewNodeErrors(titles: readonly string[]): Warning[] {
+  if (titles.length === 0) return [];
+  return [
+    {
+      warning:
+        'Node.js throws the EPERM of a denied shell, so one denied injection can end a server. To deny with EACCES, ' +
+        'set the chart value agent.denialError=EACCES. These workloads run Node.js:',
+      details: titles.map((title) => `  ${title}`),
+    },
+  ];
+}
+
+/**
+ * Names the recorded execs that a change to protect mode denies.
+ *
+ * @param changes each policy with the violations that count, and the spec that it will have
+ */
+export function previewDenials(
+  changes: readonly (readonly [policy: WorkloadPolicy, next: WorkloadPolicySpec])[],
+): readonly Warning[] {
+  const denials = changes.flatMap(([policy, spec]) => [...describeDenials(policy, spec)]);
+  const unreadable = changes.flatMap(([policy]) => statusErrorOf(policy) ?? []);
+  const gaps = [
+    ...unreadable.map(({ message }) => describeUnknownDenials(message)),
+    ...describeDisplaced(changes.map(([policy]) => policy)).map(
+      (gap) => `protect mode may deny more than is recorded: ${gap}`,
+    ),
+  ];
+  const warnings = gaps.map((warning): Warning => ({ warning }));
+  const unknown = denials.flatMap((each) => each.unknown);
+  const denied = denials.flatMap((each) => each.denied);
+  if (unknown.length > 0)
+    warnings.push({
+      warning: 'the commands of these shells are not known, and may or may not fit an entry:',
+      details: unknown,
+    });
+  if (denied.length > 0)
+    warnings.push({
+      warning: 'protect mode denies these executables, which monitor mode has reported:',
+      details: denied,
+    });
+  return warnings;
+}
+
+/** @param cause why a policy or its status cannot be read */
+export function describeUnknownDenials(cause: string): string {
+  return `it is not known what protect mode denies, because ${cause}`;
+}
+
+/** For each workload, one line for each container and executable. */
+function* describeDenials(
+  policy: WorkloadPolicy,
+  next: WorkloadPolicySpec,
+): Generator<Record<'denied' | 'unknown', string[]>> {
+  const { status } = policy;
+  if (status === undefined) return;
+  const records = [...status.violations, ...status.acknowledgedViolations.map(({ violation }) => violation)];
+  const reported = records.filter(
+    (record) => rulesForRecord(policy.spec, record, AFTER_ALL_ENDS).mode === 'monitor',
+  );
+  const gaps = new EvidenceGaps(status, next);
+  for (const [key, violations] of Map.groupBy(reported, workloadOfViolation)) {
+    const { certain = [], doubtful = [] } = Object.groupBy(violations, (each) =>
+      each.executablePath !== '' && gaps.isGap(each) ? 'doubtful' : 'certain',
+    );
+    const describe = (some: readonly ViolationRecord[]): string[] =>
+      deniedExecs({
+        ...policy,
+        spec: next,
+        status: { ...status, violations: some, acknowledgedViolations: [] },
+      }).map((exec) => `  ${key.replace('/', ' ')}: ${describeDeniedExec(exec, policy.metadata.namespace)}`);
+    const denied = describe(certain);
+    const unlistable = denied.length > 0 ? findUnlistable({ ...policy, spec: next }, certain) : undefined;
+    if (unlistable !== undefined) denied.push(`    ${unlistable}`);
+    yield { denied, unknown: describe(doubtful) };
+  }
+}
+
+function describeDeniedExec(
+  { container, executable, occurrences, wasRunning }: DeniedExec,
+  namespace: string,
+): string {
+  const evidence = wasRunning ? 'found running' : `seen ${counted(occurrences, 'time')}`;
+  return `${executable} (container ${container}, namespace ${namespace}, ${evidence})`;
+}

@@ -1,0 +1,115 @@
+// One round of `protect --ready-after`: who begins to wait in monitor mode, and whose waiting ends.
+import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions';
+import { addWaiting, endWaiting, isWaiting, scopeKey } from '@runtime-enforcer/api/policy/waiting';
+import { MAX_EXCEPTIONS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { PluginError } from '../../base/plugin-error.ts';
+import type { Note } from '../../base/terminal.ts';
+import { counted } from '../../output/named.ts';
+import type { ExceptionEdit } from '../../rules/policy-exceptions.ts';
+import { exceptionsOf } from '../../views/observed-workloads.ts';
+import type { JudgedWorkload } from '../../views/workload-readiness.ts';
+import type { Write } from '../plan.ts';
+
+/** The value of `--ready-after`. */
+export interface ReadyAfter {
+  readonly text: string;
+  readonly ms: number;
+}
+
+export interface Round {
+  readonly added: readonly ExceptionScope[];
+  /** The {@link scopeKey} of each exception whose mode is withdrawn. */
+  readonly ended: ReadonlySet<string>;
+}
+
+/** The workloads that wait after a round, each with its exceptions. */
+export type Waiting = ReadonlyMap<JudgedWorkload, readonly PolicyException[]>;
+
+/** @param switched the namespaces whose policy leaves monitor mode. Elsewhere, a violation must not earn an exception. */
+export function planRound(judged: readonly JudgedWorkload[], switched: ReadonlySet<string>): Round {
+  const added: ExceptionScope[] = [];
+  const released = new Set<string>();
+  const needed = new Set<string>();
+  for (const { namespace, verdict, scopes, waiting } of judged) {
+    const keyOf = (exception: PolicyException): string => scopeKey({ ...exception, namespace });
+    if (verdict === 'ready') {
+      for (const exception of waiting) released.add(keyOf(exception));
+      continue;
+    }
+    if (switched.has(namespace)) added.push(...scopes);
+    // A workload with an exception of its own does not hold back the Jobs that share its image.
+    const own = waiting.filter(({ image, container }) => image === undefined && container === undefined);
+    for (const exception of own.length > 0 ? own : waiting) needed.add(keyOf(exception));
+  }
+  return { added, ended: released.difference(needed) };
+}
+
+/** @param namespace that of the policy; undefined for a cluster policy */
+export function toRoundEdit({ added, ended }: Round, namespace?: string): ExceptionEdit {
+  const own = added.filter((each) => namespace === undefined || each.namespace === namespace);
+  return (exceptions) => {
+    const edited = addWaiting(
+      endWaiting(exceptions, (each) => ended.has(scopeKey(each))),
+      own,
+    );
+    const count = lastingExceptions(edited).length;
+    if (count <= MAX_EXCEPTIONS) return edited;
+    throw toRoundRefusal(
+      `the policy would have ${count} exceptions, and can hold ${MAX_EXCEPTIONS}`,
+      'wait until more workloads are ready; --dry-run without --ready-after names the others',
+    );
+  };
+}
+
+/** @param policies as the round leaves them, one for each namespace */
+export function findWaiting(judged: readonly JudgedWorkload[], policies: readonly WorkloadPolicy[]): Waiting {
+  const specs = new Map(policies.map(({ metadata, spec }) => [metadata.namespace, spec]));
+  const waiting = new Map<JudgedWorkload, readonly PolicyException[]>();
+  for (const workload of judged) {
+    const spec = specs.get(workload.namespace);
+    const exceptions = spec === undefined ? [] : exceptionsOf(spec, workload).filter(isWaiting);
+    if (exceptions.length > 0) waiting.set(workload, exceptions);
+  }
+  return waiting;
+}
+
+/** Names each exception for an image, and the ready workloads that it covers too. */
+export function describeImageExceptions(waiting: Waiting): Note[] {
+  const readyByScope = new Map<string, string[]>();
+  for (const [{ namespace, title, verdict }, exceptions] of waiting) {
+    for (const exception of exceptions.filter(({ image }) => image !== undefined)) {
+      const scope = describeScope({ ...exception, namespace });
+      const ready = readyByScope.get(scope) ?? [];
+      if (verdict === 'ready') ready.push(title);
+      readyByScope.set(scope, ready);
+    }
+  }
+  if (readyByScope.size === 0) return [];
+  const details = Array.from(readyByScope, ([scope, ready]) =>
+    ready.length === 0 ? `  ${scope}` : `  ${scope}; that also covers the ready ${ready.join(', ')}`,
+  );
+  const warning =
+    'Jobs and bare pods change their names, so these containers wait, also in workloads that are created later:';
+  return [{ warning, details }];
+}
+
+export function reportRound(judged: readonly JudgedWorkload[], waiting: Waiting): Write {
+  const ready = counted(
+    judged.filter((each) => each.verdict === 'ready' && !waiting.has(each)).length,
+    'workload',
+  );
+  const facts = ['No pod is restarted. A workload that is created later is protected at once.'];
+  if (waiting.size > 0)
+    facts.push('The policy denies nothing in a waiting workload, and its violations do not page.');
+  const rest = waiting.size === 0 ? 'none' : String(waiting.size);
+  return {
+    done: [`Switched ${ready} to protect mode, and left ${rest} waiting in monitor mode.`, ...facts],
+    would: [`Would switch ${ready} to protect mode, and leave ${rest} waiting in monitor mode.`, ...facts],
+  };
+}
+
+export function toRoundRefusal(cause: string, remedy: string): PluginError {
+  return new PluginError(`--ready-after changed nothing, because ${cause}`, remedy);
+}

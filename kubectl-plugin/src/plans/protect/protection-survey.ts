@@ -1,0 +1,222 @@
+// Judges the workloads that the writes of `protect cluster` or `protect namespace` affect, and makes their preview.
+import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import type { Note } from '../../base/terminal.ts';
+import { anyPolicyOf, PROPOSALS } from '../../cluster/objects.ts';
+import { errorsOf, findAgents, findContainerEvents } from '../../views/protection-facts.ts';
+import { judgeWorkloads, withoutWaiting } from '../../views/workload-readiness.ts';
+import { describeObstacle, type InitFilesObstacle, offerInitFiles } from './init-files.ts';
+import { CONTINUE, type Plan, toWarnings } from '../plan.ts';
+import {
+  describeUnknownDenials,
+  listProposals,
+  previewReach,
+  type PreviewTarget,
+} from './protection-preview.ts';
+import {
+  describeImageExceptions,
+  findWaiting,
+  planRound,
+  type ReadyAfter,
+  toRoundRefusal,
+  type Waiting,
+} from './protection-round.ts';
+import type { Answers, Evidence, PolicyWrite, ProtectionDraft } from './protection-writes.ts';
+import { type PreviewedWorkload, previewReadiness } from './readiness-preview.ts';
+import { warnOfRecordings } from './recording.ts';
+import { previewRefusals } from './refusal-preview.ts';
+import { describeNextApply } from '../rules/rule-additions.ts';
+import { previewFirstStarts } from './unseen-starts.ts';
+import { previewTasks } from './workload-tasks.ts';
+
+type SurveyFacts = Awaited<ReturnType<typeof readFacts>>;
+
+export interface Survey {
+  /** With the exceptions of `--ready-after`. */
+  readonly writes: readonly PolicyWrite[];
+  readonly facts: SurveyFacts;
+  /** The namespaces that begin to deny after a time in monitor mode, and their workloads. */
+  readonly monitored: ReadonlySet<string>;
+  readonly judged: readonly PreviewedWorkload[];
+  /** The workloads that begin to deny without such a time. Undefined if no namespace does. */
+  readonly untried: readonly PreviewedWorkload[] | undefined;
+  /** Undefined without `--ready-after`. */
+  readonly waiting: Waiting | undefined;
+}
+
+/** @throws PluginError if `--ready-after` cannot judge the workloads, or its exceptions exceed a limit */
+export async function surveyDraft(
+  client: ApiClient,
+  draft: ProtectionDraft,
+  answers: Answers,
+  readyAfter: ReadyAfter | undefined,
+): Promise<Survey> {
+  const writes = draft.toWrites(answers);
+  const facts = await readFacts(client, writes);
+  if (readyAfter !== undefined) refuseRound(writes, facts);
+  const monitored = new Set<string>();
+  const judged: PreviewedWorkload[] = [];
+  let untried: PreviewedWorkload[] | undefined;
+  for (const write of writes) {
+    const evidence = readyAfter === undefined ? write.evidence : 'policy';
+    if (evidence === undefined) continue;
+    for (const target of write.targets) {
+      const witness = findWitness(target, evidence);
+      const manager = witness && managerOf(witness);
+      const isReplaced = manager !== undefined && manager !== write.handle.name;
+      const proposals = facts.proposals.get(target.name) ?? [];
+      const containerEvents = facts.events === undefined ? undefined : (facts.events.get(target.name) ?? []);
+      const question = {
+        policy: readyAfter === undefined ? target.policy : withoutWaiting(target.policy),
+        witness,
+        changesRules: evidence !== 'policy' || isReplaced,
+        rulesSinceMs: isReplaced ? Infinity : write.rulesSinceMs,
+        leastObservedMs: readyAfter?.ms,
+      };
+      const verdicts = judgeWorkloads({ ...target, ...facts.agents, proposals, containerEvents }, question);
+      const own = verdicts.map((each) => ({ ...each, target }));
+      if (witness === undefined && readyAfter === undefined) {
+        untried = [...(untried ?? []), ...own];
+      } else {
+        monitored.add(target.name);
+        judged.push(...own);
+      }
+    }
+  }
+  const survey = { writes, facts, monitored, judged, untried, waiting: undefined };
+  if (readyAfter === undefined) return survey;
+
+  const switched = writes.filter(({ current }) => anyPolicyOf(current).spec.mode === 'monitor');
+  const round = planRound(judged, new Set(targetsOf(switched).map(({ name }) => name)));
+  const withRound = draft.toWrites({ ...answers, round });
+  const policies = targetsOf(withRound).map(({ policy }) => policy);
+  return { ...survey, writes: withRound, waiting: findWaiting(judged, policies) };
+}
+
+function targetsOf(writes: readonly PolicyWrite[]): PolicyWrite['targets'] {
+  return writes.flatMap(({ targets }) => targets);
+}
+
+async function readFacts(client: ApiClient, writes: readonly PolicyWrite[]) {
+  const targets = targetsOf(writes);
+  const [agents, proposals, events] = await Promise.all([
+    findAgents(client),
+    listProposals(client, targets),
+    findContainerEvents(client, targets.length === 1 ? targets[0]?.name : undefined),
+  ]);
+  const gaps = targets
+    .filter(({ forbidden }) => forbidden.length > 0)
+    .map(({ forbidden }) => `you may not list ${forbidden.join(', ')}, so the preview is incomplete`);
+  if (!proposals.isComplete)
+    gaps.push(`you may not list ${PROPOSALS.plural}, so the preview lacks what was learned`);
+  const written = targets.flatMap((target) => [findWitness(target, 'policy'), findWitness(target, 'trial')]);
+  const errors = [...errorsOf(written.filter((each) => each !== undefined)), ...proposals.errors];
+  return {
+    agents,
+    proposals: proposals.byNamespace,
+    events: events && Map.groupBy(events, ({ podNamespace }) => podNamespace),
+    /** What could not be read, as clauses. */
+    gaps: [...gaps, ...errors.map(({ message }) => describeUnknownDenials(message))],
+  };
+}
+
+/** A list that cannot be read looks empty, and its workloads would be protected without a verdict. */
+function refuseRound(writes: readonly PolicyWrite[], { gaps }: SurveyFacts): void {
+  for (const { verb, handle, current, restartsEvidence } of writes) {
+    const { unreadable } = anyPolicyOf(current);
+    if (unreadable !== undefined) throw toRoundRefusal(unreadable.cause, 'upgrade the plugin');
+    if (verb !== 'update' || restartsEvidence)
+      throw toRoundRefusal(
+        `${handle.title} has not reported under these rules yet`,
+        'first run this command without --mode and --ready-after, and let the workloads run',
+      );
+  }
+  if (gaps[0] !== undefined)
+    throw toRoundRefusal(
+      gaps[0],
+      'run it as a user who may list pods, workloads and proposals, with a plugin as new as the controller',
+    );
+}
+
+/** The stored policy that has reported what the target will deny. */
+function findWitness({ policy, policies }: PreviewTarget, evidence: Evidence): WorkloadPolicy | undefined {
+  if (evidence === 'none') return undefined;
+  if (evidence === 'trial') return summarizePolicies(policies).clusterTrial;
+  return policies.find(({ metadata }) => metadata.name === policy.metadata.name);
+}
+
+export async function previewSurvey(
+  client: ApiClient,
+  survey: Survey,
+  { initFilesObstacle, shellTargets }: ProtectionDraft,
+): Promise<Pick<Plan, 'notes' | 'question'>> {
+  const { writes, facts, monitored, judged, untried, waiting = new Map() } = survey;
+  const { productNamespaces } = facts.agents;
+  const targets = targetsOf(writes);
+  const context = {
+    productNamespaces,
+    proposals: facts.proposals,
+    offersInitFiles: initFilesObstacle === undefined,
+    offersShells: shellTargets !== undefined,
+  };
+  const tasks = previewTasks(
+    targets.filter(({ name }) => !monitored.has(name)),
+    context,
+  );
+  const isEarly = tasks.length > 0 && writes.some(({ verb }) => verb !== 'update');
+  const losses = writes.flatMap((each) => each.losses);
+  const applies = writes
+    .filter(({ verb }) => verb === 'update')
+    .flatMap(({ handle, current, change }) => describeNextApply(handle, current, change(current)));
+  const switched = [...judged, ...(untried ?? [])]
+    .filter((each) => !waiting.has(each))
+    .map((each) => ({ ...each, template: each.object?.template }));
+  const notes = [
+    ...toWarnings(facts.gaps),
+    ...previewReadiness(judged, waiting, context),
+    ...describeImageExceptions(waiting),
+    ...previewReach(targets, productNamespaces),
+    ...tasks,
+    ...(isEarly ? ['Those commands need the policy, so run them after this command.'] : []),
+    ...previewInitFiles(writes, initFilesObstacle),
+    ...(await previewRefusals(client, targets, productNamespaces)),
+    ...writes.flatMap((each) => each.notes),
+    ...toWarnings([...losses, ...applies]),
+    ...toWarnings(
+      untried ? ['without a time in monitor mode, it is not known which programs protect mode denies'] : [],
+    ),
+    ...(await previewFirstStarts(client, switched)),
+    ...previewRecordings(survey),
+    ...offerRound(survey),
+  ];
+  const asks = untried !== undefined || monitored.size > 0 || losses.length > 0;
+  return { notes, question: asks ? CONTINUE : undefined };
+}
+
+function previewInitFiles(writes: readonly PolicyWrite[], obstacle: InitFilesObstacle): readonly Note[] {
+  if (obstacle === undefined) return offerInitFiles(targetsOf(writes).map(({ policy }) => policy));
+  return writes.some(({ verb }) => verb === 'create') ? [describeObstacle(obstacle)] : [];
+}
+
+function previewRecordings({ writes, waiting }: Survey): Note[] {
+  const switched = writes.filter(({ evidence }) => evidence !== undefined || waiting !== undefined);
+  const warnings = warnOfRecordings(switched.map(({ change, current }) => anyPolicyOf(change(current))));
+  if (warnings.length === 0 || waiting === undefined || waiting.size === 0) return warnings;
+  return ['The arguments of violations are still being recorded. Keep that until no workload waits.'];
+}
+
+function offerRound({ writes, judged, waiting }: Survey): string[] {
+  if (waiting !== undefined) return [];
+  const protecting = writes.filter(({ mode }) => mode === 'protect');
+  if (targetsOf(protecting).some(({ policy }) => policy.spec.exceptions?.some(isWaiting)))
+    return [
+      'Some workloads keep waiting in monitor mode. Only --mode protect --ready-after 7d judges them again.',
+    ];
+  const isPlainSwitch = protecting.every(({ evidence, verb }) => evidence === 'policy' && verb === 'update');
+  if (!isPlainSwitch || judged.every(({ verdict }) => verdict === 'ready')) return [];
+  return [
+    'This also denies in the workloads that are not ready. To let those wait in monitor mode, add --ready-after 7d.',
+  ];
+}

@@ -1,0 +1,402 @@
+// The plan of `protect cluster`. `classifyRequest` decides the kind of change, and each kind has one function here.
+import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
+import {
+  type LabelledNamespace,
+  NAMESPACE_NAME_LABEL,
+  selectClusterPolicies,
+  toManagedPolicy,
+  TRIAL_POLICY_NAME,
+  withTrialAdopted,
+} from '@runtime-enforcer/api/policy/cluster-policy';
+import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
+import {
+  type ClusterWorkloadPolicy,
+  clusterWorkloadPolicyObject,
+  type NamespaceSelector,
+} from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
+import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
+import { labelsOf, recordOf } from '../../base/kube-types.ts';
+import { PluginError } from '../../base/plugin-error.ts';
+import { findExemptNamespaces, hasAgentArgument } from '../../cluster/components.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  CLUSTER_POLICIES,
+  clusterPolicyOf,
+  clusterPolicyOrOutlineOf,
+  listObjects,
+  objectAt,
+  withSpec,
+} from '../../cluster/objects.ts';
+import { counted } from '../../output/named.ts';
+import { describeLost, findLostCopies } from '../rules/lost-violations.ts';
+import {
+  classifyRequest,
+  type ClusterRequest,
+  findUntriedModes,
+  type Trial,
+  withAdoption,
+  withEnforcedRules,
+  withRulesOnTrial,
+} from '../../rules/cluster-trial.ts';
+import { adding, editClusterExceptions } from '../../rules/policy-exceptions.ts';
+import {
+  describeImageSettings,
+  findInitFilesObstacle,
+  INIT_FILES,
+  INIT_FILES_EFFECT,
+  toNewSettings,
+} from './init-files.ts';
+import { clusterScope } from './namespace-policy.ts';
+import { toNamespaceWrite } from './namespace-protection.ts';
+import { type Plan, PLUGIN, toWarnings } from '../plan.ts';
+import { previewPlatform } from './platform-namespaces.ts';
+import {
+  type Answers,
+  describeAdditions,
+  describeNext,
+  type Evidence,
+  type NamespaceState,
+  isOnlyProtectMode,
+  toBlindProtection,
+  type PolicyWrite,
+  type Protection,
+  readNamespaces,
+} from './protection-writes.ts';
+import { rulesSinceOf } from '../../views/workload-readiness.ts';
+import { planDraft } from './protection-plan.ts';
+import { toRoundEdit, toRoundRefusal } from './protection-round.ts';
+import { awaitClusterPolicy } from '../waits.ts';
+import type { Note } from '../../base/terminal.ts';
+import { KUBECTL } from '../../base/programs.ts';
+
+/** What one kind of change does to the rules, and what the user reads about that. */
+interface RuleEdit {
+  readonly apply: (object: KubeObject) => KubeObject;
+  /** Where new exceptions go. */
+  readonly part: 'enforced' | 'trial';
+  /** Set if it adds enforced rules. */
+  readonly evidence?: Evidence;
+  readonly restartsEvidence: boolean;
+  readonly deniesShells: boolean;
+  readonly effect: string | undefined;
+  readonly notes?: readonly string[];
+}
+
+/** The options that only `protect cluster` has. */
+interface ClusterOptions {
+  readonly name: string;
+  readonly namespaceSelector?: NamespaceSelector | undefined;
+  /** The setting only permits, so it needs no trial. */
+  readonly addsInitFiles?: boolean;
+}
+
+/** Writes a ClusterWorkloadPolicy. An existing one keeps what is not given. */
+export async function planClusterProtection(
+  connection: Connection,
+  { name, namespaceSelector, addsInitFiles = false }: ClusterOptions,
+  protection: Protection,
+): Promise<Plan> {
+  const { client } = connection;
+  const [objects, namespaceObjects, exempt, stateOf, learnsTexts, initFilesObstacle] = await Promise.all([
+    listObjects(client, CLUSTER_POLICIES, undefined),
+    listObjects(client, NAMESPACES, undefined),
+    findExemptNamespaces(client),
+    readNamespaces(connection, undefined),
+    hasAgentArgument(client, '--learn-commands'),
+    findInitFilesObstacle(client),
+  ]);
+  if (addsInitFiles && initFilesObstacle !== undefined)
+    throw new PluginError(
+      `cannot add initFiles: Allow, because ${initFilesObstacle}`,
+      'upgrade the chart first',
+    );
+  const existing = objects.find(({ metadata }) => metadata.name === name);
+  const handle = objectAt(connection, CLUSTER_POLICIES, name);
+  const scope = clusterScope(name);
+  const cause = existing && clusterPolicyOrOutlineOf(existing).unreadable?.cause;
+  // Protect mode adopts a trial, which takes its rules.
+  const hasTrial = recordOf(existing?.['spec'])['trial'] !== undefined;
+  if (hasTrial && protection.readyAfter !== undefined)
+    throw toRoundRefusal(
+      `${handle.title} has a trial, and a waiting workload would lose the enforced rules too`,
+      `adopt the trial without --ready-after, or drop it: ${PLUGIN} unprotect ${scope} --trial`,
+    );
+  const needsRules = hasTrial || addsInitFiles || namespaceSelector !== undefined;
+  if (existing && cause !== undefined && !needsRules && isOnlyProtectMode(protection)) {
+    const write = toBlindProtection(handle, existing, cause, (change) => awaitClusterPolicy(handle, change));
+    const draft = {
+      scope,
+      namespaces: [],
+      initFilesObstacle,
+      shellTargets: undefined,
+      toWrites: () => [write],
+      describeNextSteps: () => describeNext('protect', scope, '-A'),
+    };
+    return await planDraft(connection, draft, protection);
+  }
+  const previous = existing && clusterPolicyOf(existing);
+  const current = existing ?? createClusterPolicy(name, toNewSettings(initFilesObstacle));
+  const edit = toRuleEdit(previous, protection, { learnsTexts });
+  function withRequest(object: KubeObject, { exceptions, round }: Omit<Answers, 'converted'>): KubeObject {
+    let edited = edit.apply(object);
+    if (addsInitFiles) edited = withEnforcedRules(edited, INIT_FILES);
+    if (protection.mode !== undefined) edited = withSpec(edited, { mode: protection.mode });
+    if (namespaceSelector !== undefined) edited = withSpec(edited, { namespaceSelector });
+    if (round !== undefined) edited = editClusterExceptions(edited, 'enforced', toRoundEdit(round));
+    return exceptions.length === 0 ? edited : editClusterExceptions(edited, edit.part, adding(exceptions));
+  }
+  const policy = clusterPolicyOf(withRequest(current, { exceptions: [] }));
+
+  const labelled = namespaceObjects.map((each) => ({ name: each.metadata.name, labels: labelsOf(each) }));
+  const others = objects.filter((each) => each !== existing).map(clusterPolicyOf);
+  const before = findWinners(previous ? [previous, ...others] : others, labelled, exempt);
+  const after = findWinners([policy, ...others], labelled, exempt);
+  const covered = [...after.keys()].filter((each) => after.get(each) === policy);
+  const namespaces = covered.map(stateOf);
+  const wasDenying = covered.every(
+    (each) => previous?.spec.mode === 'protect' && before.get(each) === previous,
+  );
+  const evidence = edit.evidence ?? (wasDenying ? undefined : 'policy');
+  // An adoption deletes the violations of the trial, which a later round would need.
+  const losesEvidence = evidence === 'trial' && policy.spec.exceptions.some(isWaiting);
+  let allowed = addsInitFiles ? INIT_FILES_EFFECT : undefined;
+  if (existing === undefined) allowed = describeImageSettings(policy.spec.executables);
+
+  function toWrites({ converted, ...answers }: Answers): readonly PolicyWrite[] {
+    const changed = withRequest(current, answers);
+    const change = (object: KubeObject) => (object === current ? changed : withRequest(object, answers));
+    const write: PolicyWrite = {
+      verb: existing ? 'update' : 'create',
+      handle,
+      current,
+      change,
+      mode: policy.spec.mode,
+      targets: toTargets(clusterPolicyOf(changed), namespaces),
+      evidence: policy.spec.mode === 'protect' ? evidence : undefined,
+      rulesSinceMs: previous === undefined ? Infinity : rulesSinceOf(previous.metadata),
+      restartsEvidence: edit.restartsEvidence || losesEvidence,
+      effects: [allowed, edit.effect].filter((each) => each !== undefined),
+      notes: edit.notes ?? [],
+      losses: describeLosses(before, after, name),
+      wait: awaitClusterPolicy(handle, change),
+    };
+    const conversion = { mode: undefined, converts: true, initFilesObstacle };
+    return [
+      write,
+      ...converted.map((each) => toNamespaceWrite(connection, each, conversion, { exceptions: [] })),
+    ];
+  }
+  const shellTargets = edit.deniesShells ? toShellTargets(policy, namespaces, edit.part) : undefined;
+  const describeNextSteps = () =>
+    edit.part === 'trial' ? describeTrialSteps(scope) : describeNext(policy.spec.mode, scope, '-A');
+  const mistakes = toWarnings(findSelectorMistakes(policy.spec.namespaceSelector, labelled));
+  // An adoption deletes the policies of the trial, and another selector those of the namespaces that it leaves.
+  const lost = Array.from(before).flatMap(([namespace, winner]) =>
+    winner && winner !== after.get(namespace)
+      ? findLostCopies(stateOf(namespace).policies, winner.metadata.name, () => after.get(namespace))
+      : [],
+  );
+  const platform = await previewPlatform(client, policy, namespaces);
+  const notes = [describeReach(covered), ...mistakes, ...platform, ...describeLost(lost)];
+  const draft = { scope, notes, namespaces, shellTargets, initFilesObstacle, toWrites, describeNextSteps };
+  return await planDraft(connection, draft, protection);
+}
+
+function toRuleEdit(
+  previous: ClusterWorkloadPolicy | undefined,
+  request: ClusterRequest,
+  agents: { readonly learnsTexts: boolean },
+): RuleEdit {
+  const change = classifyRequest(previous?.spec, request);
+  switch (change.kind) {
+    case 'create':
+    case 'change-mode':
+      return keepRules(request);
+    case 'add-rules':
+      return addRules(change.additions);
+    case 'start-trial':
+      return agents.learnsTexts && change.additions.shells === 'Deny'
+        ? startRecordingTrial(change.additions, previous?.spec.trial)
+        : startTrial(change.additions, previous?.spec.trial);
+    case 'adopt-trial':
+      refuseUntriedModes(previous?.metadata.name ?? '', change.trial);
+      return adoptTrial(change.trial, change.untried, request);
+  }
+}
+
+/** A new policy begins with the additions, and an existing one has them already. */
+function keepRules({ additions }: ClusterRequest): RuleEdit {
+  return {
+    apply: (object) => withEnforcedRules(object, additions),
+    part: 'enforced',
+    restartsEvidence: false,
+    deniesShells: additions?.shells === 'Deny',
+    effect: describeAdditions(additions),
+  };
+}
+
+function addRules(additions: Settings): RuleEdit {
+  return { ...keepRules({ mode: undefined, additions }), evidence: 'none', restartsEvidence: true };
+}
+
+function startTrial(additions: Settings, running: Trial | undefined): RuleEdit {
+  const rules = describeException({ executables: additions });
+  return {
+    apply: (object) => withRulesOnTrial(object, additions),
+    part: 'trial',
+    // A new trial gets new managed policies, whose age already shows since when its rules report.
+    restartsEvidence: running !== undefined && !hasSettings(running.executables, additions),
+    deniesShells: additions.shells === 'Deny',
+    effect: `On trial, and only reported, as violations of ${TRIAL_POLICY_NAME}: ${rules}. The other rules still deny.`,
+  };
+}
+
+/** With `learning.commands`, the administrator has consented to the recording of texts. */
+function startRecordingTrial(additions: Settings, running: Trial | undefined): RuleEdit {
+  const violationArguments = running?.executables.violationArguments ?? 'Record';
+  const edit = startTrial({ ...additions, violationArguments }, running);
+  if (violationArguments !== 'Record') return edit;
+  return {
+    ...edit,
+    notes: [`Because learning.commands is set, the trial records arguments: ${RECORDING_COST}.`],
+  };
+}
+
+function adoptTrial(trial: Trial, untried: Settings | undefined, { additions }: ClusterRequest): RuleEdit {
+  const exceptions = (trial.exceptions ?? []).map(
+    (each) => `  ${describeScope(each)}: ${describeException(each)}`,
+  );
+  const notes: string[] = [];
+  if ([trial, ...(trial.exceptions ?? [])].some((each) => each.executables?.violationArguments === 'Record'))
+    notes.push('A text that only start-up uses is known only if a pod started during the recording.');
+  if (exceptions.length > 0)
+    notes.push('These exceptions of the trial will apply to all rules:', ...exceptions);
+  notes.push(
+    `Adoption deletes the violations of the trial. To save them, first run: ${PLUGIN} violations -A -o yaml`,
+  );
+  return {
+    apply: (object) => withEnforcedRules(withAdoption(object, trial), untried),
+    part: 'enforced',
+    evidence: untried === undefined ? 'trial' : 'none',
+    restartsEvidence: untried !== undefined,
+    deniesShells: (additions?.shells ?? trial.executables.shells) === 'Deny',
+    effect: `The trial is adopted: ${describeException({ executables: trial.executables })}.`,
+    notes,
+  };
+}
+
+/** @throws PluginError */
+function refuseUntriedModes(name: string, trial: Trial): void {
+  const scopes = findUntriedModes(trial).map(describeScope);
+  if (scopes.length === 0) return;
+  const instead =
+    trial.executables.shells === 'Deny' ? ', or replace it with "executables: {shells: Allow}"' : '';
+  throw new PluginError(
+    `the trial cannot be adopted: it sets a mode for ${scopes.join(', ')}, which was not tried and would apply to all rules`,
+    `remove "mode" from spec.trial.exceptions${instead}: ${KUBECTL} edit clusterworkloadpolicy ${name}`,
+  );
+}
+
+function describeTrialSteps(scope: string): readonly string[] {
+  return [
+    `To watch for violations: ${PLUGIN} violations -w -A`,
+    `To adopt the trial: ${PLUGIN} protect ${scope} --mode protect`,
+    `To drop it: ${PLUGIN} unprotect ${scope} --trial`,
+  ];
+}
+
+/** A managed policy is updated in place, and keeps its name and its violations. */
+function toTargets(
+  policy: ClusterWorkloadPolicy,
+  namespaces: readonly NamespaceState[],
+): PolicyWrite['targets'] {
+  return namespaces.map((state) => {
+    const { clusterWide } = summarizePolicies(state.policies);
+    const managed = toManagedPolicy(policy, state.name);
+    return { ...state, policy: clusterWide ? { ...clusterWide, spec: managed.spec } : managed };
+  });
+}
+
+/** The exceptions of a trial are written through its own managed policy. */
+function toShellTargets(
+  policy: ClusterWorkloadPolicy,
+  namespaces: readonly NamespaceState[],
+  part: RuleEdit['part'],
+): PolicyWrite['targets'] {
+  const targets = toTargets(withTrialAdopted(policy), namespaces);
+  if (part === 'enforced') return targets;
+  return targets.map((target) => {
+    const name = summarizePolicies(target.policies).clusterTrial?.metadata.name ?? TRIAL_POLICY_NAME;
+    const { metadata, spec } = target.policy;
+    const binding = { ...spec.binding, trial: true };
+    return { ...target, policy: { metadata: { ...metadata, name }, spec: { ...spec, binding } } };
+  });
+}
+
+function describeReach(covered: readonly string[]): Note {
+  if (covered.length === 0) return { warning: 'the policy applies to none of the existing namespaces' };
+  return `The policy applies to ${counted(covered.length, 'namespace')}: ${covered.join(', ')}`;
+}
+
+/** The cluster policy that applies in each namespace. */
+type Winners = ReadonlyMap<string, ClusterWorkloadPolicy | undefined>;
+
+function findWinners(
+  policies: readonly ClusterWorkloadPolicy[],
+  namespaces: readonly LabelledNamespace[],
+  exempt: readonly string[],
+): Winners {
+  return new Map(namespaces.map((each) => [each.name, selectClusterPolicies(policies, each, exempt)[0]]));
+}
+
+/** Names the namespaces that leave the policy, and those in which it replaces another one. */
+function describeLosses(before: Winners, after: Winners, name: string): readonly string[] {
+  const changes = Map.groupBy(before.keys(), (namespace) => {
+    const [from, to] = [before, after].map((each) => each.get(namespace)?.metadata.name);
+    if (from === undefined || from === to) return '';
+    return from === name ? 'the policy no longer applies to' : `the policy replaces ${quote(from)} in`;
+  });
+  changes.delete('');
+  return Array.from(
+    changes,
+    ([text, names]) => `${text} ${counted(names.length, 'namespace')}: ${names.join(', ')}`,
+  );
+}
+
+/** The terms of a selector that match no label, so that they select or exclude nothing. */
+function* findSelectorMistakes(
+  { matchLabels = {}, matchExpressions = [] }: NamespaceSelector,
+  namespaces: readonly LabelledNamespace[],
+): Generator<string> {
+  const equalities = Object.entries(matchLabels).map(([key, value]) => ({ key, values: [value] }));
+  for (const { key, values = [] } of [...equalities, ...matchExpressions]) {
+    const known = new Set(
+      namespaces.flatMap(({ name, labels }) =>
+        key === NAMESPACE_NAME_LABEL ? name : (labels.get(key) ?? []),
+      ),
+    );
+    const unknown = values.filter((value) => !known.has(value));
+    if (known.size > 0 && unknown.length === 0) continue;
+    const label = known.size === 0 ? key : unknown.map((value) => `${key}=${value}`).join(' or ');
+    const meant = unknown.filter((value) => namespaces.some(({ name }) => name === value));
+    const hint = `; to match the namespace ${meant.join(', ')} by its name, use the key ${NAMESPACE_NAME_LABEL}`;
+    yield `no namespace has the label ${label}${meant.length > 0 ? hint : ''}`;
+  }
+}
+
+function createClusterPolicy(name: string, executables: Settings): KubeObject {
+  const spec = {
+    mode: 'monitor',
+    namespaceSelector: {},
+    priority: 0,
+    executables,
+    exceptions: [],
+  } as const;
+  return { ...clusterWorkloadPolicyObject({ metadata: { name }, spec }), metadata: { name } };
+}

@@ -1,0 +1,118 @@
+// The pods that protect mode will not start, because no agent can check them.
+import { isProductPod, isStaticPod, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
+import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
+import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { eventsOfPod, imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
+import { labelsOf, type Pod, textOf, textsOf } from '../../base/kube-types.ts';
+import type { Warning } from '../../base/terminal.ts';
+import { ignoreForbidden, listObjects } from '../../cluster/objects.ts';
+import { findWorkloadOf } from '../../cluster/pod-owners.ts';
+import { shellWord } from '../../output/shell-word.ts';
+import { workloadOperand } from '../../rules/policy-exceptions.ts';
+import { findAgents, findContainerEvents, listPolicies } from '../../views/protection-facts.ts';
+import { listWorkloads, ownersIn } from '../../views/workload-pods.ts';
+import { PLUGIN } from '../plan.ts';
+import { listPreviewed, type PreviewTarget } from './protection-preview.ts';
+
+const RUNTIME_CLASSES = { group: 'node.k8s.io', version: 'v1', plural: 'runtimeclasses' };
+/** The usual names of handlers with a kernel of their own. Under other names, only an agent's Event shows it. */
+const SANDBOX_NAME = /gvisor|runsc|kata/i;
+
+/** Names each workload whose next pods the policies of the targets refuse, with the commands that exempt it. */
+export async function previewRefusals(
+  client: ApiClient,
+  allTargets: readonly PreviewTarget[],
+  productNamespaces: ReadonlySet<string> | undefined,
+): Promise<Warning[]> {
+  const targets = allTargets.filter(({ policy: { spec } }) =>
+    [spec, spec.defaultRules, ...spec.rulesByContainer.values(), ...(spec.exceptions ?? [])].some(
+      (each) => each?.mode === 'protect',
+    ),
+  );
+  if (targets.length === 0) return [];
+  const findCause = await readCauses(client, targets);
+  const warnings: Warning[] = [];
+  for (const target of targets) {
+    const { namespace, name } = target.policy.metadata;
+    const owners = ownersIn(target);
+    for (const { title, pods, policies } of listPreviewed(target)) {
+      let cause: string | undefined;
+      const scopes = new Set<string>();
+      for (const pod of pods) {
+        const ofPod = findCause(pod);
+        if (ofPod === undefined || isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces))
+          continue;
+        for (const scope of listRefusedScopes(pod, findWorkloadOf(pod, owners), target.policy, policies)) {
+          cause ??= ofPod;
+          scopes.add(scope);
+        }
+      }
+      if (cause === undefined) continue;
+      warnings.push({
+        warning: `${title}: protect mode refuses to start its pods (${cause}). To let them start unchecked, run:`,
+        details: Array.from(scopes, (scope) => `  ${PLUGIN} policy monitor ${name} ${scope} -n ${namespace}`),
+      });
+    }
+  }
+  return warnings;
+}
+
+/** {@link previewRefusals} for one policy as it will be. */
+export async function previewRefusalsOf(client: ApiClient, policy: WorkloadPolicy): Promise<Warning[]> {
+  const { namespace } = policy.metadata;
+  const [policies = [], workloads, { productNamespaces }] = await Promise.all([
+    listPolicies(client, namespace).catch(ignoreForbidden),
+    listWorkloads(client, namespace),
+    findAgents(client),
+  ]);
+  return await previewRefusals(client, [{ ...workloads.of(namespace), policy, policies }], productNamespaces);
+}
+
+/** Returns a function that says why no agent can check a pod or a pod template, if that is known. */
+async function readCauses(client: ApiClient, targets: readonly PreviewTarget[]) {
+  const hasClasses = targets
+    .flatMap(({ pods = [], workloads }) => [...pods, ...workloads.map(({ template }) => template)])
+    .some(({ spec }) => spec?.runtimeClassName !== undefined);
+  const namespace = targets.length === 1 ? targets[0]?.policy.metadata.namespace : undefined;
+  const [events = [], classes = []] = await Promise.all([
+    findContainerEvents(client, namespace),
+    hasClasses ? listObjects(client, RUNTIME_CLASSES, undefined).catch(ignoreUnreadable) : [],
+  ]);
+  const handlers = new Map(classes.map((each) => [each.metadata.name, textOf(each['handler'])]));
+  const unenforceable = Map.groupBy(
+    events.filter(({ reason }) => reason === CONTAINER_EVENT.notEnforceable),
+    ({ podName }) => podName,
+  );
+  return ({ metadata, spec }: Pod): string | undefined => {
+    const name = spec?.runtimeClassName ?? '';
+    if (SANDBOX_NAME.test(handlers.get(name) ?? name)) return `RuntimeClass ${name} has a kernel of its own`;
+    return eventsOfPod(metadata, spec?.nodeName, unenforceable.get(metadata.name) ?? [])[0]?.message;
+  };
+}
+
+/** For each container that the policy refuses if it cannot be checked: the option that exempts it and its successors. */
+function* listRefusedScopes(
+  pod: Pod,
+  workload: PodWorkload,
+  policy: WorkloadPolicy,
+  policies: readonly WorkloadPolicy[],
+): Generator<string> {
+  const ofPod = {
+    workload,
+    labels: labelsOf(pod),
+    isStatic: isStaticPod(textsOf(pod.metadata.annotations)),
+    hostNetwork: pod.spec?.hostNetwork === true,
+  };
+  for (const [container, image] of imagesOf(pod)) {
+    const { applied } = selectAmong({ ...ofPod, container, image }, policies);
+    if (!applied.some((each) => each.policy === policy && each.mode === 'protect' && each.isRefusable))
+      continue;
+    const scope = narrowestScope({ workloadKind: workload.kind, workloadName: workload.name, image });
+    if (scope?.image !== undefined) yield `--image ${shellWord(scope.image)}`;
+    else yield `--workload ${shellWord(workloadOperand(scope?.workload ?? workload))}`;
+  }
+}

@@ -1,0 +1,305 @@
+// The part of `protect --restrict` that offers an exception to each application that starts shells itself.
+import { readLearnedCalls } from '@runtime-enforcer/api/learning/learned-calls';
+import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
+import {
+  findLearnedStarts,
+  toReportedStart,
+  type ShellStart,
+} from '@runtime-enforcer/api/learning/shell-starts';
+import { isProductPod, isTrial } from '@runtime-enforcer/api/policy/applied-policies';
+import { isMultiCall } from '@runtime-enforcer/api/shell/known-programs';
+import { PROMOTED_FROM_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { advise, type AdvisedExec, type Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { findApplied } from '@runtime-enforcer/api/advice/places';
+import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
+import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import { indentLine } from '../../base/line.ts';
+import { labelsOf } from '../../base/kube-types.ts';
+import { confirm, type Note } from '../../base/terminal.ts';
+import { hasAgentArgument } from '../../cluster/components.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import { counted } from '../../output/named.ts';
+import { imageReasonOf } from '../../views/lasting-scope.ts';
+import { findAgents } from '../../views/protection-facts.ts';
+import { groupByWorkload, parseWorkloadKey } from '../../views/workload-pods.ts';
+import { workloadKeyOf, workloadOfViolation } from '../../views/workload-rows.ts';
+import type { Plan } from '../plan.ts';
+import {
+  findNodeWorkloads,
+  listProposals,
+  previewNodeErrors,
+  type PreviewTarget,
+} from './protection-preview.ts';
+import { type Advice, formatAdvice } from '../../output/advice.ts';
+import { adviseOnRecording } from '../../views/next-steps.ts';
+import {
+  describeCovered,
+  describeOffers,
+  findShellOffers,
+  type ShellOffer,
+} from '../../views/shell-offer.ts';
+import { rulesFor } from '../../views/violation-remedies.ts';
+
+const PLACE = 'preview of --restrict';
+
+export interface OfferRequest {
+  /** Each with the policy that will deny shells in its namespace, under the name by which commands reach it. */
+  readonly targets: readonly PreviewTarget[];
+  /** The user has accepted the exceptions in advance. */
+  readonly isAccepted: boolean;
+}
+
+/** One shell start, from learning or from a violation. */
+type Evidence = ShellStart & AdvisedExec;
+
+interface PlacedOffer extends ShellOffer {
+  /** What `exception` gives up, if no printed command has that cost. */
+  readonly costs: readonly string[];
+  /** What a single yes writes. */
+  readonly exception: PolicyException | undefined;
+}
+
+interface UnseenWorkload {
+  readonly title: string;
+  readonly isPromoted: boolean;
+}
+
+/** Names the workloads that were seen to start a shell themselves, and continues with their exceptions or without. */
+export async function offerShellExceptions(
+  { client }: Connection,
+  { targets, isAccepted }: OfferRequest,
+  makePlan: (exceptions: readonly PolicyException[]) => Promise<Plan>,
+): Promise<Plan> {
+  const [{ byNamespace: proposals }, { productNamespaces }, deniesWithEacces] = await Promise.all([
+    listProposals(client, targets),
+    findAgents(client),
+    hasAgentArgument(client, '--denial-error=EACCES'),
+  ]);
+  const isMonitoring = targets.every(({ policy }) => policy.spec.mode === 'monitor');
+  const offers: PlacedOffer[] = [];
+  const ofPolicies: PlacedOffer[] = [];
+  const unseen: UnseenWorkload[] = [];
+  const ofNode: string[] = [];
+  for (const target of targets) {
+    const own = proposals.get(target.policy.metadata.namespace) ?? [];
+    const promoted = listPromoted(target.policies);
+    const current = toOffers(target, [...findLearned(target, own), ...findReported(target)]);
+    const isNew = (offer: PlacedOffer) =>
+      !current.some((each) => describeCovered(each) === describeCovered(offer));
+    offers.push(...current);
+    // Neither a yes nor `--allow-learned` writes these: a policy's record may be much older than the workload's image.
+    for (const offer of toOffers(target, findLearned(target, promoted)).filter(isNew))
+      ofPolicies.push({ ...offer, exception: undefined, costs: [] });
+    unseen.push(...findUnseen(target, own, promoted, productNamespaces));
+    ofNode.push(...findNodeWorkloads(target, own, productNamespaces));
+  }
+
+  const describe = (some: readonly PlacedOffer[]) =>
+    describeOffers(some, PLACE, (offer) => adviseOnOffer(offer, { isMonitoring })).map(indentLine);
+  const notes: Note[] = [];
+  if (offers.length > 0) notes.push('These applications were seen to start a shell themselves:');
+  notes.push(...describe(offers));
+  if (ofPolicies.length > 0)
+    notes.push(
+      'These applications started a shell before their promotion. This command writes no exception for them:',
+    );
+  notes.push(...describe(ofPolicies));
+  const steps = [...offers, ...ofPolicies].flatMap((offer) => offer.steps);
+  notes.push(
+    ...formatAdvice(adviseOnRecording(steps.filter(isForCluster), PLACE)),
+    ...describeUnseen(unseen, { isMonitoring }),
+  );
+  if (!deniesWithEacces) notes.push(...previewNodeErrors(ofNode));
+  const exceptions = offers.flatMap(({ exception }) => exception ?? []);
+  // Monitor mode can still record the commands, so no question there proposes to open a shell for all of them.
+  const asked = offers.flatMap(({ exception, costs }) =>
+    isMonitoring && costs.length > 0 ? [] : (exception ?? []),
+  );
+  return {
+    notes,
+    async decide(terminal, mayAsk) {
+      if (exceptions.length === 0 || isAccepted) return await makePlan(exceptions);
+      if (mayAsk && asked.length > 0 && (await confirm(terminal, 'Write these exceptions?')))
+        return await makePlan(asked);
+      const plan = await makePlan([]);
+      const later = 'No exception is written. To run a command above, wait until this one has ended.';
+      return { ...plan, notes: [later, ...(plan.notes ?? [])] };
+    },
+  };
+}
+
+function findLearned(target: PreviewTarget, proposals: readonly WorkloadPolicyProposal[]): Evidence[] {
+  const groups = groupByWorkload(target);
+  const evidence: Evidence[] = [];
+  for (const proposal of proposals) {
+    const key = workloadKeyOf(proposal);
+    const workload = proposalWorkload(proposal) && parseWorkloadKey(key);
+    const { template, pods = [], object } = groups.get(key) ?? {};
+    for (const container of proposal.spec.rulesByContainer.keys()) {
+      const observations = proposal.status?.observations.filter((each) => each.containerName === container);
+      const image = observations?.flatMap(({ images = [] }) => images).at(-1);
+      const place = {
+        workloadKind: workload?.kind ?? '',
+        workloadName: workload?.name ?? '',
+        image: image ?? '',
+        imageReason: imageReasonOf(object, container),
+      };
+      for (const start of findLearnedStarts(proposal, container, (template ?? pods[0])?.spec))
+        evidence.push({ ...start, ...place, isLearned: true });
+    }
+  }
+  return evidence;
+}
+
+/** The violations of a trial, or else of the policy itself. */
+function findReported(target: PreviewTarget): Evidence[] {
+  const { policy, policies } = target;
+  const witness =
+    policies.find(isTrial) ?? policies.find(({ metadata }) => metadata.name === policy.metadata.name);
+  if (witness === undefined) return [];
+  const groups = groupByWorkload(target);
+  const reported = (witness.status?.violations ?? []).filter(({ action }) => action === 'monitor');
+  return reported.map((record) => {
+    const imageReason = imageReasonOf(groups.get(workloadOfViolation(record))?.object, record.containerName);
+    return { ...record, ...toReportedStart(record, witness.status?.violations ?? []), imageReason };
+  });
+}
+
+/** Workloads with the same sidecar need one exception. It must outlast the temporary ones. */
+function toOffers({ policy, policies }: PreviewTarget, evidence: readonly Evidence[]): PlacedOffer[] {
+  const future = { metadata: policy.metadata, spec: policy.spec };
+  const steps = advise({ policy: future, policies, nowMs: AFTER_ALL_ENDS }, withoutDoubles(evidence));
+  const offers = findShellOffers(steps).filter(({ entries }) => !entries.every(mayFitListedTexts));
+  return offers.map((offer) => {
+    const { container, scope } = offer;
+    const applied = offer.steps.flatMap(({ options }) => findApplied(options, PLACE) ?? []);
+    const executables = joinSettings({}, ...applied.map(({ settings }) => settings));
+    const served = offer.steps.filter(({ options }) => findApplied(options, PLACE) !== undefined);
+    const reason = describeCallers(served.length > 0 ? served : offer.steps);
+    const exception = { namespace: policy.metadata.namespace, ...scope, container, executables, reason };
+    const costs = new Set(applied.flatMap((option) => (option.kind === 'learnedShell' ? option.costs : [])));
+    return {
+      ...offer,
+      policy,
+      reason,
+      costs: [...costs],
+      exception: applied.length > 0 ? exception : undefined,
+    };
+  });
+}
+
+/** The reason of an exception. Tenants choose the paths, so several callers are only counted. */
+function describeCallers(steps: readonly Guidance[]): string {
+  const callers = [...new Set(steps.map(({ exec }) => exec.caller ?? 'a program'))];
+  const subject = callers.length === 1 ? `${callers.join('')} was` : `${callers.length} programs were`;
+  return `${subject} seen to start a shell`;
+}
+
+function mayFitListedTexts({ kind, lastResort }: ShellOffer['entries'][number]): boolean {
+  return kind === 'recordedSince' || (kind === 'unrecorded' && lastResort === undefined);
+}
+
+/** Learning and a trial see the same execs. Of a text, the source with the higher count is used. */
+function withoutDoubles(evidence: readonly Evidence[]): Evidence[] {
+  const keyOf = (each: Evidence) =>
+    JSON.stringify([
+      each.containerName,
+      narrowestScope(each),
+      each.executablePath,
+      each.caller,
+      each.arguments,
+      each.argumentsTruncated === true,
+    ]);
+  const countOf = (some: readonly Evidence[]) => some.reduce((sum, { count }) => sum + count, 0);
+  return [...Map.groupBy(evidence, keyOf).values()].flatMap((equal) => {
+    const { learned = [], reported = [] } = Object.groupBy(equal, ({ isLearned }) =>
+      isLearned ? 'learned' : 'reported',
+    );
+    const hasText = equal.some((each) => each.arguments !== undefined);
+    return learned.length === 0 || (hasText && countOf(reported) > countOf(learned)) ? reported : learned;
+  });
+}
+
+function isForCluster({ options }: Guidance): boolean {
+  return options.some(({ extent }) => extent === 'cluster');
+}
+
+function adviseOnOffer(
+  { policy, steps, costs }: PlacedOffer,
+  { isMonitoring }: { readonly isMonitoring: boolean },
+): Advice[] {
+  const advice: Advice[] = [];
+  const textless = steps.filter(
+    ({ entry }) => entry?.kind === 'unrecorded' || entry?.kind === 'recordedSince',
+  );
+  if (textless.some(({ exec }) => isMultiCall(exec.executablePath)))
+    advice.push({
+      text: 'That file may have run as an applet that is no shell. Only a violation shows that it needs an exception.',
+    });
+  const [first] = textless;
+  const isRecorded =
+    first !== undefined && isEnabled(rulesFor(policy, first.exec).executables, 'violationArguments');
+  if (isRecorded && textless.some(({ entry }) => entry?.kind === 'unrecorded'))
+    advice.push({ text: 'Its texts are being recorded. "violations" shows those of the next starts.' });
+  if (first !== undefined && !isRecorded && !isForCluster(first))
+    advice.push(...adviseOnRecording([first], PLACE));
+  const consent = isMonitoring ? '--allow-learned' : 'a yes or --allow-learned';
+  if (costs.length > 0) advice.push({ text: `With ${consent}, ${costs.join(' and ')}.` });
+  return advice;
+}
+
+/** The workloads of which learning has seen no caller. */
+function findUnseen(
+  target: PreviewTarget,
+  proposals: readonly WorkloadPolicyProposal[],
+  promoted: readonly WorkloadPolicyProposal[],
+  productNamespaces: ReadonlySet<string> | undefined,
+): UnseenWorkload[] {
+  const { namespace } = target.policy.metadata;
+  const seen = new Set(
+    [...proposals, ...promoted]
+      .filter(({ status }) => status?.observations.some(({ callers }) => callers))
+      .map(workloadKeyOf),
+  );
+  const promotedKeys = new Set(promoted.map(workloadKeyOf));
+  const unseen: UnseenWorkload[] = [];
+  for (const [key, { template, pods }] of groupByWorkload(target)) {
+    const isExempt = (template ? [template] : pods).every((pod) =>
+      isProductPod({ namespace, labels: labelsOf(pod) }, productNamespaces),
+    );
+    if (!seen.has(key) && !isExempt)
+      unseen.push({ title: key.replace('/', ` ${namespace}/`), isPromoted: promotedKeys.has(key) });
+  }
+  return unseen;
+}
+
+function describeUnseen(
+  workloads: readonly UnseenWorkload[],
+  { isMonitoring }: { readonly isMonitoring: boolean },
+): string[] {
+  return Array.from(
+    Map.groupBy(workloads, ({ isPromoted }) => isPromoted),
+    ([isPromoted, some]) => {
+      const problem = isPromoted ? 'No policy records who starts a shell in' : 'Learning has no data on';
+      const subject = `${problem} ${counted(some.length, 'workload')}`;
+      if (isMonitoring) return `${subject}. Monitor mode will report their shells.`;
+      return `${subject}: ${some.map(({ title }) => title).join(', ')}`;
+    },
+  );
+}
+
+/** Promotion has deleted the proposals of these policies. Each is rebuilt from the calls that its policy has kept, if any. */
+function listPromoted(policies: readonly WorkloadPolicy[]): WorkloadPolicyProposal[] {
+  return policies.flatMap((policy) => {
+    const { metadata, spec } = policy;
+    const name = metadata.labels.get(PROMOTED_FROM_LABEL);
+    if (name === undefined) return [];
+    const proposal = { metadata: { ...metadata, name, ownerReferences: [] }, spec };
+    const status = readLearnedCalls(policy);
+    return status === undefined ? proposal : { ...proposal, status };
+  });
+}

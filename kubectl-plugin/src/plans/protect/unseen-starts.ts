@@ -1,0 +1,89 @@
+// Monitor mode reports only what runs. What a workload does at its start, and at its first start on an empty volume, is
+// known only if that start took place under the rules that are about to deny.
+import type { V1PersistentVolumeClaim } from '@kubernetes/client-node';
+import { persistentMounts } from '@runtime-enforcer/api/learning/learning-coverage';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
+import type { Pod, Stored } from '../../base/kube-types.ts';
+import { ignoreForbidden, listObjects, type TypedResource } from '../../cluster/objects.ts';
+import { counted } from '../../output/named.ts';
+import { RULES_SINCE_ANNOTATION } from '../../views/workload-readiness.ts';
+import { toWarnings } from '../plan.ts';
+import type { Warning } from '../../base/terminal.ts';
+
+const CLAIMS: TypedResource<Stored<V1PersistentVolumeClaim>> = {
+  group: '',
+  version: 'v1',
+  plural: 'persistentvolumeclaims',
+};
+
+export interface CheckedWorkload {
+  /** Such as `Deployment shop/web`. */
+  readonly title: string;
+  readonly namespace: string;
+  /** Includes the pods that have finished. */
+  readonly pods: readonly Pod[];
+  readonly template: Pod | undefined;
+  /** Since when its rules report, in milliseconds since 1970. Infinity if they never have. */
+  readonly rulesSinceMs: number;
+}
+
+export function withRulesSince(object: KubeObject, now: Date): KubeObject {
+  // The times of pods have whole seconds.
+  const since = `${now.toISOString().slice(0, 19)}Z`;
+  const annotations = { ...object.metadata.annotations, [RULES_SINCE_ANNOTATION]: since };
+  return { ...object, metadata: { ...object.metadata, annotations } };
+}
+
+/** Warns of the workloads without a pod that is younger than its rules. */
+export function previewRestarts(workloads: readonly CheckedWorkload[]): readonly Warning[] {
+  const titles = workloads
+    .filter(({ pods, rulesSinceMs }) => !pods.some((pod) => isCreatedSince(pod, rulesSinceMs)))
+    .map(({ title }) => title);
+  if (titles.length === 0) return [];
+  const subject = `${counted(titles.length, 'workload')} ${titles.length === 1 ? 'has' : 'have'}`;
+  return toWarnings([
+    `${subject} not started under these rules, and may fail at the next start: ${titles.join(', ')}`,
+  ]);
+}
+
+/** Warns of the workloads that write to a persistent volume, unless one of their claims is younger than the rules. */
+export async function previewFirstStarts(
+  client: ApiClient,
+  workloads: readonly CheckedWorkload[],
+): Promise<readonly Warning[]> {
+  const stateful = workloads.filter(({ template, pods }) => writesPersistentVolume(template ?? pods[0]));
+  if (stateful.length === 0) return [];
+  const namespaces = [...new Set(stateful.map(({ namespace }) => namespace))];
+  const scope = namespaces.length === 1 ? namespaces[0] : undefined;
+  const listed = (await listObjects(client, CLAIMS, scope).catch(ignoreForbidden)) ?? [];
+  const claims = new Map(listed.map((claim) => [objectKey(claim), claim]));
+  const hasNewVolumes = ({ metadata, spec }: Pod, sinceMs: number): boolean => {
+    const names = (spec?.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
+    const own = names.map((name) => claims.get(`${metadata.namespace ?? ''}/${name}`));
+    // A claim with a data source does not begin empty.
+    const isNew = (claim: (typeof own)[number]) =>
+      claim !== undefined && claim.spec?.dataSource === undefined && isCreatedSince(claim, sinceMs);
+    return own.length > 0 && own.every(isNew);
+  };
+  const titles = stateful
+    .filter(({ pods, rulesSinceMs }) => !pods.some((pod) => hasNewVolumes(pod, rulesSinceMs)))
+    .map(({ title }) => title);
+  if (titles.length === 0) return [];
+  return toWarnings([
+    `no first start on an empty persistent volume was seen under these rules, so a new volume may fail in: ${titles.join(', ')}`,
+  ]);
+}
+
+function writesPersistentVolume(pod: Pod | undefined): boolean {
+  const containers = [...(pod?.spec?.initContainers ?? []), ...(pod?.spec?.containers ?? [])];
+  return containers.some(({ name }) => persistentMounts(pod?.spec, name).length > 0);
+}
+
+function isCreatedSince({ metadata }: Stored, sinceMs: number): boolean {
+  return toMs(metadata.creationTimestamp) >= sinceMs;
+}
+
+function toMs(timestamp: string | undefined): number {
+  return Date.parse(timestamp ?? '') || 0;
+}

@@ -1,0 +1,358 @@
+// The plan of `protect workloads` and `unprotect workloads`. workload-steps.ts decides the step of each workload; this
+// module shows all steps in one table, and runs them in batches.
+import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
+import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
+import { printLine, type Terminal } from '../../base/terminal.ts';
+import { PluginError } from '../../base/plugin-error.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  type Change,
+  findObject,
+  ignoreForbidden,
+  listObjects,
+  objectAt,
+  POLICIES,
+  policyOf,
+  toMode,
+  withReadStatus,
+  withSpec,
+} from '../../cluster/objects.ts';
+import { containerNames, parseWorkload, templatePolicy } from '../../cluster/workloads.ts';
+import { counted, shortList } from '../../output/named.ts';
+import { formatClusterCommand } from '../../output/shell-word.ts';
+import { type Column, formatTable } from '../../output/table.ts';
+import { fetchWorkloadFacts } from '../../views/protection-facts.ts';
+import { describeWorkloads, type WorkloadDetails } from '../../views/workload-rows.ts';
+import { changeTemplate, describeRebinding, LOWERS } from './binding.ts';
+import { type Batch, CONTINUE, type Plan, PLUGIN, type PlanStep, toWarnings, type Task } from '../plan.ts';
+import { planPromotion } from '../proposals/promotion.ts';
+import { previewDenials } from './protection-preview.ts';
+import { warnOfRecordings } from './recording.ts';
+import { writeRules } from '../rules/rule-additions.ts';
+import { awaitPods, awaitPolicy } from '../waits.ts';
+import {
+  type AutomaticStep,
+  findActiveDenials,
+  manual,
+  type ManualStep,
+  operandOf,
+  podSpecOf,
+  type WorkloadStep,
+  type StepAction,
+} from './workload-steps.ts';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+
+export const DEFAULT_PARALLEL = 5;
+export const RESULTS = { monitor: 'monitored', protect: 'in protect mode' } as const;
+/** A change of mode replaces no pod, so only the load on the API server limits it. */
+const PARALLEL_MODE_CHANGES = 10;
+const NEVER_RAN = 'no pod seen under its policy';
+
+/** A workload, with what its namespace adds to the decision. */
+export interface Candidate extends WorkloadDetails {
+  readonly isTerminating: boolean;
+  /** It has pods, or a Job that ran under its policy. */
+  readonly hasRun: boolean;
+}
+
+/** One line of the plan. */
+interface Entry<Kind = AutomaticStep> {
+  readonly workload: Candidate;
+  readonly step: Kind;
+}
+
+export interface Rollout {
+  readonly decide: (workload: WorkloadDetails) => WorkloadStep;
+  /** The state after the steps, as in "3 workloads are monitored". */
+  readonly result: string;
+  /** How many workloads replace their pods at the same time. Undefined: all, and nothing is awaited. */
+  readonly parallel: number | undefined;
+  readonly restricts?: boolean;
+  /** A dry run also sends the bindings to policies that do not exist yet, of which admission warns. */
+  readonly previewsBindings?: boolean;
+}
+
+export interface WorkloadPlan extends Plan {
+  readonly planned: readonly Entry[];
+  readonly leftOut: readonly Entry<ManualStep>[];
+}
+
+/** Reads one namespace, or all if it is undefined. `note` receives what cannot be read. */
+export async function listCandidates(
+  { client }: Connection,
+  namespace: string | undefined,
+  note: (line: string) => void,
+): Promise<readonly Candidate[]> {
+  const readNamespaces = async () =>
+    namespace === undefined
+      ? await listObjects(client, NAMESPACES, undefined)
+      : [await findObject(client, { ...NAMESPACES, singular: 'namespace' }, { name: namespace })];
+  const [{ namespaces, forbidden }, objects = []] = await Promise.all([
+    fetchWorkloadFacts(client, namespace, note),
+    readNamespaces().catch(ignoreForbidden),
+  ]);
+  // A policy may be shared with a workload of any kind.
+  if (forbidden.length > 0)
+    throw new PluginError(
+      `you may not list ${forbidden.join(', ')}, so no plan can be made`,
+      'ask an administrator for access, or use promote, bind and policy protect',
+    );
+  const terminating = new Set(objects.map((each) => each?.metadata.deletionTimestamp && each.metadata.name));
+  return namespaces.flatMap((facts) => {
+    const owned = Map.groupBy(facts.workloads, ({ owner }) => owner);
+    return describeWorkloads(facts).map((workload) => {
+      const { row, own, object } = workload;
+      const jobs = (object && owned.get(object.key)) ?? [];
+      const hasRun = row.pods > 0 || jobs.some((job) => labelOf(job) === own?.metadata.name);
+      return { ...workload, hasRun, isTerminating: terminating.has(facts.name) };
+    });
+  });
+}
+
+/** Moves each workload one step towards its own allow-list in protect mode, or back. */
+export function planWorkloads(
+  connection: Connection,
+  workloads: readonly Candidate[],
+  rollout: Rollout,
+): WorkloadPlan {
+  const planned: Entry[] = [];
+  const leftOut: Entry<ManualStep>[] = [];
+  for (const workload of workloads) {
+    const step = rollout.decide(workload);
+    if (step?.kind === 'manual') leftOut.push({ workload, step });
+    else if (step && workload.isTerminating && has({ step }, 'bind', 'unbind', 'wait'))
+      leftOut.push({ workload, step: manual('its namespace is being deleted', []) });
+    else if (step) planned.push({ workload, step: { ...step, remarks: remarksOn({ workload, step }) } });
+  }
+  const unchanged = workloads.length - planned.length - leftOut.length;
+  const counts = `${planned.length} to change, ${leftOut.length} left out, ${unchanged} with nothing to do`;
+  const summary = (terminal: Terminal): void => {
+    const width = terminal.screen?.widths.stdout;
+    if (planned.length > 0) terminal.write(`${formatTable(planned, PLAN_COLUMNS, { width })}\n`);
+    if (leftOut.length > 0) terminal.write(`${formatTable(leftOut, LEFT_OUT_COLUMNS, { width })}\n`);
+    for (const effect of describeEffects(planned, rollout)) printLine(terminal, effect);
+    printLine(terminal, `${counted(workloads.length, 'workload')}: ${counts}.`);
+  };
+  if (planned.length === 0) return { planned, leftOut, summary };
+  const switched = planned.flatMap(({ workload: { own }, step }) =>
+    own && has({ step }, 'protect') ? own : [],
+  );
+  const denials = previewDenials(switched.map((own) => [own, { ...own.spec, mode: 'protect' }] as const));
+  const present = planned.length === 1 ? 'is' : 'are';
+  const verb = rollout.parallel === undefined ? 'will be' : present;
+  const report = {
+    done: [`${counted(planned.length, 'workload')} ${verb} ${rollout.result}.`],
+    would: ['Dry-run completed; no changes were persisted.'],
+  };
+  const notes = [
+    ...toWarnings(describeRisks(planned)),
+    ...warnOfRecordings([...new Set(switched)]),
+    ...denials,
+  ];
+  const steps = [...toBatches(connection, planned, rollout), report];
+  return { planned, leftOut, summary, notes, question: CONTINUE, steps };
+}
+
+const NAME_COLUMNS: readonly Column<Entry<unknown>>[] = [
+  { title: 'NAMESPACE', cell: ({ workload }) => workload.row.namespace },
+  { title: 'WORKLOAD', cell: ({ workload }) => operandOf(workload.row) },
+];
+
+const PLAN_COLUMNS: readonly Column<Entry>[] = [
+  ...NAME_COLUMNS,
+  { title: 'PODS', cell: ({ workload }) => String(workload.row.pods) },
+  { title: 'STEP', cell: ({ step }) => step.actions.join(', ') },
+  { title: 'POLICY', cell: ({ step }) => step.policy },
+  { title: 'LOOK AT', overflow: 'note', cell: ({ step }) => step.remarks.join(', ') || '-' },
+];
+
+const LEFT_OUT_COLUMNS: readonly Column<Entry<ManualStep>>[] = [
+  ...NAME_COLUMNS,
+  { title: 'LEFT OUT BECAUSE', overflow: 'note', cell: ({ step }) => step.reason },
+  { title: 'NEXT STEP', overflow: 'verbatim', cell: ({ step }) => formatClusterCommand(step.command) },
+];
+
+function remarksOn(entry: Entry): readonly string[] {
+  const { workload, step } = entry;
+  const object = has(entry, 'bind', 'unbind') ? workload.object : undefined;
+  const remarks: string[] = [];
+  if (object?.stopsAllPods === true) remarks.push('all pods stop during the rollout');
+  if (has(entry, 'protect') && !workload.hasRun) remarks.push(NEVER_RAN);
+  remarks.push(...step.remarks);
+  if (object?.tool !== undefined) remarks.push(`managed by ${object.tool}`);
+  return remarks;
+}
+
+function* describeEffects(planned: readonly Entry[], { parallel, restricts }: Rollout): Generator<string> {
+  if (planned.some((entry) => has(entry, 'promote')))
+    yield `New policies are in "monitor" mode and have drift: Deny${restricts === true ? ' and conditions' : ''}.`;
+  if (planned.some((entry) => has(entry, 'restrict')))
+    yield 'Conditions keep the programs of start-up, probes and hooks from the application and from kubectl exec.';
+  const restarted = planned.filter(
+    ({ workload: { object }, step }) =>
+      has({ step }, 'bind', 'unbind') && object?.progress && !object.blocker,
+  );
+  const pods = restarted.reduce((sum, { workload }) => sum + workload.row.pods, 0);
+  const pace = parallel === undefined ? 'all at once' : `${counted(parallel, 'workload')} at a time`;
+  if (restarted.length > 0)
+    yield `This replaces ${counted(pods, 'pod')}${restarted.length > 1 ? `, ${pace}` : ''}.`;
+}
+
+/** One line for each risk, with the workloads that share it. */
+function describeRisks(planned: readonly Entry[]): readonly string[] {
+  const risks = planned.flatMap((entry) => risksOf(entry).map((text) => ({ text, title: titleOf(entry) })));
+  return Array.from(
+    Map.groupBy(risks, ({ text }) => text),
+    ([text, group]) => `${shortList(group.map(({ title }) => title))}: ${text}`,
+  );
+}
+
+function risksOf(entry: Entry): readonly string[] {
+  const { own, implicit, object } = entry.workload;
+  const risks = [...entry.step.warnings];
+  if (own === undefined) return risks;
+  const relaxed = { ...own, spec: { ...own.spec, mode: 'monitor' } } as const;
+  const losses: string[] = [];
+  if (has(entry, 'monitor')) losses.push(...describePolicyLosses(own.spec, relaxed.spec, clusterNowMs()));
+  if (has(entry, 'unbind')) {
+    const containers = containerNames(object?.template);
+    losses.push(...describeRebinding([relaxed, ...implicit], containers, [own.metadata.name, undefined]));
+  }
+  risks.push(...losses.map((loss) => `${LOWERS} ${loss}`));
+  if (entry.step.remarks.includes(NEVER_RAN))
+    risks.push('no pod was seen under its policy, so it is not known what protect mode denies');
+  return risks;
+}
+
+type StepsOf = (connection: Connection, entry: Entry) => readonly PlanStep[] | Promise<readonly PlanStep[]>;
+
+function toBatches(connection: Connection, planned: readonly Entry[], rollout: Rollout): readonly Batch[] {
+  const { parallel: rolling = DEFAULT_PARALLEL } = rollout;
+  let finished = 0;
+  const toTask = (entry: Entry, stepsOf: StepsOf): Task => ({
+    title: titleOf(entry),
+    steps: async () => await stepsOf({ ...connection, namespace: entry.workload.row.namespace }, entry),
+    remedy: describeRemedy(entry),
+  });
+  /** The last task of a workload prints the progress. */
+  const toLastTasks = (entries: readonly Entry[], stepsOf: StepsOf): Task[] =>
+    entries.map((entry) => ({
+      ...toTask(entry, stepsOf),
+      done: () => `[${++finished}/${planned.length}] ${titleOf(entry)}: ${entry.step.actions.join(', ')}`,
+    }));
+  const rollOut: StepsOf = async (own, entry) => await roll(own, entry, rollout);
+  const having = (...actions: readonly StepAction[]) => planned.filter((entry) => has(entry, ...actions));
+  const changing = having('restrict', 'protect', 'monitor');
+  const onlyChanging = changing.filter((entry) => !has(entry, 'bind', 'unbind', 'wait'));
+  return [
+    // Denials stop everywhere before the first rollout is awaited.
+    { parallel: PARALLEL_MODE_CHANGES, tasks: changing.map((entry) => toTask(entry, changePolicy)) },
+    { parallel: PARALLEL_MODE_CHANGES, tasks: toLastTasks(onlyChanging, awaitNodes) },
+    // The rollouts of a previous run come first: they count against the limit, and may have failed.
+    { parallel: rolling, tasks: toLastTasks(having('wait'), awaitRollout) },
+    { parallel: rolling, tasks: toLastTasks(having('bind', 'unbind'), rollOut) },
+  ];
+}
+
+async function roll(connection: Connection, entry: Entry, rollout: Rollout): Promise<readonly PlanStep[]> {
+  const { object } = entry.workload;
+  const name = entry.workload.row.proposal ?? '';
+  const { restricts = false, previewsBindings = false } = rollout;
+  const promotion = { name, mode: 'monitor', restricts, deniesDrift: true } as const;
+  const { steps = [] } = has(entry, 'promote') ? await planPromotion(connection, promotion) : {};
+  const { resource, name: workload } = parseWorkload(operandOf(entry.workload.row));
+  const { title, get } = objectAt(connection, resource, workload);
+  const wanted = wantedLabel(entry);
+  async function write(): Promise<void> {
+    const current = await get();
+    const label = templatePolicy(current, resource);
+    if (label === wanted) return;
+    if (label !== labelOf(object))
+      throw new PluginError(`the binding of ${title} has changed since the plan was made`);
+    await changeTemplate(connection.client, resource, current, wanted);
+  }
+  const result: PlanStep[] = steps.map((step) => ({ ...step, isRequired: true }));
+  // A node refuses the containers of a policy that it cannot load, so the binding waits until the nodes have loaded it.
+  if (has(entry, 'bind')) result.push(...awaitNodes(connection, entry));
+  // For a workload that is deployed from git, a dry run sends the binding anyway, so that the change is printed.
+  const isDependent = has(entry, 'promote') && object?.tool === undefined && !previewsBindings;
+  return [...result, { write, isDependent }, ...awaitRollout(connection, entry)];
+}
+
+function changePolicy(connection: Connection, entry: Entry): readonly PlanStep[] {
+  const policy = objectAt(connection, POLICIES, entry.step.policy);
+  function change(object: KubeObject): KubeObject {
+    const startsDenying = has(entry, 'protect') && toModeOf(entry)(object) !== undefined;
+    if (startsDenying && findActiveDenials(withReadStatus(policyOf(object))).length > 0)
+      throw new PluginError('its policy has reported a violation since the plan was made');
+    return toPolicyChange(entry)(object);
+  }
+  if (has(entry, 'restrict'))
+    return [{ write: async () => await writeRules(policy, change, { restartsEvidence: true }) }];
+  const changeMode: Change = (object) => toModeOf(entry)(object) && change(object);
+  return [{ write: async () => await policy.update(changeMode) }];
+}
+
+/** A step that only adds conditions keeps the mode. */
+function toModeOf(entry: Entry): Change {
+  if (has(entry, 'protect')) return toMode('protect');
+  return has(entry, 'monitor', 'bind') ? toMode('monitor') : () => undefined;
+}
+
+/** A policy that has its conditions stays as it is. Throws a PluginError if they cannot be derived any more. */
+function withConditions(object: KubeObject, workload: Candidate): KubeObject {
+  const restriction = restrictPolicy(policyOf(object), podSpecOf(workload));
+  if (restriction.kind === 'impossible') throw new PluginError(restriction.reason);
+  if (restriction.kind === 'present') return object;
+  return withSpec(object, { rulesByContainer: Object.fromEntries(restriction.rulesByContainer) });
+}
+
+function toPolicyChange(entry: Entry): (object: KubeObject) => KubeObject {
+  return (object) => {
+    const restricted = has(entry, 'restrict') ? withConditions(object, entry.workload) : object;
+    return toModeOf(entry)(restricted) ?? restricted;
+  };
+}
+
+function awaitNodes(connection: Connection, entry: Entry): readonly PlanStep[] {
+  const policy = objectAt(connection, POLICIES, entry.step.policy);
+  const { kind, name } = entry.workload.row;
+  const joining = { workload: { kind, name } };
+  return [awaitPolicy(policy, { change: toPolicyChange(entry), joining, isQuiet: true })];
+}
+
+function awaitRollout(connection: Connection, entry: Entry): readonly PlanStep[] {
+  const workload = parseWorkload(operandOf(entry.workload.row));
+  return entry.workload.object?.blocker === undefined
+    ? [awaitPods(connection, workload, wantedLabel(entry))]
+    : [];
+}
+
+function describeRemedy(entry: Entry): string {
+  const remedy = 'resolve the error, and run the same command again to continue';
+  if (!has(entry, 'bind', 'wait') || wantedLabel(entry) === undefined) return remedy;
+  const { row: workload } = entry.workload;
+  return `${remedy}; to unbind it: ${PLUGIN} unprotect ${operandOf(workload)} -n ${workload.namespace}`;
+}
+
+/** The policy that the pod template names after the step. */
+function wantedLabel(entry: Entry): string | undefined {
+  if (has(entry, 'bind')) return entry.step.policy;
+  if (has(entry, 'unbind')) return undefined;
+  return labelOf(entry.workload.object);
+}
+
+function labelOf(object: WorkloadDetails['object']): string | undefined {
+  return object?.template.metadata.labels?.[POLICY_LABEL];
+}
+
+function has({ step }: Pick<Entry, 'step'>, ...actions: readonly StepAction[]): boolean {
+  return actions.some((action) => step.actions.includes(action));
+}
+
+function titleOf({ workload: { row } }: Entry): string {
+  return `${row.namespace} ${operandOf(row)}`;
+}

@@ -1,0 +1,371 @@
+// The steps that give a workload its own allow-list, or take it away. Every step follows from the objects in the
+// cluster, so an interrupted command resumes by deciding again.
+import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
+import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
+import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
+import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
+import { isReported } from '@runtime-enforcer/api/status/confirmation';
+import { type LabelSelector, matchesLabels } from '@runtime-enforcer/kube/label-selector';
+import { labelsOf, type Pod } from '../../base/kube-types.ts';
+import { shortList } from '../../output/named.ts';
+import type { WorkloadRow } from '../../output/workload-row.ts';
+import { statusErrorOf } from '../../cluster/objects.ts';
+import { type BindingStep, findBindingStep, toExportCommand } from '../../views/binding-step.ts';
+import { summarizeProposal } from '../../views/proposal-summary.ts';
+import type { WorkloadDetails } from '../../views/workload-rows.ts';
+import { containerNames } from '../../cluster/workloads.ts';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+
+/** `restrict` adds conditions to a policy. `wait`: for a rollout that has begun. `protect` and `monitor` set the mode of the policy. */
+export type StepAction = 'promote' | 'restrict' | 'bind' | 'wait' | 'protect' | 'monitor' | 'unbind';
+
+export interface AutomaticStep {
+  readonly kind: 'automatic';
+  /** In order. */
+  readonly actions: readonly StepAction[];
+  readonly policy: string;
+  /** What the user should know before it is taken. */
+  readonly remarks: readonly string[];
+  /** Like `remarks`, but as whole sentences below the table. */
+  readonly warnings: readonly string[];
+}
+
+export interface ManualStep {
+  readonly kind: 'manual';
+  readonly reason: string;
+  /** The arguments of the plugin's command that helps; empty if there is none. */
+  readonly command: readonly string[];
+  /** `--ignore-gaps` makes the step automatic. */
+  readonly hasGaps?: true;
+}
+
+const FOREIGN_POLICY = 'it names a policy that was not made for it';
+
+/** Undefined: nothing is left to do. */
+export type WorkloadStep = AutomaticStep | ManualStep | undefined;
+
+interface StepOptions {
+  /** Promote a proposal although learning has gaps. */
+  readonly ignoresGaps?: boolean;
+  /** Promote it with conditions, or add them to its policy. */
+  readonly restricts?: boolean;
+}
+
+/** Whether the labels of the workload itself match. */
+export function isSelected({ object }: WorkloadDetails, selector: LabelSelector | undefined): boolean {
+  return selector === undefined || (object !== undefined && matchesLabels(selector, object.labels));
+}
+
+/** What `protect --mode MODE` does. Protect mode is only for workloads that are already monitored. */
+export function findStep(
+  workload: WorkloadDetails,
+  mode: PolicyMode,
+  options: StepOptions = {},
+): WorkloadStep {
+  if (workload.row.state === 'exempt') return undefined;
+  const policy = workload.own ?? workload.intended;
+  if (policy !== undefined && !isReadable(policy)) {
+    const { name, namespace } = policy.metadata;
+    const isSwitch = mode === 'protect' && workload.own?.spec.mode === 'monitor';
+    return manual('its policy cannot be read', isSwitch ? ['policy', 'protect', name, '-n', namespace] : []);
+  }
+  const step = findModeStep(workload, mode, options);
+  if (options.restricts !== true || policy === undefined || step?.kind === 'manual') return step;
+  return withRestriction(workload, policy, step);
+}
+
+function findModeStep(workload: WorkloadDetails, mode: PolicyMode, options: StepOptions): WorkloadStep {
+  const step = findMonitorStep(workload, options);
+  if (mode === 'monitor' || step?.kind === 'manual') return step;
+  if (step === undefined) return findProtectStep(workload);
+  const reason = step.actions.includes('wait') ? 'its rollout is not complete' : 'it is not monitored yet';
+  const flags = options.restricts === true ? ['--restrict'] : [];
+  return manual(
+    reason,
+    findGitCommand(workload, step, flags) ?? commandFor(workload.row, 'protect', ...flags),
+  );
+}
+
+/** Replaces `protect` for a workload that a tool applies from a repository, if the step would add a label to it. */
+export function findGitCommand(
+  workload: WorkloadDetails,
+  { actions }: AutomaticStep,
+  promotionFlags: readonly string[] = [],
+): readonly string[] | undefined {
+  const { row, object } = workload;
+  if (object?.tool === undefined || !actions.includes('bind')) return undefined;
+  if (!actions.includes('promote')) return findBinding(workload)?.command;
+  return toExportCommand(row.proposal ?? '', row.namespace, promotionFlags);
+}
+
+/** Undefined unless a policy was made for the workload. */
+export function findBinding({ row, object, intended }: WorkloadDetails): BindingStep | undefined {
+  return intended && findBindingStep({ operand: operandOf(row), tool: object?.tool }, intended.metadata);
+}
+
+/** The command that shows why a workload is not enforced. `status --pods` has no line for a pod template. */
+export function findCauseCommand({ row, missingPolicy }: WorkloadDetails): readonly string[] {
+  return missingPolicy !== undefined && row.pods === 0
+    ? ['doctor']
+    : ['status', '--pods', '-n', row.namespace];
+}
+
+/** The pods that `autoBind` of the workload's policy has missed. Undefined if the workload is not bound in this way. */
+export function findMissedPods({ object, pods, intended }: WorkloadDetails): readonly Pod[] | undefined {
+  const hasLabel = (pod: Pod): boolean => pod.metadata.labels?.[POLICY_LABEL] !== undefined;
+  if (intended?.spec.binding.autoBind !== true || (object !== undefined && hasLabel(object.template)))
+    return undefined;
+  return pods.filter((pod) => !hasLabel(pod) && pod.metadata.deletionTimestamp === undefined);
+}
+
+/** The pod spec in which the probes and hooks of a workload are found. */
+export function podSpecOf({ object, pods }: WorkloadDetails): Pod['spec'] {
+  return (object?.template ?? pods[0])?.spec;
+}
+
+/** Puts the conditions before the other actions for a policy that exists. */
+function withRestriction(
+  workload: WorkloadDetails,
+  policy: WorkloadPolicy,
+  step: AutomaticStep | undefined,
+): WorkloadStep {
+  const { name, namespace } = policy.metadata;
+  const restriction = restrictPolicy(policy, podSpecOf(workload));
+  if (restriction.kind === 'present') return step;
+  // The alternative: `shells: Deny` needs no learned callers, and leaves the allow-list as it is.
+  const denyShells = ['policy', 'set', name, restriction.container, 'shells=Deny', '-n', namespace];
+  if (restriction.kind === 'impossible') return manual(restriction.reason, denyShells);
+  if (workload.ownUsers.length > 1) return manual(describeSharing(workload), denyShells);
+  const actions: readonly StepAction[] = ['restrict', ...(step?.actions ?? [])];
+  const warnings = [...restriction.warnings];
+  if (policy.spec.mode === 'protect' || actions.includes('protect'))
+    warnings.push('the conditions deny at once, and it is not known what it has run since it was learned');
+  return { kind: 'automatic', actions, policy: name, remarks: step?.remarks ?? [], warnings };
+}
+
+/** What `unprotect` does: it returns to monitor mode, and then, unless `mode` is given, unbinds. */
+export function findStepBack(workload: WorkloadDetails, mode: 'monitor' | undefined): WorkloadStep {
+  const { row, object, own } = workload;
+  if (row.state === 'exempt') return undefined;
+  if (own !== undefined)
+    return mode === undefined ? findUnbindStep(workload, own) : findRelaxStep(workload, own);
+  const isLabelled = object !== undefined && labelOf(object.template) !== undefined;
+  return mode === undefined && isLabelled ? manual(FOREIGN_POLICY, commandFor(row, 'unbind')) : undefined;
+}
+
+function findUnbindStep(workload: WorkloadDetails, own: WorkloadPolicy): WorkloadStep {
+  const { row, object, intended } = workload;
+  const isDenying = own.spec.mode === 'protect';
+  const monitorCommand = isDenying ? commandFor(row, 'unprotect', '--mode', 'monitor') : [];
+  if (own.spec.binding.autoBind) return manual('its policy binds it automatically', monitorCommand);
+  if (object === undefined || row.kind === 'Job')
+    return manual('its pods name the policy themselves', monitorCommand);
+  // `protect` could not restore such a binding.
+  if (own !== intended) return manual(FOREIGN_POLICY, commandFor(row, 'unbind'));
+  if (workload.ownUsers.length > 1) return manual(describeSharing(workload), commandFor(row, 'unbind'));
+
+  const { template, blocker, progress } = object;
+  const actions: StepAction[] = [];
+  if (isDenying) actions.push('monitor');
+  if (labelOf(template) !== undefined) actions.push('unbind');
+  else if (progress && blocker === undefined) actions.push('wait');
+  if (actions.length === 0) return undefined;
+  return automatic(actions, own.metadata.name, blocker === undefined ? [] : [`its pods stay: ${blocker}`]);
+}
+
+/** The executables of active violations that protect mode would deny. Acknowledged violations are meant to be denied. */
+export function findActiveDenials({ metadata, spec, status }: WorkloadPolicy): readonly string[] {
+  if (status === undefined) return [];
+  const denied = deniedExecs({
+    metadata,
+    spec: { ...spec, mode: 'protect' },
+    status: { ...status, acknowledgedViolations: [] },
+  });
+  return [...new Set(denied.map(({ executable }) => executable))];
+}
+
+function findMonitorStep(workload: WorkloadDetails, options: StepOptions): WorkloadStep {
+  const { object, own, intended, proposal } = workload;
+  const label = object && labelOf(object.template);
+  if (label !== undefined && own === undefined) {
+    const isMissing = workload.missingPolicy !== undefined;
+    const reason = isMissing ? 'the policy that it names is missing' : 'it names a policy for many pods';
+    return manual(reason, isMissing ? findCauseCommand(workload) : []);
+  }
+  // Without a label in the template, `own` is that of the pods: they are bound at admission, or about to be replaced.
+  const isBeingUnbound = object !== undefined && label === undefined && own === intended;
+  if (own !== undefined && (!isBeingUnbound || own.spec.binding.autoBind))
+    return findRolloutStep(workload, own);
+  if (intended !== undefined) return findBindStep(workload, intended);
+  if (proposal !== undefined) return findPromoteStep(workload, proposal, options);
+  return manual('it has no proposal', []);
+}
+
+function findPromoteStep(
+  workload: WorkloadDetails,
+  proposal: WorkloadPolicyProposal,
+  { ignoresGaps = false, restricts = false }: StepOptions,
+): WorkloadStep {
+  const { row, object } = workload;
+  const { gaps, concerns } = summarizeProposal(proposal, object?.template.spec);
+  const strengthened = strengthenProposal(proposal, object?.template.spec, { restricts, deniesDrift: true });
+  const promoted = promote(strengthened.ok ? strengthened.proposal : proposal, 'monitor');
+  if (!promoted.ok) return manual('its policy would have an invalid name', reviewCommand(row));
+  const obstacle = findBindObstacle(workload, promoted.value);
+  if (obstacle !== undefined) return manual(obstacle, reviewCommand(row));
+  if (gaps.length > 0 && !ignoresGaps)
+    return { ...manual(`gaps in learning: ${gaps.join(', ')}`, reviewCommand(row)), hasGaps: true };
+  if (!strengthened.ok) return manual('it cannot be restricted', reviewCommand(row));
+  const remarks = [...gaps, ...concerns];
+  if (strengthened.conditionWarnings.length > 0) remarks.push('conditions');
+  remarks.push(...strengthened.remarks);
+  const step = automatic(['promote', 'bind'], promoted.value.metadata.name, remarks);
+  return { ...step, warnings: [...strengthened.driftNotes, ...strengthened.conditionWarnings] };
+}
+
+function findBindStep(workload: WorkloadDetails, policy: WorkloadPolicy): WorkloadStep {
+  const { row, object } = workload;
+  const { name } = policy.metadata;
+  const obstacle = findBindObstacle(workload, policy);
+  if (obstacle === undefined) return automatic(['bind'], name);
+  const isBindable = row.kind !== 'Job' && row.kind !== 'Pod' && (object !== undefined || row.pods > 0);
+  return manual(obstacle, isBindable ? (findBinding(workload)?.command ?? []) : []);
+}
+
+function findBindObstacle({ row, object, implicit }: WorkloadDetails, policy: WorkloadPolicy) {
+  if (!implicit.every(isReadable)) return 'a policy of its namespace cannot be read';
+  if (object === undefined) return 'it is no Deployment, StatefulSet, DaemonSet or CronJob that exists';
+  const { keeper, blocker, progress, template } = object;
+  if (blocker !== undefined) return blocker;
+  if (keeper !== undefined) return `${keeper} owns it, and may remove the label`;
+  if (progress?.isReported === true && !progress.isDone)
+    return 'not all of its pods are current and available';
+  if (policy.spec.mode === 'protect' || containersIn(policy, 'protect').length > 0)
+    return 'its policy is in protect mode, and would deny at once';
+  const labels = labelsOf(template);
+  const [loss] = describePodLosses(
+    { labels, policies: implicit },
+    {
+      labels: new Map([...labels, [POLICY_LABEL, policy.metadata.name]]),
+      policies: [policy, ...implicit],
+    },
+    containerNames(template).map((container) => ({
+      container,
+      workload: { kind: row.kind, name: row.name },
+    })),
+    clusterNowMs(),
+  );
+  return loss && `it would lose protection: ${loss}`;
+}
+
+function findRolloutStep(
+  { object, pods }: WorkloadDetails,
+  { metadata, spec }: WorkloadPolicy,
+): WorkloadStep {
+  const hasOldPods = pods.some(
+    (pod) => pod.metadata.deletionTimestamp === undefined && labelOf(pod) !== metadata.name,
+  );
+  const progress = object?.progress;
+  if (object === undefined || labelOf(object.template) === undefined || object.blocker !== undefined)
+    return hasOldPods ? manual('some pods are older than its binding; replace them', []) : undefined;
+  if (progress === undefined || (spec.mode === 'protect' && !hasOldPods)) return undefined;
+  // One unavailable pod among running ones is no sign of a failed rollout.
+  const isRolling = progress.updated < progress.total || (progress.total > 0 && progress.available === 0);
+  return hasOldPods || (progress.isReported && isRolling) ? automatic(['wait'], metadata.name) : undefined;
+}
+
+function findProtectStep(workload: WorkloadDetails): WorkloadStep {
+  const { row, own } = workload;
+  if (own === undefined || own.spec.mode === 'protect') return undefined;
+  const { metadata } = own;
+  const where = ['-n', row.namespace];
+  if (row.state === 'notEnforceable' || (row.state === 'unknown' && row.pods > 0))
+    return manual(row.note, ['status', '--pods', ...where]);
+  if (!isReported(own)) {
+    const reason = statusErrorOf(own)
+      ? 'the status of its policy cannot be read'
+      : 'nodes have not reported its policy';
+    return manual(reason, ['policy', 'show', metadata.name, ...where]);
+  }
+  const denied = findActiveDenials(own);
+  if (denied.length > 0)
+    return manual(`protect mode would deny ${shortList(denied, 'violations')}`, violationsCommand(row));
+  const remarks = row.state === 'withoutPolicy' ? [row.note] : [];
+  remarks.push(...describeOwnModes(own, 'monitor'));
+  return findSharing(workload, own, 'protect') ?? automatic(['protect'], metadata.name, remarks);
+}
+
+function findRelaxStep(workload: WorkloadDetails, policy: WorkloadPolicy): WorkloadStep {
+  const { name, namespace } = policy.metadata;
+  const remarks = describeOwnModes(policy, 'protect');
+  if (policy.spec.mode === 'protect')
+    return findSharing(workload, policy, 'monitor') ?? automatic(['monitor'], name, remarks);
+  const [container] = containersIn(policy, 'protect');
+  if (container === undefined) return undefined;
+  const command =
+    container === OTHER_CONTAINERS ? ['show', name] : ['monitor', name, '--container', container];
+  return manual(remarks.join(), ['policy', ...command, '-n', namespace]);
+}
+
+/** The containers whose own mode overrides that of the policy. */
+function containersIn({ spec }: WorkloadPolicy, mode: PolicyMode): readonly string[] {
+  return [...allRules(spec)].filter(([, rules]) => rules.mode === mode).map(([name]) => name);
+}
+
+function describeOwnModes(policy: WorkloadPolicy, mode: PolicyMode): readonly string[] {
+  const names = containersIn(policy, mode);
+  return names.length === 0 ? [] : [`container ${shortList(names)} stays in ${mode} mode`];
+}
+
+function findSharing(
+  workload: WorkloadDetails,
+  { metadata }: WorkloadPolicy,
+  mode: PolicyMode,
+): WorkloadStep {
+  if (workload.ownUsers.length <= 1) return undefined;
+  return manual(describeSharing(workload), ['policy', mode, metadata.name, '-n', metadata.namespace]);
+}
+
+function describeSharing({ ownUsers }: WorkloadDetails): string {
+  return `its policy is shared by ${shortList(ownUsers)}`;
+}
+
+/** `deployment/web` */
+export function operandOf({ kind, name }: Pick<WorkloadRow, 'kind' | 'name'>): string {
+  return `${kind.toLowerCase()}/${name}`;
+}
+
+export function commandFor(row: WorkloadRow, command: string, ...more: readonly string[]): readonly string[] {
+  return [command, operandOf(row), ...more, '-n', row.namespace];
+}
+
+export function violationsCommand(row: WorkloadRow): readonly string[] {
+  return ['violations', '--workload', operandOf(row), '-n', row.namespace];
+}
+
+export function reviewCommand({ proposal = '', namespace }: WorkloadRow): readonly string[] {
+  return ['proposal', 'review', proposal, '-n', namespace];
+}
+
+function labelOf({ metadata }: Pod): string | undefined {
+  const label = metadata.labels?.[POLICY_LABEL];
+  return label === '' ? undefined : label;
+}
+
+function automatic(
+  actions: readonly StepAction[],
+  policy: string,
+  remarks: readonly string[] = [],
+): AutomaticStep {
+  return { kind: 'automatic', actions, policy, remarks, warnings: [] };
+}
+
+export function manual(reason: string, command: readonly string[]): ManualStep {
+  return { kind: 'manual', reason, command };
+}

@@ -1,0 +1,198 @@
+// The part of the preview that a team works through: for each workload, what the policy does not allow, why, and the
+// command that resolves it.
+import { withSettings } from '@runtime-enforcer/api/policy/effective-rules';
+import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
+import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
+import { scopeFor } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
+import { listPrinted } from '@runtime-enforcer/api/advice/places';
+import { indentLine, type Line } from '../../base/line.ts';
+import type { Warning } from '../../base/terminal.ts';
+import { type Advice, formatAdvice } from '../../output/advice.ts';
+import { counted } from '../../output/named.ts';
+import { adviseOnNeed, listAllowCommands } from '../../views/next-steps.ts';
+import { type InitFilling, MAX_INIT_MOUNTS } from '../../views/pod-volumes.ts';
+import { explainCommand } from '../../views/violation-list-steps.ts';
+import { followsDefault, grantCommand, guide, rulesFor } from '../../views/violation-remedies.ts';
+import { findFindings, type Finding } from '../../views/workload-findings.ts';
+import type { WorkloadObject } from '../../views/workload-pods.ts';
+import { imageReasonOf } from '../../views/lasting-scope.ts';
+import { INIT_FILES, initFilesCommand } from './init-files.ts';
+import { PLUGIN } from '../plan.ts';
+import type { PreviewTarget } from './protection-preview.ts';
+
+/** For each workload. The next preview shows the further ones. */
+const SHOWN_FILES = 10;
+const HOST_FILES = { foreignRoot: 'Allow' } as const;
+
+export interface TaskContext {
+  readonly productNamespaces: ReadonlySet<string> | undefined;
+  /** By namespace. Undefined: only specs count, because the policy does not apply to all pods. */
+  readonly proposals: ReadonlyMap<string, readonly WorkloadPolicyProposal[]> | undefined;
+  /** The cluster accepts `initFiles`. */
+  readonly offersInitFiles: boolean;
+  /** The same preview has an offer for the shells of applications. */
+  readonly offersShells: boolean;
+}
+
+/** One warning for each workload that needs something. */
+export function previewTasks(targets: readonly PreviewTarget[], context: TaskContext): Warning[] {
+  const warnings: Warning[] = [];
+  for (const target of targets) {
+    const { namespace, name } = target.policy.metadata;
+    const policy = withLastingExceptions(target.policy);
+    const witnesses = context.proposals === undefined ? [] : target.policies;
+    const sources = {
+      ...target,
+      policy,
+      policies: [...target.policies.filter(({ metadata }) => metadata.name !== name), policy],
+      violations: witnesses.flatMap(({ status }) => status?.violations ?? []),
+      acknowledged: witnesses
+        .flatMap(({ status }) => status?.acknowledgedViolations ?? [])
+        .map(({ violation }) => violation),
+      proposals: context.proposals?.get(namespace) ?? [],
+    };
+    for (const [key, all] of findFindings(sources, context.productNamespaces)) {
+      const execs = context.offersShells ? all.map(({ exec }) => exec) : [];
+      const steps = guide(policy, [], execs);
+      const findings = all.filter((_, index) => steps[index]?.entry === undefined);
+      if (findings.length === 0) continue;
+      const tasks = findings
+        .slice(0, SHOWN_FILES)
+        .map((finding) => ({ finding, advice: adviseOn(finding, policy, target.policies, context) }));
+      const details = formatTasks(tasks);
+      const further = findings.length - SHOWN_FILES;
+      if (further > 0)
+        details.push(`The next preview shows ${counted(further, 'further file')}, once these are resolved.`);
+      const warning = `${key.replace('/', ` ${namespace}/`)} runs what the policy does not allow:`;
+      warnings.push({ warning, details: details.map(indentLine) });
+    }
+  }
+  return warnings;
+}
+
+/** The command that allows the file, or else one that shows more of it. None if no command helps. */
+export function findFirstCommand(
+  finding: Finding,
+  object: WorkloadObject | undefined,
+  target: PreviewTarget,
+  context: TaskContext,
+): string[] {
+  const exec = { ...finding.exec, imageReason: imageReasonOf(object, finding.exec.containerName) };
+  const advice = adviseOn(
+    { ...finding, exec },
+    withLastingExceptions(target.policy),
+    target.policies,
+    context,
+  );
+  return advice.flatMap(({ commands = [] }) => commands).slice(0, 1);
+}
+
+/** A task remains while an exception with an end covers it. */
+function withLastingExceptions(policy: WorkloadPolicy): WorkloadPolicy {
+  const exceptions = (policy.spec.exceptions ?? []).filter(({ until }) => until === undefined);
+  return { ...policy, spec: { ...policy.spec, exceptions } };
+}
+
+/** The files that need the same are listed together. */
+function formatTasks(tasks: readonly { finding: Finding; advice: readonly Advice[] }[]): Line[] {
+  const groups = Map.groupBy(tasks, ({ advice }) => JSON.stringify(advice));
+  return [...groups.values()].flatMap((equal) => [
+    ...equal.map(({ finding }) => describeFinding(finding)),
+    ...formatAdvice(equal[0]?.advice ?? []).map(indentLine),
+  ]);
+}
+
+function describeFinding(finding: Finding): string {
+  const { containerName, executablePath, loadedAs } = finding.exec;
+  const use = `Container ${containerName} ${loadedAs === 'Library' ? 'loads' : 'starts'}`;
+  switch (finding.source) {
+    case 'host':
+      return `${use} files of the host, as its spec shows.`;
+    case 'spec':
+      return `${use} ${executablePath} from volume ${finding.volume}, as its spec shows.`;
+    case 'violation':
+      return `${use} ${executablePath}, as a violation shows.`;
+    case 'learning':
+      return `${use} ${executablePath}, as learning has seen.`;
+  }
+}
+
+function adviseOn(
+  finding: Finding,
+  policy: WorkloadPolicy,
+  neighbours: readonly WorkloadPolicy[],
+  { offersInitFiles }: TaskContext,
+): Advice[] {
+  const { exec } = finding;
+  const commandFor = (settings: typeof HOST_FILES | typeof INIT_FILES) =>
+    grantCommand(policy, exec.containerName, settings, scopeFor(policy, exec));
+  if (finding.source === 'host') {
+    const text = `To allow them, at the cost that ${describeCosts(HOST_FILES).join(' and ')}:`;
+    return [{ text, commands: [commandFor(HOST_FILES)] }];
+  }
+
+  const rules = rulesFor(policy, exec);
+  const isSettingEnough = decideRecorded(withSettings(rules, INIT_FILES), exec).outcome !== 'violation';
+  if (offersInitFiles && isSettingEnough && rules.executables?.initFiles === undefined) {
+    const command = followsDefault(policy, exec.containerName)
+      ? initFilesCommand(policy)
+      : commandFor(INIT_FILES);
+    return [
+      {
+        text: 'An init container fills that volume. To allow what init containers left:',
+        commands: [command],
+      },
+    ];
+  }
+  if (finding.source !== 'spec') {
+    const asked = finding.source === 'learning' ? ({ ...exec, isLearned: true } as const) : exec;
+    return guide(policy, neighbours, [asked]).flatMap((step) => describeGuidance(finding, step));
+  }
+
+  // The setting is refused or unknown here, so the remedy has to do without it.
+  const { initFile: _assumed, ...plain } = exec;
+  const steps = guide(policy, neighbours, [{ ...plain, isInSpec: true }]);
+  const cause =
+    exec.readOnlyVolume === true
+      ? 'The policy does not allow that volume.'
+      : describeFilling(finding.filling);
+  return [
+    { text: cause },
+    ...adviseOnNeed(steps, 'preview', listAllowCommands(steps, 'preview', finding.twin)),
+  ];
+}
+
+/** Why a file on a writable volume does not count as one that an init container left. */
+function describeFilling(filling: InitFilling | undefined): string {
+  switch (filling?.kind) {
+    case 'inMemory':
+      return 'The volume is in memory, and initFiles covers only an emptyDir on disk. Remove its medium, or allow the path.';
+    case 'afterSidecar':
+      return `Sidecar ${filling.sidecar} can write the volume before the init containers have filled it. Start the sidecar after them, or allow the path.`;
+    case 'tooMany':
+      return `initFiles covers at most ${MAX_INIT_MOUNTS} mounts of a container. Mount fewer such volumes, or allow the path.`;
+    case 'left':
+    case undefined:
+      return 'The container can write that volume.';
+  }
+}
+
+/** Where the table of places leaves the preview no option, it points to the evidence. */
+function describeGuidance(finding: Finding, step: Guidance): Advice[] {
+  const { suspicion, policy } = step;
+  const { namespace } = policy.metadata;
+  const signs = suspicion === undefined ? [] : [{ text: `Check it first: ${suspicion.why}.` }];
+  if (listPrinted(step.options, 'preview').length > 0)
+    return [...signs, ...adviseOnNeed([step], 'preview', listAllowCommands([step], 'preview'))];
+  if (finding.source === 'learning') {
+    // `explain` knows a file only from its violations.
+    const text =
+      'Monitor mode reports its next start, and the preview then shows more. To see what was learned:';
+    return [...signs, { text, commands: [`${PLUGIN} proposal review ${finding.proposal} -n ${namespace}`] }];
+  }
+  const commands = [explainCommand(namespace, finding.exec)];
+  return [...signs, { text: 'To see why it is a violation, and what would allow it:', commands }];
+}

@@ -1,0 +1,126 @@
+// The notes of a command about the exceptions that it grants or withdraws: whom they cover, and what stays allowed
+// without them.
+import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
+import { containsScope, grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { type Settings, splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
+import { formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
+import type { ApiClient } from '@runtime-enforcer/kube/api-client';
+import { describeEnd } from '../../base/duration.ts';
+import { counted } from '../../output/named.ts';
+import {
+  type CheckedContainer,
+  type ExceptionHolder,
+  fetchCheckedContainers,
+  findCovered,
+} from '../../views/exception-coverage.ts';
+import { findImageReason, IMAGE_REASONS, readWorkloadOrigin } from '../../views/lasting-scope.ts';
+import { remedyCommand } from '../../views/violation-remedies.ts';
+import { PLUGIN } from '../plan.ts';
+import type { Note } from '../../base/terminal.ts';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+
+/** Describes whom each exception covers now. The exceptions all have the same namespace, or none. */
+export async function describeCoverage(
+  client: ApiClient,
+  holder: ExceptionHolder,
+  exceptions: readonly PolicyException[],
+): Promise<Note[]> {
+  const [first] = exceptions;
+  if (first === undefined) return [];
+  const containers = await fetchCheckedContainers(client, first.namespace);
+  const lines: Note[] = [];
+  for (const exception of exceptions) {
+    const { namespace, workload, image, until } = exception;
+    const covered = containers && findCovered(containers, holder, exception);
+    const end = until === undefined ? '' : `, until ${describeEnd(until, clusterNowMs())}`;
+    const count = covered === undefined ? '' : `: ${counted(covered.length, 'container')} now`;
+    const narrower = (workload ?? image) === undefined ? '; --workload or --image narrows it' : '';
+    lines.push(`The exception covers ${describeScope(exception)}${end}${count}${narrower}.`);
+    if (covered?.length === 0 && !(await fitsTemplate(client, exception))) {
+      const list = `${PLUGIN} workloads ${namespace === undefined ? '-A' : `-n ${namespace}`}`;
+      const names =
+        image === undefined ? 'Check its names' : 'The image must be the one in the spec of the pod. See';
+      lines.push({ warning: `no container fits this exception now. ${names}: ${list}` });
+    }
+    if (covered?.[0] !== undefined) lines.push(...(await offerImage(client, exception, covered[0])));
+  }
+  return lines;
+}
+
+/** Whether the exception names a workload that exists, such as a CronJob between its runs. */
+async function fitsTemplate(
+  client: ApiClient,
+  { namespace, workload, image, container }: PolicyException,
+): Promise<boolean> {
+  if (namespace === undefined || workload === undefined || image !== undefined) return false;
+  const origin = await readWorkloadOrigin(client, namespace, fromExceptedWorkload(workload));
+  return origin !== undefined && (container === undefined || origin.containers.includes(container));
+}
+
+/** Suggests an exception for the image, if this one names a workload that will not last. */
+async function offerImage(
+  client: ApiClient,
+  { namespace, workload, image, container }: PolicyException,
+  example: CheckedContainer,
+): Promise<string[]> {
+  if (namespace === undefined || workload === undefined || image !== undefined || !example.image) return [];
+  const origin = await readWorkloadOrigin(client, namespace, fromExceptedWorkload(workload));
+  const reason = findImageReason(origin, container ?? origin?.containers[0] ?? '');
+  if (reason === undefined) return [];
+  const option = `--image ${repositoryOf(example.image)}`;
+  return [
+    `For container ${example.container}, ${option} lasts longer than --workload: ${IMAGE_REASONS[reason]}.`,
+  ];
+}
+
+/** A policy after a change. */
+export interface ChangedPolicy {
+  /** As nodes will load it. */
+  readonly policy: WorkloadPolicy;
+  /** The exceptions that the same command can withdraw. Each has its namespace, unless it applies in all. */
+  readonly exceptions: readonly PolicyException[];
+}
+
+/** The settings of an exception that its containers have at a time, by the rules or by any exception. */
+export function settingsInForce(
+  { policy }: ChangedPolicy,
+  exception: PolicyException,
+  atMs: number,
+): Settings {
+  const { container = OTHER_CONTAINERS, image, workload } = exception;
+  const subject = { container, image, workload: workload && fromExceptedWorkload(workload) };
+  return splitSettings(grantsOf(exception), resolveRules(policy.spec, subject, atMs).executables).common;
+}
+
+/** Another exception that has some of the settings of one. */
+export interface OtherGrant {
+  readonly text: string;
+  /** Withdraws those settings. */
+  readonly command: string;
+}
+
+/** The exceptions that give settings of `wanted` to some or all of its containers at a time. */
+export function findOtherGrants(changed: ChangedPolicy, wanted: PolicyException, atMs: number): OtherGrant[] {
+  const grants: OtherGrant[] = [];
+  for (const other of changed.exceptions) {
+    const { common } = splitSettings(grantsOf(other), wanted.executables);
+    if (hasNoSettings(common) || hasEnded(other, atMs) || !mayOverlap(other, wanted)) continue;
+    const grant = remedyCommand(changed.policy, other.container ?? OTHER_CONTAINERS, common, other);
+    grants.push({
+      text: `the exception for ${describeScope(other)} has ${formatSettings(common)}`,
+      command: `${grant}${other.namespace === undefined ? ' -A' : ''} --for 0`,
+    });
+  }
+  return grants;
+}
+
+/** An image and a workload can select the same container. */
+function mayOverlap(one: PolicyException, other: PolicyException): boolean {
+  return containsScope(one, { ...one, ...other }) && containsScope(other, { ...other, ...one });
+}

@@ -1,0 +1,153 @@
+import { setExemption } from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions';
+import { MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { textOf, uncheckedPolicy } from '../../base/kube-types.ts';
+import { PluginError } from '../../base/plugin-error.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  anyPolicyOf,
+  type Change,
+  objectAt,
+  POLICIES,
+  policyOrOutlineOf,
+  storedManagerOf,
+  toMode,
+  withSpec,
+} from '../../cluster/objects.ts';
+import { toExceptionChange } from '../../rules/policy-exceptions.ts';
+import { awaitEdit } from '../exception-waits.ts';
+import { type Plan, PLUGIN, reporting, saying, type Write } from '../plan.ts';
+import { describeUnknownDenials, previewDenials } from '../protect/protection-preview.ts';
+import { clusterScope } from '../protect/namespace-policy.ts';
+import { warnOfRecordings } from '../protect/recording.ts';
+import { previewRefusalsOf } from '../protect/refusal-preview.ts';
+import { readRuleSource, toChangedPolicy } from './rule-source.ts';
+import { awaitPolicy } from '../waits.ts';
+import type { Note } from '../../base/terminal.ts';
+
+/** Sets the mode of a policy, or of one of its containers. */
+export async function planMode(
+  connection: Connection,
+  name: string,
+  mode: PolicyMode,
+  container?: string,
+): Promise<Plan> {
+  const target = objectAt(connection, POLICIES, name);
+  const title = container === undefined ? target.title : `container ${quote(container)} of ${target.title}`;
+  const change: Change =
+    container === undefined ? toMode(mode) : (policy) => withContainerMode(policy, container, mode);
+  const current = await target.get();
+  refuseManaged(current, mode);
+  const notes: Note[] = Object.entries(uncheckedPolicy(current).spec?.rulesByContainer ?? {}).flatMap(
+    ([each, rules]) =>
+      container !== undefined || ['', mode].includes(textOf(rules?.mode))
+        ? []
+        : {
+            warning: `container ${quote(each)} stays in ${quote(textOf(rules?.mode))} mode; change it with: ${PLUGIN} policy ${mode} ${name} --container ${each} -n ${target.namespace}`,
+          },
+  );
+  const wait = awaitPolicy(target, { change });
+  const next = change(current);
+  if (next === undefined) return { notes, steps: [saying(`${title} is already in "${mode}" mode.`), wait] };
+  if (mode === 'protect')
+    notes.push(
+      ...warnOfRecordings([policyOrOutlineOf(next)]),
+      ...(await previewProtection(connection, policyOrOutlineOf(current), policyOrOutlineOf(next))),
+    );
+  const write = async () => await target.update(change);
+  return { notes, steps: [{ write, ...reportMode(title, mode) }, wait] };
+}
+
+async function previewProtection({ client }: Connection, before: WorkloadPolicy, after: WorkloadPolicy) {
+  if (before.unreadable) return [{ warning: describeUnknownDenials(before.unreadable.cause) }];
+  return [...(await previewRefusalsOf(client, after)), ...previewDenials([[before, after.spec]])];
+}
+
+/** `monitor` writes an exception without an end that exempts a workload or an image. `protect` withdraws it. */
+export async function planScopeMode(
+  connection: Connection,
+  name: string,
+  mode: PolicyMode,
+  given: ExceptionScope,
+): Promise<Plan> {
+  const source = await readRuleSource(connection, await objectAt(connection, POLICIES, name).get());
+  const { target, handle, policy } = source;
+  if (source.part === 'trial') throw new PluginError(`${target.title} denies nothing`);
+  const scope = { namespace: target.namespace, ...given };
+  const change = toExceptionChange((exceptions) => setExemption(exceptions, scope, mode));
+  const subject = `the exemption of ${describeScope(scope)} from ${handle.title}`;
+  const wait = awaitEdit({ policy: target, source: handle, change, scopes: [scope] });
+  const edited = change(source.object);
+  if (edited === undefined) {
+    const state = mode === 'monitor' ? 'exists' : 'does not exist';
+    return { steps: [saying(`Nothing to change: ${subject} ${state}.`), wait] };
+  }
+  const write = async () => await handle.update(change);
+  if (mode === 'monitor') {
+    const effect = saying('The policy only reports there, and lets pods start that it cannot check.');
+    return { steps: [{ write, ...reporting('Added', 'add', subject) }, effect, wait] };
+  }
+  const after = toChangedPolicy(source, edited, 'namespace').policy;
+  const notes = [
+    ...warnOfRecordings([anyPolicyOf(edited)]),
+    ...(await previewProtection(connection, policy, after)),
+  ];
+  return { notes, steps: [{ write, ...reporting('Withdrew', 'withdraw', subject) }, wait] };
+}
+
+/** Opens the window in which pods with the mode label are only monitored, or closes it if `end` is undefined. */
+export async function planCanary(
+  connection: Connection,
+  name: string,
+  end: string | undefined,
+): Promise<Plan> {
+  const target = objectAt(connection, POLICIES, name);
+  const { title } = target;
+  const current = await target.get();
+  if (end !== undefined && uncheckedPolicy(current).spec?.binding?.allPods === true)
+    throw new PluginError(`${title} applies to all pods, and no label of a pod weakens it`);
+  const change = (policy: KubeObject) => withSpec(policy, { allowPodMonitorUntil: end });
+  const effect = end === undefined ? 'treated like all others' : `only monitored until ${end}`;
+  const report = (verb: string) => [
+    `Pods of ${title} with the label ${MODE_LABEL}=monitor ${verb} ${effect}.`,
+  ];
+  const write = async () => await target.update(change);
+  return {
+    steps: [{ write, done: report('are'), would: report('would be') }, awaitPolicy(target, { change })],
+  };
+}
+
+export function reportMode(title: string, mode: PolicyMode): Write {
+  return reporting('Successfully set', 'set', `${title} to "${mode}" mode`);
+}
+
+/** A container that gets the mode of its policy follows the policy from then on. */
+function withContainerMode(policy: KubeObject, container: string, mode: PolicyMode): KubeObject | undefined {
+  const { spec } = uncheckedPolicy(policy);
+  const all = spec?.rulesByContainer ?? {};
+  if (!Object.hasOwn(all, container))
+    throw new PluginError(`container ${quote(container)} not found in policy`);
+  const own = spec?.mode === mode ? undefined : mode;
+  const rules = all[container];
+  return rules?.mode === own
+    ? undefined
+    : withSpec(policy, { rulesByContainer: { ...all, [container]: { ...rules, mode: own } } });
+}
+
+/** Admission refuses the change too, but cannot name the command. */
+function refuseManaged(policy: KubeObject, mode: PolicyMode): void {
+  const manager = storedManagerOf(policy);
+  if (manager === undefined) return;
+  const message = `the mode of ClusterWorkloadPolicy ${quote(manager)} cannot be set for one namespace`;
+  const command = `${PLUGIN} ${mode === 'protect' ? '' : 'un'}protect ${clusterScope(manager)} --mode ${mode}`;
+  throw new PluginError(
+    message,
+    mode === 'protect'
+      ? `an administrator can add an exception with that mode, or switch all namespaces: ${command}`
+      : `an administrator can open it for a time: ${PLUGIN} unprotect namespace ${policy.metadata.namespace ?? ''} --for 1h --reason TEXT; or switch all namespaces: ${command}`,
+  );
+}

@@ -1,0 +1,74 @@
+// The writes that add rules to a policy. `cluster/applied-fields.ts` explains what they record for the next sync.
+import { isDeepStrictEqual } from 'node:util';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { recordOf, type Stored } from '../../base/kube-types.ts';
+import { PluginError } from '../../base/plugin-error.ts';
+import {
+  findApplier,
+  findChangedRules,
+  hasApplyRecord,
+  withLastApplied,
+} from '../../cluster/applied-fields.ts';
+import { findTool, isOfHelm, toFileText } from '../../cluster/git-managers.ts';
+import type { ObjectHandle } from '../../cluster/objects.ts';
+import { type Plan, PLUGIN } from '../plan.ts';
+import { withRulesSince } from '../protect/unseen-starts.ts';
+import { clusterNow } from '../../base/cluster-clock.ts';
+
+/**
+ * Writes the change so that a sync removes its rules whenever it removes their exceptions.
+ * @param restartsEvidence the pods that run now have not started under the resulting rules
+ */
+export async function writeRules(
+  handle: ObjectHandle,
+  change: (current: KubeObject) => KubeObject,
+  { restartsEvidence }: { readonly restartsEvidence: boolean },
+): Promise<unknown> {
+  return await handle.update((current) => {
+    const changed = change(current);
+    const paths = findChangedRules(current, changed);
+    return withLastApplied(restartsEvidence ? withRulesSince(changed, clusterNow()) : changed, paths);
+  });
+}
+
+/** Creates a policy. `base` is what it would be without the rules that the options add. */
+export async function createWithRules(
+  handle: ObjectHandle,
+  base: KubeObject,
+  object: KubeObject,
+): Promise<unknown> {
+  return await handle.create(withLastApplied(object, findChangedRules(base, object)));
+}
+
+/** For a policy that is applied on the client, and that no known tool marks. `withGitWarnings` covers the others. */
+export function describeNextApply(
+  { title, name, namespace }: ObjectHandle,
+  before: Stored,
+  after: KubeObject,
+): string[] {
+  if (findTool(before) !== undefined || findApplier(before) !== undefined || !hasApplyRecord(before))
+    return [];
+  if (findChangedRules(before, after).length === 0) return [];
+  const operands = before.metadata.namespace === undefined ? '-A' : `${name} -n ${namespace}`;
+  return [
+    `the next apply of its file removes these rules from ${title}. To get the new file: ${PLUGIN} export ${operands}`,
+  ];
+}
+
+/** A plan that writes nothing and prints the file, if no record can tie the new rules to the new exceptions. */
+export async function planRefusalForHelm(
+  { title }: ObjectHandle,
+  before: Stored,
+  after: KubeObject,
+): Promise<Plan | undefined> {
+  const exceptionsOf = (object: KubeObject) => recordOf(object['spec'])['exceptions'];
+  const addsBoth =
+    findChangedRules(before, after).length > 0 &&
+    !isDeepStrictEqual(exceptionsOf(before), exceptionsOf(after));
+  if (!addsBoth || !isOfHelm(before) || hasApplyRecord(before)) return undefined;
+  const failure = new PluginError(
+    `nothing was changed: Helm manages ${title}, and an upgrade could keep these rules and remove their exceptions`,
+    'put the policy above into the chart, and run helm upgrade',
+  );
+  return { summary: await toFileText(after), steps: [{ findFailure: () => failure }] };
+}

@@ -1,0 +1,431 @@
+// The plan that `policy allow`, `deny` and `set` share. A change goes into the policy's own rules if it is for good and for
+// every pod. It becomes an exception if it has an end or a scope, or if a cluster policy manages the policy.
+import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { isSameScope, withdrawSettings, grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
+import { describeLink, followLink } from '@runtime-enforcer/api/policy/links';
+import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
+import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { allRules, HOST_FILES, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import {
+  type Settings,
+  hasSettings,
+  hasNoSettings,
+  withoutServerDefault,
+} from '@runtime-enforcer/api/resources/rule-settings';
+import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
+import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import { yamlText } from '@runtime-enforcer/api/schema/yaml-text';
+import { describeCosts, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import type { Sentence } from '../../base/line.ts';
+import { PluginError, validValue } from '../../base/plugin-error.ts';
+import { isWarning, type Note, type Terminal } from '../../base/terminal.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import { type Change, clusterPolicyOf, ignoreForbidden } from '../../cluster/objects.ts';
+import { findPolicy } from '../../cluster/policy-lookup.ts';
+import {
+  adding,
+  type ExceptionEdit,
+  toExceptionChange,
+  toExceptions,
+} from '../../rules/policy-exceptions.ts';
+import { changeWarnings, editPolicy, type RuleChange } from '../../rules/rule-edits.ts';
+import { followsDefault, remedyCommand } from '../../views/violation-remedies.ts';
+import { type ChangedPolicy, describeCoverage, findOtherGrants, settingsInForce } from './exception-notes.ts';
+import { awaitEdit } from '../exception-waits.ts';
+import { describeLost, findLost, findLostCopies, findEvidence } from './lost-violations.ts';
+import { type Plan, PLUGIN, saying, toWarnings } from '../plan.ts';
+import { readRuleSource, type RuleSource, toChangedPolicy } from './rule-source.ts';
+import { describeWithdrawn, type Withdrawal, withdrawing } from './withdrawal.ts';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { listCopies } from '../../views/protection-facts.ts';
+import { KUBECTL } from '../../base/programs.ts';
+
+const DIFFERENCE_VERBS = new Map<RuleChange['verb'], string>([
+  ['allow', 'add'],
+  ['deny', 'remove'],
+]);
+
+export interface RuleRequest {
+  readonly changes: readonly RuleChange[];
+  readonly notes?: readonly Note[];
+  /** Printed in place of "No changes required". */
+  readonly unchanged?: string | undefined;
+  /** Throws a PluginError if the result is of no use, or returns further warnings. */
+  readonly review?: (after: WorkloadPolicy) => readonly (string | Sentence)[];
+  /** The user did not name the entries, so the report does. */
+  readonly listsEntries?: boolean;
+}
+
+export interface RequestContext {
+  readonly connection: Connection;
+  readonly policy: WorkloadPolicy;
+  readonly object: KubeObject;
+  readonly isEverywhere: boolean;
+}
+
+export interface RuleUpdate {
+  /** The operand that names the policy or its cluster policy. */
+  readonly name: string;
+  /** As in "Would allow executables". */
+  readonly verb: string;
+  readonly addsContainer?: boolean;
+  /** The fields of the exceptions that the update writes. With `until`, every change becomes an exception. */
+  readonly exception?: Pick<PolicyException, 'reason' | 'since' | 'until'>;
+  /** `--for 0`: takes back the exceptions that the request would write. */
+  readonly withdraws?: boolean;
+  /** The exceptions of a cluster policy apply in all namespaces. */
+  readonly isEverywhere?: boolean;
+  /** Runs once, so that a retry after a conflict never allows a path that is not printed. */
+  readonly request: (context: RequestContext) => RuleRequest | Promise<RuleRequest>;
+}
+
+/** The changes of a request, by how they are written. */
+interface RuleEdit {
+  /** The changes of the policy's own rules. */
+  readonly plain: readonly RuleChange[];
+  /** The changes that become exceptions. */
+  readonly excepted: readonly RuleChange[];
+  readonly granted: readonly PolicyException[];
+  readonly withdrawals: readonly Withdrawal[];
+}
+
+/** Changes the rules or the exceptions of a policy, and warns of what the change opens. */
+export async function planRuleUpdate(
+  connection: Connection,
+  update: RuleUpdate,
+  terminal: Terminal,
+): Promise<Plan> {
+  const { addsContainer = false, isEverywhere = false } = update;
+  const stored = await findPolicy(connection, update.name);
+  const source = await readRuleSource(connection, stored);
+  const { target, handle, policy } = source;
+  if (isEverywhere && handle === target)
+    throw new PluginError(
+      `WorkloadPolicy ${quote(target.name)} applies in one namespace; --all-namespaces needs a cluster policy`,
+    );
+  const request = await update.request({ connection, policy, object: stored, isEverywhere });
+  const changes = request.changes.map((each) => ({ ...each, addsContainer }));
+  const edit = toRuleEdit(source, stored, update, changes);
+  const change = toChange(source, edit);
+  const edited = change(source.object);
+
+  const reach = isEverywhere ? 'all' : 'namespace';
+  const result = toChangedPolicy(source, edited ?? source.object, reach);
+  const current = toChangedPolicy(source, source.object, reach);
+  const withdrawn = describeWithdrawn(current.exceptions, edit.withdrawals);
+  if (edited === undefined && edit.plain.length === 0)
+    refuseFutileWithdrawal(source, result, edit.withdrawals);
+  const asWritten = changes.filter((each) => edit.plain.includes(each) || isGrant(each, update));
+  const after = withChanges(source, stored, asWritten);
+  const reviewed = edit.withdrawals.length > 0 ? result.policy : after;
+  const ofReview = update.withdraws === true ? [] : (request.review?.(reviewed) ?? []);
+  const warnings = [
+    ...ofReview,
+    ...findWarnings(policy, after, asWritten),
+    // Admission compares the same two policies, so its warnings are equal to these and are printed only once.
+    ...describePolicyLosses(current.policy.spec, result.policy.spec, clusterNowMs()),
+    ...checkEnds(result, edit.granted),
+    ...describeRemaining(result, edit),
+  ];
+  const ofRequest = withdrawn.length > 0 ? [] : (request.notes ?? []);
+  const notes = [...ofRequest, ...toWarnings(warnings)];
+  // A user who may not read the cluster policy can only wait for the managed one.
+  const awaited = source.object === stored ? target : handle;
+  const exceptions = [...edit.granted, ...edit.withdrawals.map(({ wanted }) => wanted)];
+  const scopes = edit.plain.length === 0 && exceptions.length > 0 ? exceptions : undefined;
+  const wait = awaitEdit({ policy: target, source: awaited, change, scopes });
+  if (edited === undefined)
+    return { notes, steps: [saying(describeUnchanged(target.title, request, notes)), wait] };
+
+  notes.push(...(await describeCoverage(connection.client, source.holder, edit.granted)));
+  notes.push(...(await describeLostEvidence(connection, source, edited, reach)));
+  const how = source.part === 'trial' ? ', by an exception in its trial' : ', by an exception';
+  const what = `executables for ${handle.title}${handle === target ? '' : how}`;
+  const entries = describeEntries(stored, after, edit);
+  const done = [`Successfully updated ${what}.`];
+  if (request.listsEntries === true) done.push(...entries.added);
+  done.push(...withdrawn.map((each) => `Withdrew ${each}.`));
+  const would = [
+    `Would ${update.verb} ${what}.`,
+    ...entries.result,
+    ...withdrawn.map((each) => `Would withdraw ${each}.`),
+  ];
+  const write = async () => await writeSource(source, change, edit.granted, terminal);
+  return { notes, steps: [{ write, done, would }, wait] };
+}
+
+/** To allow a violation is the usual way to resolve it, so only those that can be evidence are listed. */
+async function describeLostEvidence(
+  { client }: Connection,
+  source: RuleSource,
+  edited: KubeObject,
+  reach: 'namespace' | 'all',
+): Promise<Note[]> {
+  const { name } = source.handle;
+  const managed = reach === 'all' ? await listCopies(client, name) : undefined;
+  const { spec } = toChangedPolicy(source, edited, 'namespace').policy;
+  const lost = managed
+    ? findLostCopies(managed, name, () => clusterPolicyOf(edited))
+    : findLost(source.policy, spec);
+  return describeLost(findEvidence(lost, spec));
+}
+
+function isGrant({ verb }: RuleChange, { withdraws }: RuleUpdate): boolean {
+  return verb === 'allow' && withdraws !== true;
+}
+
+/** Throws a PluginError for a change that no exception can make. */
+function toRuleEdit(
+  source: RuleSource,
+  stored: KubeObject,
+  update: RuleUpdate,
+  changes: readonly RuleChange[],
+): RuleEdit {
+  const { exception = {}, isEverywhere = false, withdraws = false } = update;
+  const isManaged = managerOf(source.policy) !== undefined;
+  const hasEnd = exception.until !== undefined;
+  const isPlain = ({ scope }: RuleChange) => !isManaged && !hasEnd && !withdraws && scope === undefined;
+  const isPossible = ({ verb }: RuleChange) => verb === 'allow' || (verb === 'deny' && !hasEnd);
+  if (!changes.every((each) => isPlain(each) || isPossible(each))) throw onlyAdds(source);
+
+  const place = isEverywhere ? {} : { namespace: source.target.namespace };
+  const grants = changes.filter((each) => isGrant(each, update) && !isPlain(each));
+  // An entry that the rules already have needs no exception, unless the exception has an end or reaches other namespaces.
+  const { changed } = editPolicy(stored, grants);
+  const excepted = grants.filter(
+    ({ container }) => hasEnd || isEverywhere || changed.has(container) || isOverridden(source, container),
+  );
+  const { since, ...lasting } = exception;
+  // Temporary exceptions are stored outside the spec. Those of a trial stay in it, because a trial denies nothing.
+  const common =
+    since !== undefined && source.part === 'enforced' ? { ...exception, temporary: true as const } : lasting;
+  const removals = changes.filter(({ verb }) => withdraws || verb === 'deny');
+  return {
+    plain: changes.filter(isPlain),
+    excepted,
+    granted: toExceptions(excepted, { ...place, ...common }),
+    withdrawals: toExceptions(removals, place).map((wanted) => ({
+      wanted,
+      reach: withdraws ? 'same' : 'within',
+    })),
+  };
+}
+
+/** Whether an exception can have set a switch of the container to another value than its rules. */
+function isOverridden({ policy }: RuleSource, container: string): boolean {
+  return (policy.spec.exceptions ?? []).some(({ container: own = OTHER_CONTAINERS, executables }) => {
+    const switches = Object.values(withoutServerDefault(executables)).filter(
+      (each) => typeof each === 'string',
+    );
+    return own === container && switches.length > 0;
+  });
+}
+
+function onlyAdds({ handle, target }: RuleSource): PluginError {
+  if (handle === target) return new PluginError('an exception can only add to the rules');
+  return new PluginError(
+    `an exception can only add to the rules of ${handle.title}`,
+    `${KUBECTL} edit clusterworkloadpolicy ${handle.name}`,
+  );
+}
+
+function toChange({ part, target }: RuleSource, { plain, granted, withdrawals }: RuleEdit): Change {
+  const lasting = toExceptions(
+    plain.filter(({ verb }) => verb === 'allow'),
+    { namespace: target.namespace },
+  );
+  const editExceptions: ExceptionEdit = (exceptions) => {
+    let result = adding(granted)(withdrawing(withdrawals)(exceptions));
+    // An entry that joins the rules for good is taken out of the temporary exceptions.
+    for (const { executables = {}, ...scope } of lasting)
+      result = withdrawSettings(result, executables, (each) => isTemporary(each) && isSameScope(each, scope));
+    return result;
+  };
+  return (object) => {
+    const ofRules = plain.length === 0 ? undefined : editPolicy(object, plain);
+    const edited = ofRules !== undefined && ofRules.changed.size > 0 ? ofRules.object : undefined;
+    return toExceptionChange(editExceptions, part)(edited ?? object) ?? edited;
+  };
+}
+
+/** The policy with the changes in its rules, as if they were for all containers of their names. */
+function withChanges(
+  { policy, target }: RuleSource,
+  stored: KubeObject,
+  changes: readonly RuleChange[],
+): WorkloadPolicy {
+  // An exception for the whole namespace also reaches the containers that have entries of their own.
+  const forAll =
+    managerOf(policy) === undefined ? [] : changes.filter(({ container }) => container === OTHER_CONTAINERS);
+  const spread = forAll.flatMap((each) =>
+    Array.from(policy.spec.rulesByContainer.keys(), (container) => ({ ...each, container })),
+  );
+  return validValue(
+    parseWorkloadPolicy({ ...editPolicy(stored, [...changes, ...spread]).object, status: undefined }),
+    (problems) => new PluginError(`${target.title}: ${problems}`),
+  );
+}
+
+/** A withdrawal that changes nothing has a wrong scope, or is meant to deny what the rules allow. */
+function refuseFutileWithdrawal(
+  source: RuleSource,
+  result: ChangedPolicy,
+  withdrawals: readonly Withdrawal[],
+): void {
+  const [first] = withdrawals;
+  if (first === undefined) return;
+  const { executables = {}, container = OTHER_CONTAINERS, ...scope } = first.wanted;
+  const missing = `no exception for ${describeScope(first.wanted)} has ${formatSettings(executables)}`;
+  const [other] = findOtherGrants(result, first.wanted, clusterNowMs());
+  if (other !== undefined)
+    throw new PluginError(`${missing}, but ${other.text}`, `to withdraw that: ${other.command}`);
+  if (
+    !hasNoSettings(settingsInForce(result, first.wanted, clusterNowMs())) &&
+    source.handle !== source.target
+  )
+    throw onlyAdds(source);
+  const { allowed } = executables;
+  const list = `list the exceptions with: ${PLUGIN} policy exceptions -n ${source.target.namespace}`;
+  if (allowed === undefined || first.reach === 'same') throw new PluginError(missing, list);
+  const denial = remedyCommand(source.policy, container, { denied: allowed }, scope);
+  throw new PluginError(missing, `${list}. To deny ${allowed.join(', ')}: ${denial}`);
+}
+
+/** Warns of what stays in force after the end of an exception. Throws a PluginError if no end would change anything. */
+function checkEnds(result: ChangedPolicy, granted: readonly PolicyException[]): string[] {
+  const futile: PluginError[] = [];
+  const warnings: string[] = [];
+  for (const exception of granted) {
+    if (exception.until === undefined) continue;
+    const endMs = Date.parse(exception.until);
+    const staying = settingsInForce(result, exception, endMs);
+    if (hasNoSettings(staying)) continue;
+    const [other] = findOtherGrants(result, { ...exception, executables: staying }, endMs);
+    const problem = `--for does not end ${formatSettings(staying)}: ${other?.text ?? 'the rules of the policy have that'}`;
+    const remedy =
+      other === undefined ? 'first remove it from them' : `first withdraw that: ${other.command}`;
+    warnings.push(`${problem}; ${remedy}`);
+    if (hasSettings(staying, grantsOf(exception))) futile.push(new PluginError(problem, remedy));
+  }
+  if (futile[0] !== undefined && futile.length === granted.length) throw futile[0];
+  return warnings;
+}
+
+/** The exceptions that still have what was to be removed. */
+function describeRemaining(result: ChangedPolicy, { withdrawals }: RuleEdit): Sentence[] {
+  return withdrawals
+    .flatMap(({ wanted }) => findOtherGrants(result, wanted, clusterNowMs()))
+    .map(({ text, command }) => ({ text: `${text} too. To withdraw that:`, command }));
+}
+
+function describeUnchanged(title: string, { unchanged }: RuleRequest, notes: readonly Note[]): string {
+  if (unchanged !== undefined) return `${title} is unchanged: ${unchanged}.`;
+  return notes.some(isWarning) ? `${title} is unchanged.` : `No changes required for ${title}.`;
+}
+
+/** By container: the entries that are added, and for a dry run what changes, with the resulting rules. */
+function describeEntries(stored: KubeObject, after: WorkloadPolicy, { plain, excepted }: RuleEdit) {
+  const rules = allRules(after.spec);
+  const listAdded = (changes: readonly RuleChange[]) =>
+    Array.from(
+      editPolicy(stored, changes).changed,
+      ([container, entries]) => `${container}: added ${entries.join(', ')}`,
+    );
+  const ofRules = [...listDifferences(stored, plain)].flatMap(([container, byVerb]) => [
+    `${container}: ${Array.from(byVerb, ([verb, entries]) => `${verb} ${entries.join(', ')}`).join('; ')}`,
+    `  resulting rules: ${formatEntries(rules.get(container)?.executables)}`,
+  ]);
+  const ofExceptions = excepted.map(
+    ({ container, settings }) => `${container}: add ${formatEntries(settings)}`,
+  );
+  return { added: listAdded([...plain, ...excepted]), result: [...ofRules, ...new Set(ofExceptions)] };
+}
+
+/** The entries that change, by container and then by the verb that describes the change. */
+function listDifferences(stored: KubeObject, changes: readonly RuleChange[]) {
+  const differences = new Map<string, Map<string, string[]>>();
+  let current = stored;
+  for (const change of changes) {
+    const { object, changed } = editPolicy(current, [change]);
+    current = object;
+    const verb = DIFFERENCE_VERBS.get(change.verb) ?? 'set';
+    for (const [container, entries] of changed) {
+      const byVerb = differences.get(container) ?? new Map<string, string[]>();
+      byVerb.set(verb, [...(byVerb.get(verb) ?? []), ...entries]);
+      differences.set(container, byVerb);
+    }
+  }
+  return differences;
+}
+
+/** A user who may not change the cluster policy gets the exceptions for its administrator. */
+async function writeSource(
+  { handle, target, part }: RuleSource,
+  change: Change,
+  granted: readonly PolicyException[],
+  terminal: Terminal,
+): Promise<KubeObject> {
+  if (handle === target) return await handle.update(change);
+  const written = await handle.update(change).catch(ignoreForbidden);
+  if (written !== undefined) return written;
+  const problem = `you may not change ${handle.title}`;
+  if (granted.length === 0) throw new PluginError(problem, 'ask an administrator to run the same command');
+  const exceptions = granted.map(({ temporary: _stored, since: _since, ...exception }) => exception);
+  terminal.write(yamlText(part === 'trial' ? { trial: { exceptions } } : { exceptions }));
+  throw new PluginError(problem, 'ask an administrator to add the exceptions above to its spec');
+}
+
+function* findWarnings(
+  before: WorkloadPolicy,
+  after: WorkloadPolicy,
+  changes: readonly RuleChange[],
+): Generator<string | Sentence> {
+  for (const change of changes) yield* changeWarnings(change, allRules(after.spec));
+  for (const { verb, container, settings } of changes) {
+    const scope = { container: container === OTHER_CONTAINERS ? undefined : container };
+    for (const path of verb === 'allow' ? (settings.allowed ?? []) : []) {
+      const link = followLink(path, [before], scope);
+      const text = describeLink(path, link);
+      const command = link.target && remedyCommand(after, container, { allowed: [link.target] });
+      if (text !== undefined && !settings.allowed?.includes(link.target ?? link.possible[0] ?? path))
+        yield command === undefined ? text : { text: `${text}. To allow that:`, command };
+    }
+  }
+  const known = new Set(pathWarnings(before.spec));
+  yield* pathWarnings(after.spec).filter((warning) => !known.has(warning));
+  for (const { settings } of changes.filter(({ verb }) => verb === 'allow')) {
+    const {
+      allowedPatterns = [],
+      allowedLibraries = [],
+      allowedInScripts = [],
+      violationArguments = 'Omit',
+    } = settings;
+    const { allowedDrift = [], shellCallers = [] } = settings;
+    yield* describeCosts({
+      allowedPatterns,
+      allowedLibraries,
+      allowedInScripts,
+      allowedDrift,
+      shellCallers,
+      violationArguments,
+    });
+  }
+  const unreached = [...after.spec.rulesByContainer.keys()].filter((name) => !followsDefault(after, name));
+  if (unreached.length > 0 && changes.some(({ container }) => container === OTHER_CONTAINERS))
+    yield `'*' does not reach the containers with their own rules: ${unreached.join(', ')}`;
+}
+
+/** The paths and patterns, and then the other settings that are written. */
+function formatEntries(settings: Settings = {}): string {
+  const { allowed = [], allowedPatterns = [], foreignRoot, otherMountNamespaces, ...others } = settings;
+  const more: [string, unknown][] = Object.entries(others);
+  if (otherMountNamespaces === 'unchecked') more.push(['otherMountNamespaces', otherMountNamespaces]);
+  const entries: string[] = [...allowed, ...allowedPatterns];
+  if (foreignRoot === 'Allow') entries.push(HOST_FILES);
+  const parts = [entries.join(', '), ...more.map(([name, value]) => formatSettings({ [name]: value }))];
+  return parts.filter((part) => part !== '').join('; ') || '(nothing is allowed)';
+}

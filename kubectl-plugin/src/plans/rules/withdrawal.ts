@@ -1,0 +1,110 @@
+import {
+  containsScope,
+  isSameScope,
+  withdrawSettings,
+  grantsOf,
+} from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import { splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
+import { describeException, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';
+import { PluginError } from '../../base/plugin-error.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  CLUSTER_POLICIES,
+  clusterPolicyOf,
+  objectAt,
+  POLICIES,
+  policyOf,
+  anyPolicyOf,
+} from '../../cluster/objects.ts';
+import { type ExceptionEdit, placedExceptions, toExceptionChange } from '../../rules/policy-exceptions.ts';
+import { describeWithdrawal } from '../../views/withdrawal-effect.ts';
+import { type Plan, reporting } from '../plan.ts';
+import { clusterNowMs } from '../../base/cluster-clock.ts';
+import { listCopies } from '../../views/protection-facts.ts';
+
+/** Settings to take out of the exceptions of a scope. */
+export interface Withdrawal {
+  /** The scope and the settings. */
+  readonly wanted: PolicyException;
+  /** `within`: also out of the exceptions for single workloads or images of the scope. */
+  readonly reach: 'same' | 'within';
+}
+
+function isReached({ wanted, reach }: Withdrawal, exception: PolicyException): boolean {
+  if (hasEnded(exception, clusterNowMs())) return false;
+  if (reach === 'same') return isSameScope(wanted, exception);
+  const isSamePlace = exception.namespace === wanted.namespace && exception.container === wanted.container;
+  return isSamePlace && containsScope(wanted, exception);
+}
+
+export function withdrawing(withdrawals: readonly Withdrawal[]): ExceptionEdit {
+  return (exceptions) => {
+    let remaining = exceptions;
+    for (const withdrawal of withdrawals) {
+      const { executables = {} } = withdrawal.wanted;
+      remaining = withdrawSettings(remaining, executables, (each) => isReached(withdrawal, each));
+    }
+    return remaining;
+  };
+}
+
+/** What the withdrawals take out of each exception, as noun phrases. */
+export function describeWithdrawn(
+  exceptions: readonly PolicyException[],
+  withdrawals: readonly Withdrawal[],
+): string[] {
+  const phrases: string[] = [];
+  for (const withdrawal of withdrawals) {
+    for (const exception of exceptions.filter((each) => isReached(withdrawal, each))) {
+      const { common } = splitSettings(grantsOf(exception), withdrawal.wanted.executables);
+      if (!hasNoSettings(common))
+        phrases.push(`${formatSettings(common)} from the exception for ${describeScope(exception)}`);
+    }
+  }
+  return phrases;
+}
+
+/** One exception as a list has shown it. */
+export interface NamedException {
+  /** Absent for a cluster policy. */
+  readonly namespace?: string | undefined;
+  readonly name: string;
+  readonly trial?: boolean | undefined;
+  /** Its {@link exceptionKey} in the policy. */
+  readonly key: string;
+}
+
+/** Removes one exception whole. Throws a PluginError if it has changed. */
+export async function planExceptionRemoval({ client }: Connection, named: NamedException): Promise<Plan> {
+  const { namespace, name, key } = named;
+  const target = objectAt(
+    { client, namespace: namespace ?? '' },
+    namespace === undefined ? CLUSTER_POLICIES : POLICIES,
+    name,
+  );
+  const object = await target.get();
+  const keyOf = ({ namespace: own, ...others }: PolicyException) =>
+    exceptionKey(namespace === undefined && own !== undefined ? { namespace: own, ...others } : others);
+  const part = named.trial === true ? 'trial' : 'enforced';
+  let exceptions: readonly PolicyException[];
+  if (namespace !== undefined) exceptions = placedExceptions(policyOf(object));
+  else if (part === 'trial') exceptions = clusterPolicyOf(object).spec.trial?.exceptions ?? [];
+  else ({ exceptions } = clusterPolicyOf(object).spec);
+  const exception = exceptions.find((each) => keyOf(each) === key);
+  if (exception === undefined) throw new PluginError(`${target.title} no longer has this exception`);
+  const change = toExceptionChange((all) => all.filter((each) => keyOf(each) !== key), part);
+  const what = `the exception of ${target.title} for ${describeScope(exception)}: ${describeException(exception)}`;
+  const edited = change(object) ?? object;
+  const after = anyPolicyOf(edited);
+  const harmless = `Nothing will be denied in ${describeScope(exception)}`;
+  let effect = describeWithdrawal(exception, after, clusterNowMs());
+  if (part === 'trial') effect = `${harmless} until the trial is adopted.`;
+  if (namespace === undefined && (await listCopies(client, name, exception.namespace))?.length === 0)
+    effect = `${harmless}, because the policy does not apply there.`;
+  return {
+    notes: [effect],
+    steps: [{ write: async () => await target.update(change), ...reporting('Withdrew', 'withdraw', what) }],
+  };
+}

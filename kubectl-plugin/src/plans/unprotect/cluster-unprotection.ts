@@ -1,0 +1,212 @@
+// The plans of `unprotect cluster`. They stop the denials first, and delete the policy afterwards.
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { listOf, textOf, unchecked } from '../../base/kube-types.ts';
+import type { Attempt } from '../../base/poll.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  CLUSTER_POLICIES,
+  clusterPolicyOf,
+  ignoreForbidden,
+  listObjects,
+  objectAt,
+  type ObjectHandle,
+  POLICIES,
+  withSpec,
+} from '../../cluster/objects.ts';
+import { counted, shortList } from '../../output/named.ts';
+import { failWithManualSwitch, isControllerDown } from './break-glass.ts';
+import { describeLost, findLost, findLostCopies } from '../rules/lost-violations.ts';
+import {
+  CONTINUE,
+  type Plan,
+  PLUGIN,
+  type Progress,
+  reporting,
+  saying,
+  type PlanStep,
+  toWarnings,
+} from '../plan.ts';
+import { reportMode } from '../rules/policy-mode.ts';
+import { clusterScope } from '../protect/namespace-policy.ts';
+import { awaitClusterPolicy, createControllerTimeout } from '../waits.ts';
+import type { Note } from '../../base/terminal.ts';
+import { describeDenying } from './unprotection.ts';
+import { listPolicies, listCopies } from '../../views/protection-facts.ts';
+import { KUBECTL } from '../../base/programs.ts';
+
+/** How long a deletion waits for the nodes to confirm that the policy denies nothing. */
+const CONFIRMATION_MS = 30_000;
+
+/** A cluster policy that is about to be switched or deleted. */
+interface ClusterRelease {
+  readonly target: ObjectHandle;
+  readonly existing: KubeObject;
+  /** Set while no controller updates the managed policies. Its steps replace the wait for them. */
+  readonly outage: { readonly steps: readonly PlanStep[] } | undefined;
+}
+
+/** Deletes a ClusterWorkloadPolicy, or with `mode` only switches it. */
+export async function planClusterRelease(
+  connection: Connection,
+  name: string,
+  mode: 'monitor' | undefined,
+): Promise<Plan> {
+  const target = objectAt(connection, CLUSTER_POLICIES, name);
+  const { client, title } = target;
+  const all = await listObjects(client, CLUSTER_POLICIES, undefined);
+  const existing = all.find(({ metadata }) => metadata.name === name);
+  const others = all.filter((each) => each !== existing).map(({ metadata }) => metadata.name);
+  const notes =
+    others.length > 0 ? [`These cluster policies stay; select one with --name: ${shortList(others)}`] : [];
+  const isDown = await isControllerDown(client);
+  const policies = mode || isDown ? await listPolicies(client, undefined) : [];
+  const next = mode ? describeDenying(policies.filter((each) => managerOf(each) !== name)) : [];
+  if (existing === undefined) return { notes, steps: [saying(`${title} does not exist.`)], next };
+
+  const stillDenies = policies.some((each) => managerOf(each) === name && each.spec.mode === 'protect');
+  const outageSteps = stillDenies ? [failWithManualSwitch(client, name)] : [];
+  const release = { target, existing, outage: isDown ? { steps: outageSteps } : undefined };
+  const plan = mode === undefined ? await planClusterDeletion(release) : await planClusterMonitoring(release);
+  return { ...plan, notes: [...notes, ...(plan.notes ?? [])], next: [...next, ...(plan.next ?? [])] };
+}
+
+async function planClusterMonitoring({ target, existing, outage }: ClusterRelease): Promise<Plan> {
+  const { name, title } = target;
+  // Denials must stop also if the policy cannot be read.
+  const spec = unchecked<ClusterWorkloadPolicy['spec']>(existing['spec']);
+  // The trial is dropped, because the command that denies again would adopt it.
+  const change = (current: KubeObject) => withSpec(current, { mode: 'monitor', trial: undefined });
+  const write = async () => await target.update(change);
+
+  const warnings: string[] = [];
+  const denying = listOf(spec.exceptions).filter(({ mode }) => mode === 'protect');
+  if (denying.length > 0) {
+    const namespaces = new Set(denying.map(({ namespace }) => textOf(namespace) || 'all namespaces'));
+    warnings.push(
+      `exceptions keep protect mode in ${shortList([...namespaces])}; change them with: ${KUBECTL} edit clusterworkloadpolicy ${name}`,
+    );
+  }
+  if (spec.trial !== undefined) warnings.push('this drops its trial, with its exceptions and violations');
+  const lost = spec.trial === undefined ? [] : await describeLostCopies(target, isTrial);
+  const confirmation = outage?.steps ?? [awaitClusterPolicy(target, change)];
+  return {
+    notes: [...toWarnings(warnings), ...lost],
+    question:
+      spec.mode === 'protect'
+        ? [`This stops the denials of ${title} in all its namespaces.`, ...CONTINUE]
+        : undefined,
+    steps: [{ write, ...reportMode(title, 'monitor') }, ...confirmation],
+    next: [`To deny again: ${PLUGIN} protect ${clusterScope(name)} --mode protect`],
+  };
+}
+
+async function planClusterDeletion({ target, existing, outage }: ClusterRelease): Promise<Plan> {
+  const covered = await listCoveredNamespaces(target);
+  const notes: Note[] = [];
+  if (covered.length > 0) {
+    const where = `${counted(covered.length, 'namespace')}: ${shortList(covered, 'policy list -A')}`;
+    notes.push({
+      warning: `this deletes the policy with its exceptions and violations. It applies to ${where}`,
+    });
+  }
+  notes.push(...(await describeLostCopies(target, () => true)));
+  async function check(): Promise<Progress> {
+    const left = await listCoveredNamespaces(target);
+    if (left.length === 0) return { done: ['It no longer applies to any namespace.'] };
+    const timeout = createControllerTimeout(`it is still in force in: ${shortList(left, 'policy list -A')}`);
+    // Without a controller, nothing removes the managed policies, so waiting cannot help.
+    if (outage !== undefined) throw timeout;
+    return { pending: `it is still in force in ${counted(left.length, 'namespace')}`, timeout };
+  }
+  const deletion = { write: target.remove, ...reporting('Successfully deleted', 'delete', target.title) };
+  const steps =
+    outage === undefined ? [...stopDenials(target, existing), deletion] : [deletion, ...outage.steps];
+  return { notes, question: CONTINUE, steps: [...steps, { check }] };
+}
+
+/** @param isDeleted whether the change deletes a managed policy */
+async function describeLostCopies(
+  { client, name }: ObjectHandle,
+  isDeleted: (policy: WorkloadPolicy) => boolean,
+): Promise<Note[]> {
+  const managed = (await listCopies(client, name)) ?? [];
+  return describeLost(managed.filter(isDeleted).flatMap((policy) => findLost(policy, undefined)));
+}
+
+/** The violations that the rules of `next` allow. */
+async function describeAllowed({ client, name }: ObjectHandle, next: ClusterWorkloadPolicy): Promise<Note[]> {
+  const managed = await listCopies(client, name);
+  if (managed === undefined) return [{ warning: 'this deletes the records of the shells that were denied' }];
+  return describeLost(findLostCopies(managed, name, () => next));
+}
+
+async function listCoveredNamespaces({ client, name }: ObjectHandle): Promise<string[]> {
+  const managed = await listObjects(client, POLICIES, undefined, `${CLUSTER_POLICY_LABEL}=${name}`);
+  return [...new Set(managed.map(({ metadata }) => metadata.namespace ?? ''))];
+}
+
+/** Drops the trial of a cluster policy, or gives applications their shells back. The other rules stay in force. */
+export async function planClusterEasing(
+  connection: Connection,
+  name: string,
+  what: 'trial' | 'shells',
+): Promise<Plan> {
+  const target = objectAt(connection, CLUSTER_POLICIES, name);
+  const existing = await target.get();
+  const { spec } = clusterPolicyOf(existing);
+  const subject = `${what === 'trial' ? 'the trial' : 'shells: Deny'} of ${target.title}`;
+  if ((what === 'trial' ? spec.trial : spec.executables.shells) === undefined)
+    return { steps: [saying(`Nothing to remove: ${subject} does not exist.`)] };
+  const change = (current: KubeObject) => {
+    const { shells: _removed, ...executables } = clusterPolicyOf(current).spec.executables;
+    return withSpec(current, what === 'trial' ? { trial: undefined } : { executables });
+  };
+  const write = async () => await target.update(change);
+  const notes =
+    what === 'trial'
+      ? [
+          { warning: 'this deletes the exceptions and the violations of the trial' },
+          ...(await describeLostCopies(target, isTrial)),
+        ]
+      : await describeAllowed(target, clusterPolicyOf(change(existing)));
+  return {
+    notes,
+    steps: [
+      { write, ...reporting('Successfully removed', 'remove', subject) },
+      awaitClusterPolicy(target, change),
+    ],
+  };
+}
+
+/**
+ * A deleted policy has no status that could show a late node, so the nodes first confirm that it denies nothing. Neither
+ * a node nor a missing permission prevents the deletion.
+ */
+function stopDenials(target: ObjectHandle, { spec, status }: KubeObject): readonly PlanStep[] {
+  const { mode, exceptions } = unchecked<ClusterWorkloadPolicy['spec']>(spec);
+  if (status === undefined || ![{ mode }, ...listOf(exceptions)].some((each) => each.mode === 'protect'))
+    return [];
+  const relaxed = {
+    mode: 'monitor',
+    exceptions: listOf(exceptions).map((each) => ({ ...each, mode: 'monitor' })),
+  };
+  const write = async () =>
+    await target.update((current) => withSpec(current, relaxed)).catch(ignoreForbidden);
+  const wait = awaitClusterPolicy(target);
+  async function check(attempt: Attempt): Promise<Progress> {
+    const progress = await wait.check(attempt);
+    if ('done' in progress) return { done: [] };
+    if (!attempt.isLast && attempt.waitedMs < CONFIRMATION_MS) return progress;
+    return {
+      done: [],
+      notes: [
+        { warning: `not all nodes have confirmed it, and those may still deny; see: ${PLUGIN} doctor` },
+      ],
+    };
+  }
+  return [{ write, isDependent: true }, { check }];
+}

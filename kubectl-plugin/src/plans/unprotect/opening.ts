@@ -1,0 +1,241 @@
+// The plan of `unprotect --for`. An opening is a temporary exception that puts a workload or a namespace into monitor
+// mode.
+import { isDeepStrictEqual } from 'node:util';
+import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
+import {
+  containsScope,
+  isOpening,
+  isSameScope,
+  type OpenedScope,
+  setOpening,
+} from '@runtime-enforcer/api/policy/exception-edits';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import {
+  storedExceptionsOf,
+  toStoredExceptions,
+  withStoredExceptions,
+} from '@runtime-enforcer/api/resources/temporary-exceptions';
+import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { UsageError } from '@runtime-enforcer/api/base/errors';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { describeEnd, parseEnd, toTimestamp } from '../../base/duration.ts';
+import { PluginError } from '../../base/plugin-error.ts';
+import { inNamespace } from '../../output/named.ts';
+import type { CommandOptions } from '../../cluster/command-context.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  type Change,
+  clusterPolicyOrOutlineOf,
+  ignoreForbidden,
+  objectAt,
+  CLUSTER_POLICIES,
+  POLICIES,
+  type ObjectHandle,
+} from '../../cluster/objects.ts';
+import { placedExceptions, toTemporaryChange, workloadOperand } from '../../rules/policy-exceptions.ts';
+import { awaitEdit } from '../exception-waits.ts';
+import { PLUGIN, saying, toWarnings, type Plan, type Wait, type Write, SKIPPED, reporting } from '../plan.ts';
+import { isDenying } from './unprotection.ts';
+import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
+import { clusterNow, clusterNowMs } from '../../base/cluster-clock.ts';
+
+/** An opening without an end closes the existing opening. */
+type Opening = Pick<PolicyException, 'since' | 'until' | 'reason'>;
+
+/** A namespace or one of its workloads, with the policies that apply to it. */
+export interface OpenedPlace {
+  readonly namespace: string;
+  readonly workload?: PolicyException['workload'];
+  readonly policies: readonly WorkloadPolicy[];
+}
+
+/** The values of `--for` and `--reason`. */
+export interface OpeningRequest {
+  readonly time: string;
+  readonly reason: string | undefined;
+}
+
+/** Undefined without `--for`. @throws UsageError */
+export function readOpening(options: CommandOptions): OpeningRequest | undefined {
+  const [time, reason = ''] = [options.text('for'), options.text('reason')];
+  if (time === undefined && reason !== '') throw new UsageError('--reason requires --for');
+  if (time === undefined) return undefined;
+  parseEnd(time, clusterNow());
+  return { time, reason: reason.trim() === '' ? undefined : reason };
+}
+
+/** An extension keeps its reason, unless it is given another. @throws UsageError if there is none */
+function toOpening(
+  { time, reason }: OpeningRequest,
+  now: Date,
+  current: readonly PolicyException[],
+): Opening {
+  const until = parseEnd(time, now);
+  if (until === undefined) return {};
+  const given = reason ?? current.find((each) => each.reason !== undefined)?.reason;
+  if (given === undefined) throw new UsageError('--for requires --reason');
+  return { until, reason: given, since: toTimestamp(now) };
+}
+
+/**
+ * Gives each policy that denies a temporary exception in monitor mode, which replaces an earlier one. A policy that the
+ * user may not change fails the command after all others are in force.
+ *
+ * @param scope the arguments that select the places
+ */
+export function planOpening(
+  connection: Connection,
+  places: readonly OpenedPlace[],
+  request: OpeningRequest,
+  scope: string,
+): Plan {
+  const now = clusterNow();
+  const isClosing = parseEnd(request.time, now) === undefined;
+  const openingsOf = (policy: WorkloadPolicy) =>
+    placedExceptions(policy).filter((each) => isOpening(each) && !hasEnded(each, now.getTime()));
+  const parts: PolicyOpening[] = [];
+  const notes: string[] = [];
+  for (const { namespace, workload, policies } of places) {
+    const place = workload === undefined ? { namespace } : { namespace, workload };
+    const enforced = policies.filter((each) => !isTrial(each));
+    const current = enforced.flatMap(openingsOf).filter((each) => isSameScope(each, place));
+    const opening = toOpening(request, now, current);
+    for (const policy of enforced) {
+      const openings = openingsOf(policy);
+      const mayDeny = !isReadable(policy) || isDenying(policy);
+      const isAffected = isClosing ? openings.some((each) => isSameScope(each, place)) : mayDeny;
+      if (!isReadable(policy) && isClosing) notes.push(describeUnseen(policy));
+      if (isAffected) parts.push(new PolicyOpening(connection, policy, { ...place, ...opening }));
+      const others = openings.filter((each) => !isSameScope(each, place));
+      notes.push(...others.flatMap((each) => describeOther(each, { ...place, ...opening }) ?? []));
+    }
+  }
+  if (parts.length === 0)
+    return {
+      notes: toWarnings(notes),
+      steps: [saying(isClosing ? 'Nothing is open there.' : 'No policy denies there.')],
+    };
+  const findFailure = (): PluginError | undefined => {
+    const forbidden = new Set(parts.filter((part) => part.isForbidden).map((part) => part.subject));
+    if (forbidden.size === 0) return undefined;
+    return new PluginError(
+      `you may not change ${[...forbidden].join(', nor ')}, which still ${isClosing ? 'only reports' : 'denies'}`,
+      'ask an administrator to run the same command',
+    );
+  };
+  return {
+    notes: toWarnings(notes),
+    // Denials stop everywhere before the first wait.
+    steps: [
+      ...parts.map((part) => part.planWrite()),
+      ...parts.flatMap((part) => part.planCopy() ?? []),
+      ...parts.map((part) => part.planWait()),
+      { findFailure },
+    ],
+    next: isClosing ? [] : [`It closes by itself. To close it now: ${PLUGIN} unprotect ${scope} --for 0`],
+  };
+}
+
+function describeUnseen({ unreadable }: WorkloadPolicy): string {
+  return `it is not confirmed that all openings were seen: ${unreadable?.cause ?? ''}`;
+}
+
+/** Names another opening that keeps containers of the place open for longer. */
+function describeOther(other: PolicyException, wanted: OpenedScope & Opening): string | undefined {
+  const { namespace = '', workload, container, image, until = '' } = other;
+  const overlaps = containsScope(other, wanted) || containsScope(wanted, other);
+  if (!overlaps || (wanted.until !== undefined && Date.parse(until) <= Date.parse(wanted.until)))
+    return undefined;
+  const text = `${describeScope(other)} stays open until ${until}`;
+  if ((container ?? image) !== undefined) return text;
+  const operand = workload ? `${workloadOperand(workload)} -n ${namespace}` : `namespace ${namespace}`;
+  return `${text}. To close it: ${PLUGIN} unprotect ${operand} --for 0`;
+}
+
+/** The opening of one place in one policy. Its later steps depend on the outcome of its write. */
+class PolicyOpening {
+  /** The policy and the place, for messages. */
+  readonly subject: string;
+  readonly #opening: OpenedScope & Opening;
+  readonly #namespace: string;
+  /** The policy in the namespace. */
+  readonly #own: ObjectHandle;
+  /** Where the opening is stored: the policy itself, or the cluster policy that manages it. */
+  readonly #source: ObjectHandle;
+  readonly #change: Change;
+  /** The source after the write. */
+  #outcome: KubeObject | 'unsent' | 'forbidden' = 'unsent';
+
+  constructor(connection: Connection, policy: WorkloadPolicy, opening: OpenedScope & Opening) {
+    const { name, namespace } = policy.metadata;
+    const manager = managerOf(policy);
+    this.#opening = opening;
+    this.#namespace = namespace;
+    const own = objectAt({ ...connection, namespace }, POLICIES, name);
+    this.#source = manager === undefined ? own : objectAt(connection, CLUSTER_POLICIES, manager);
+    this.#own = manager === undefined ? own : { ...own, title: this.#source.title + inNamespace(namespace) };
+    this.#change = toTemporaryChange((exceptions) => setOpening(exceptions, opening, clusterNowMs()));
+    this.subject = `${this.#source.title} for ${describeScope(opening)}`;
+  }
+
+  get isForbidden(): boolean {
+    return this.#outcome === 'forbidden';
+  }
+
+  planWrite(): Write {
+    const write = async () => {
+      this.#outcome = (await this.#source.update(this.#change).catch(ignoreForbidden)) ?? 'forbidden';
+      return this.isForbidden ? SKIPPED : this.#outcome;
+    };
+    const { until } = this.#opening;
+    if (until === undefined) return { write, ...reporting('Closed', 'close', this.subject) };
+    const end = describeEnd(until, clusterNowMs());
+    return {
+      write,
+      done: [`Opened ${this.subject}: it only reports until ${end}.`],
+      would: [`Would open ${this.subject} until ${end}.`],
+    };
+  }
+
+  /** Without a controller, the nodes get the opening of a cluster policy through this step. */
+  planCopy(): Write | undefined {
+    if (this.#source === this.#own) return undefined;
+    const write = async (): Promise<void> => {
+      if (this.#outcome === 'unsent' || this.#outcome === 'forbidden') return;
+      const managed = toManagedPolicy(clusterPolicyOrOutlineOf(this.#outcome), this.#namespace);
+      const stored = toStoredExceptions(managed.spec.exceptions);
+      const withCopy: Change = (object) =>
+        isDeepStrictEqual(storedExceptionsOf(object.metadata), stored)
+          ? undefined
+          : { ...object, metadata: withStoredExceptions(object.metadata, stored) };
+      // The controller makes the same change later, so a user who may not write the managed policy loses only time.
+      await this.#own.update(withCopy).catch(ignoreForbidden);
+    };
+    return { write, isDependent: true };
+  }
+
+  planWait(): Wait {
+    const opening = this.#opening;
+    // An opening that has ended during the wait is missing for that reason, and not because a tool undid it.
+    const isMissing: Change = (object) =>
+      hasEnded(opening, clusterNowMs()) ? undefined : this.#change(object);
+    const { check } = awaitEdit({
+      policy: this.#own,
+      source: this.#source,
+      change: isMissing,
+      scopes: [opening],
+      isQuiet: true,
+    });
+    const state = opening.until === undefined ? 'denies again' : `only reports until ${opening.until}`;
+    return {
+      check: async (attempt) => {
+        if (this.isForbidden) return { done: [] };
+        const progress = await check(attempt);
+        if (!('done' in progress)) return progress;
+        return { ...progress, done: [`${this.#source.title} ${state}, for ${describeScope(opening)}.`] };
+      },
+    };
+  }
+}

@@ -1,0 +1,181 @@
+// The plans of `unprotect namespace`, and the notes about the policies that still deny after any `unprotect`.
+import { isImplicit, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
+import { findOldest } from '@runtime-enforcer/api/policy/binding';
+import { allRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
+import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
+import { quote } from '@runtime-enforcer/api/schema/field-error';
+import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
+import { type Stored, uncheckedPolicy } from '../../base/kube-types.ts';
+import type { Connection } from '../../cluster/connection.ts';
+import {
+  ignoreForbidden,
+  listObjects,
+  objectAt,
+  PODS,
+  POLICIES,
+  policyOrOutlineOf,
+  storedManagerOf,
+  withSpec,
+} from '../../cluster/objects.ts';
+import { shortList } from '../../output/named.ts';
+import { listPolicies } from '../../views/protection-facts.ts';
+import { describeLost, findLost, type LostViolation } from '../rules/lost-violations.ts';
+import { clusterScope, IMAGE_POLICY, NAMESPACE_POLICY } from '../protect/namespace-policy.ts';
+import { CONTINUE, type Plan, PLUGIN, reporting, saying, type PlanStep } from '../plan.ts';
+import { planMode } from '../rules/policy-mode.ts';
+import { awaitPolicy } from '../waits.ts';
+
+/** The ways in which a policy applies without being named. Only the policies that the plugin created are deleted. */
+const BINDINGS = {
+  namespaceDefault: {
+    none: 'has no default policy',
+    ended: 'is no longer the default',
+    wouldEnd: 'would no longer be the default',
+    created: [NAMESPACE_POLICY],
+  },
+  allPods: {
+    none: 'has no policy of its own for all pods',
+    ended: 'no longer applies to all pods',
+    wouldEnd: 'would no longer apply to all pods',
+    created: [IMAGE_POLICY, NAMESPACE_POLICY],
+  },
+};
+
+type ImplicitBinding = keyof typeof BINDINGS;
+
+/** Ends the policies that the namespaces own, and that apply in this way. */
+export async function planNamespaceRelease(
+  connection: Connection,
+  namespaces: readonly string[],
+  binding: ImplicitBinding,
+): Promise<Plan> {
+  const steps: PlanStep[] = [];
+  const notes: string[] = [];
+  const lost: LostViolation[] = [];
+  for (const namespace of namespaces) {
+    const policies = await listObjects(connection.client, POLICIES, namespace);
+    const ending = policies.filter((each) => bindingOf(each)[binding] === true && !storedManagerOf(each));
+    if (ending.length === 0) steps.push(saying(`Namespace ${quote(namespace)} ${BINDINGS[binding].none}.`));
+    // Newest first, so that no superseded policy takes over in between.
+    for (const policy of ending.toSorted((one, other) => (findOldest([one, other]) === one ? 1 : -1))) {
+      const ended = await endBinding(connection, policy, binding);
+      steps.push(...ended.steps);
+      if (ended.isDeleted) lost.push(...findLost(policyOrOutlineOf(policy), undefined));
+    }
+    notes.push(
+      ...new Set(policies.flatMap((each) => (ending.includes(each) ? [] : (describeRemaining(each) ?? [])))),
+    );
+  }
+  return { notes: [...notes, ...describeLost(lost)], steps };
+}
+
+async function endBinding(
+  { client }: Connection,
+  policy: Stored,
+  binding: ImplicitBinding,
+): Promise<{ readonly steps: PlanStep[]; readonly isDeleted: boolean }> {
+  const { ended, wouldEnd, created } = BINDINGS[binding];
+  const { namespace = '', name } = policy.metadata;
+  const target = objectAt({ client, namespace }, POLICIES, name);
+  const change = (current: KubeObject) => {
+    const { [binding]: _, ...others } = bindingOf(current);
+    return withSpec(current, { binding: others });
+  };
+  // The deletion guard keeps a namespace's default while it has pods. Up to 0.5.0, it also keeps a policy for all pods.
+  const write = async () => await target.update(change);
+  const steps = [
+    { write, done: [`${target.title} ${ended}.`], would: [`${target.title} ${wouldEnd}.`] },
+    awaitPolicy(target, { change, wasImplicit: true, isQuiet: true }),
+  ];
+  if (!created.includes(name) || Object.values(bindingOf(change(policy))).includes(true))
+    return { steps, isDeleted: false };
+  const pods = await listObjects(client, PODS, namespace, `${POLICY_LABEL}=${name}`).catch(ignoreForbidden);
+  if (pods !== undefined && pods.length > 0)
+    return {
+      steps: [...steps, saying('The policy is kept, because pods name it in their label.')],
+      isDeleted: false,
+    };
+  const report = reporting('Successfully deleted', 'delete', 'it');
+  return { steps: [...steps, { write: target.remove, isDependent: true, ...report }], isDeleted: true };
+}
+
+function describeRemaining(policy: Stored): string | undefined {
+  const manager = storedManagerOf(policy);
+  if (manager !== undefined)
+    return `ClusterWorkloadPolicy ${quote(manager)} still applies. An administrator can change its selector, or add an exception.`;
+  const { name, namespace = '' } = policy.metadata;
+  const { allPods, namespaceDefault } = bindingOf(policy);
+  const remaining = `WorkloadPolicy ${quote(name)} still applies. To end it`;
+  if (allPods === true) return `${remaining}: ${PLUGIN} unprotect namespace ${namespace}`;
+  return namespaceDefault === true
+    ? `${remaining}, remove its field spec.binding.namespaceDefault.`
+    : undefined;
+}
+
+/** Switches the policies that namespaces have for all their pods to monitor mode. */
+export async function planNamespaceMonitoring(
+  connection: Connection,
+  namespaces: readonly string[],
+): Promise<Plan> {
+  const lists = await Promise.all(
+    namespaces.map(async (each) => await listPolicies(connection.client, each)),
+  );
+  const isOwn = (policy: WorkloadPolicy) => isImplicit(policy) && managerOf(policy) === undefined;
+  const own = lists.flat().filter(isOwn);
+  const plans = await Promise.all(
+    own.map(
+      async ({ metadata: { namespace, name } }) =>
+        await planMode({ ...connection, namespace }, name, 'monitor'),
+    ),
+  );
+  const steps = plans.flatMap((plan) => plan.steps ?? []);
+  const bare = namespaces.filter((each) => !own.some(({ metadata }) => metadata.namespace === each));
+  const denying = own.filter(({ spec }) => spec.mode === 'protect');
+  return {
+    notes: plans.flatMap((plan) => plan.notes ?? []),
+    question: denying.length > 0 ? CONTINUE : undefined,
+    steps: [
+      saying(...bare.map((each) => `Namespace ${quote(each)} ${BINDINGS.allPods.none}.`)),
+      // Denials stop everywhere before the first wait.
+      ...steps.filter((step) => !('check' in step)),
+      ...steps.filter((step) => 'check' in step),
+    ],
+    next: [
+      ...describeDenying(lists.flat().filter((each) => !isOwn(each))),
+      ...denying.map(({ metadata: { name, namespace }, spec }) =>
+        spec.binding.allPods === true
+          ? `To deny again: ${PLUGIN} protect namespace ${namespace} --mode protect`
+          : `To deny again: ${PLUGIN} policy protect ${name} -n ${namespace}`,
+      ),
+    ],
+  };
+}
+
+/** The policies of cluster, namespace and workload all apply. This names those that still deny, and how to stop each. */
+export function describeDenying(policies: Iterable<WorkloadPolicy>): readonly string[] {
+  const denying = [...new Set(policies)].filter(isDenying);
+  const groups = Map.groupBy(denying, (policy) => {
+    const manager = managerOf(policy);
+    if (manager !== undefined) return clusterScope(manager);
+    return isImplicit(policy) ? 'namespace' : 'workloads';
+  });
+  return Array.from(groups, ([scope, group]) => {
+    const names = [...new Set(group.map(({ metadata }) => metadata.namespace))];
+    const stop = (operands: string) => `To stop that too: ${PLUGIN} unprotect ${operands} --mode monitor`;
+    if (scope === 'namespace')
+      return `A policy for all pods still denies in ${shortList(names)}. ${stop(`namespace ${names.join(' ')}`)}`;
+    if (scope !== 'workloads') return `A cluster policy still denies in ${shortList(names)}. ${stop(scope)}`;
+    return `Policies of workloads still deny in ${shortList(names)}. ${stop(`workloads ${names.length === 1 ? `-n ${names.join('')}` : '-A'}`)}`;
+  });
+}
+
+export function isDenying({ spec }: WorkloadPolicy): boolean {
+  return [spec, ...allRules(spec).values(), ...(spec.exceptions ?? [])].some(
+    ({ mode }) => mode === 'protect',
+  );
+}
+
+function bindingOf(policy: KubeObject) {
+  return uncheckedPolicy(policy).spec?.binding ?? {};
+}
