@@ -1,4 +1,4 @@
-import { listExceptions } from '@runtime-enforcer/api/policy/exception-list';
+import { listExceptions } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { API_VERSION, CLUSTER_WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { expect, it } from 'vitest';
 import { clusterPolicyOf } from '../../kubectl-plugin/src/cluster/objects.ts';

@@ -2,7 +2,7 @@
 // again.
 
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { findPathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { findPathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';

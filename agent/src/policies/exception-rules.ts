@@ -8,7 +8,7 @@ import {
   resolveInSteps,
   type EffectiveRules,
 } from '@runtime-enforcer/api/policy/effective-rules';
-import { nextEnd, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
+import { nextEnd, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { toNodeRule } from '@runtime-enforcer/api/policy/policy-digest';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { AllowLists } from './allow-list.ts';

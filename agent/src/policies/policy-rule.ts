@@ -1,5 +1,5 @@
 // A rule is what the kernel enforces on some containers of a policy: an allow-list, a mode and settings.
-import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
+import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { DEFAULT_RULES, UNLISTED } from '@runtime-enforcer/api/policy/policy-digest';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';

@@ -4,7 +4,7 @@ import { describeError, toError } from '@runtime-enforcer/api/base/errors';
 import type { Steps } from '@runtime-enforcer/api/base/steps';
 import { truncate } from '@runtime-enforcer/api/base/truncate';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
+import type { ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { toNodeRules } from '@runtime-enforcer/api/policy/policy-digest';
 import { toListEntries } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';

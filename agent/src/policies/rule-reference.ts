@@ -1,7 +1,7 @@
 // Finds the rule of a container in a policy, and refers to it. The policy table counts the references to each rule, and
 // keeps the rule in the kernel until the last one is released.
 
-import { exceptionsFor, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions';
+import { exceptionsFor, type ExceptionSubject } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import { comparesWithImage, CONDITIONS } from '@runtime-enforcer/api/resources/rule-settings';
 import { isRetained, type PolicyEntry } from './policy-entry.ts';

@@ -3,7 +3,7 @@ import { rulesByContainer, containerRules } from '@runtime-enforcer/api/resource
 import { findLimitError } from '@runtime-enforcer/api/resources/rule-limits';
 import { LIST_NAMES, SETTINGS } from '@runtime-enforcer/api/resources/rule-settings';
 import { type FieldError, formatFieldError } from '@runtime-enforcer/api/schema/field-error';
-import { findPathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { findPathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import {
   isObject,
   parseInSteps,

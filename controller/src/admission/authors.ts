@@ -9,8 +9,8 @@ import {
 } from '@runtime-enforcer/api/resources/api-names';
 import { type SpecChange, toUserName } from '@runtime-enforcer/api/resources/authors';
 import { acknowledgementRequests, authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
-import { recordGrants } from '@runtime-enforcer/api/policy/exception-list';
-import { listExceptionKeys } from '@runtime-enforcer/api/policy/exceptions';
+import { recordGrants } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { listExceptionKeys } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { type AdmissionRequest, type AdmissionVerdict, ALLOWED } from './admission-review.ts';

@@ -16,12 +16,12 @@ import { isObject, parseInSteps } from '@runtime-enforcer/api/schema/validators'
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
 import { type AdmissionRequest, type Admit, ALLOWED, refused } from './admission-review.ts';
-import { findUnmatchableWorkloads } from '@runtime-enforcer/api/policy/exception-warnings';
+import { findUnmatchableWorkloads } from '@runtime-enforcer/api/policy/changes/exception-warnings';
 import {
   describeTemporary,
   DOES_NOT_BELONG_IN_FILES,
   findTemporaryChanges,
-} from '@runtime-enforcer/api/policy/temporary-changes';
+} from '@runtime-enforcer/api/policy/changes/temporary-changes';
 
 /** Leaves room for the other warnings of a write. */
 const SHOWN_CHANGES = 5;

@@ -7,9 +7,9 @@ import {
   findPolicyLosses,
   type ClusterLoss,
   type PodContainer,
-} from '@runtime-enforcer/api/policy/losses';
-import { findClusterWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+} from '@runtime-enforcer/api/policy/changes/losses';
+import { findClusterWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
+import { writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import {
   CLUSTER_WORKLOAD_POLICY_KIND,
   POLICY_LABEL,

@@ -1,5 +1,5 @@
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
-import { exceptionKey, fingerprint } from '@runtime-enforcer/api/policy/exceptions';
+import { exceptionKey, fingerprint } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
   readClusterInSteps,
   distinctNamespaces,
@@ -7,7 +7,7 @@ import {
   toTrialPolicy,
   WITHOUT_EXCEPTIONS,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/grants';
+import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/exceptions/grants';
 import { CLUSTER_POLICY_LABEL, TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';

@@ -1,8 +1,13 @@
 // Removes the temporary exceptions that have ended, and records each grant, extension and removal in an Event and in
 // the log. Nodes end an exception by themselves, so nothing here decides about an exec.
-import { readGrantors } from '@runtime-enforcer/api/policy/exception-list';
-import { isSameScope, grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
-import { describeScope, exceptionKey, hasEnded, nextEnd } from '@runtime-enforcer/api/policy/exceptions';
+import { readGrantors } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { isSameScope, grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import {
+  describeScope,
+  exceptionKey,
+  hasEnded,
+  nextEnd,
+} from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
   API_VERSION,
   CLUSTER_POLICY_LABEL,
@@ -31,7 +36,7 @@ import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from '../leadership/leadership.ts';
-import { findTemporaryChanges } from '@runtime-enforcer/api/policy/temporary-changes';
+import { findTemporaryChanges } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';
 
 /** Limits the effect of a step of the clock, and keeps a timer within its range. */

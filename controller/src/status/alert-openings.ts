@@ -2,8 +2,8 @@
 // is removed from its policy, so the opening of each alert is remembered. A new leader knows only the current ones.
 
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { Grants } from '@runtime-enforcer/api/policy/grants';
-import { findOpeningOf } from '@runtime-enforcer/api/policy/opening-end';
+import { Grants } from '@runtime-enforcer/api/policy/exceptions/grants';
+import { findOpeningOf } from '@runtime-enforcer/api/policy/exceptions/opening-end';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationAlert } from '@runtime-enforcer/api/status/violation-alerts';

@@ -1,13 +1,13 @@
 import { countEach } from '@runtime-enforcer/api/base/counts';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
+import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import {
   changesRulesAtEnd,
   type ExceptedPolicySpec,
   isEndAnnounced,
-} from '@runtime-enforcer/api/policy/exception-ends';
-import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { Grants } from '@runtime-enforcer/api/policy/grants';
+} from '@runtime-enforcer/api/policy/exceptions/exception-ends';
+import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { Grants } from '@runtime-enforcer/api/policy/exceptions/grants';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

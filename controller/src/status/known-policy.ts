@@ -5,7 +5,7 @@ import {
 } from '@runtime-enforcer/api/status/acknowledgement';
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
-import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/grants';
+import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/exceptions/grants';
 import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from '@runtime-enforcer/api/status/merge-status';
 import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/observed-rules';

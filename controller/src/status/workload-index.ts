@@ -29,7 +29,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
-import { nextEnd } from '@runtime-enforcer/api/policy/exceptions';
+import { nextEnd } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { IndexedPod } from './pod-index.ts';
 import type { StatusContext } from './status-writer.ts';
 import type { StateCounts } from './status-metrics.ts';

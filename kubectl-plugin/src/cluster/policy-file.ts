@@ -1,5 +1,5 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import {
   CLUSTER_WORKLOAD_POLICY_KIND,
   GROUP,

@@ -5,8 +5,8 @@ import {
   toManagedPolicy,
   toTrialPolicy,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
-import type { PolicyDifference } from '@runtime-enforcer/api/policy/policy-difference';
+import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
+import type { PolicyDifference } from '@runtime-enforcer/api/policy/changes/policy-difference';
 import { API_VERSION, MODE_LABEL, POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';

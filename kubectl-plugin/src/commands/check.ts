@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
@@ -33,12 +33,12 @@ import { createContainerView } from '../drafts/exec-analysis/container-view.ts';
 import { escapeLine } from '../base/line.ts';
 import { printLine, type Terminal } from '../base/terminal.ts';
 import { clusterNowMs } from '../base/cluster-clock.ts';
-import { findUnmatchableWorkloads } from '@runtime-enforcer/api/policy/exception-warnings';
+import { findUnmatchableWorkloads } from '@runtime-enforcer/api/policy/changes/exception-warnings';
 import {
   describeTemporary,
   DOES_NOT_BELONG_IN_FILES,
   findTemporaryChanges,
-} from '@runtime-enforcer/api/policy/temporary-changes';
+} from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { hasTemporaryKey, isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
 
 const PASSED_OVER: Finding = { check: 'binding', status: 'skipped', message: 'it has no pod template' };

@@ -26,7 +26,7 @@ import { describeHeldFields, findHeldFields } from '../cluster/second-owners.ts'
 import { diffLines } from '../output/line-diff.ts';
 import { shortList } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, printData } from '../output/print.ts';
-import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/temporary-changes';
+import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import {
   readStoredExceptions,
   storedExceptionsOf,

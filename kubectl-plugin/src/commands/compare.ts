@@ -5,8 +5,8 @@ import {
   comparePolicies,
   compareWithProposal,
   type PolicyDifference,
-} from '@runtime-enforcer/api/policy/policy-difference';
-import { describePodScope } from '@runtime-enforcer/api/policy/compared-scopes';
+} from '@runtime-enforcer/api/policy/changes/policy-difference';
+import { describePodScope } from '@runtime-enforcer/api/policy/changes/compared-scopes';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { WrittenRules } from '@runtime-enforcer/api/policy/effective-rules';
 import {
@@ -26,7 +26,7 @@ import { counted } from '../output/named.ts';
 import { isDataFormat, type OutputFormat, parseOutputFormat, printData } from '../output/print.ts';
 import { findPolicy } from '../cluster/policy-lookup.ts';
 import { diffFiles, warnOfSecondOwner } from './compare-files.ts';
-import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/temporary-changes';
+import { DOES_NOT_BELONG_IN_FILES } from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { diffTemporaryExceptions } from '../views/applied-exceptions.ts';
 
 /** `policy diff POLICY [PROPOSAL]`: what a proposal, or a file, would change in a policy. */

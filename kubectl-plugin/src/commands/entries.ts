@@ -1,7 +1,7 @@
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { repositoryOf } from '@runtime-enforcer/api/schema/image-reference';
 import { toExceptedWorkload } from '@runtime-enforcer/api/resources/workload';
-import type { NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { UsageError } from '../base/plugin-error.ts';

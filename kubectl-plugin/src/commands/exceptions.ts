@@ -1,6 +1,6 @@
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
-import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
+import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { SWITCHES } from '@runtime-enforcer/api/resources/rule-settings';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';

@@ -1,12 +1,12 @@
 import { describeListedCredentials } from '@runtime-enforcer/api/credentials/listed-credentials';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findTemporaryProblem } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
-import { END_NOTICE_MS, isEndAnnounced } from '@runtime-enforcer/api/policy/exception-ends';
-import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
-import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { Grants } from '@runtime-enforcer/api/policy/grants';
-import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
+import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { END_NOTICE_MS, isEndAnnounced } from '@runtime-enforcer/api/policy/exceptions/exception-ends';
+import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exceptions/exception-list';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { Grants } from '@runtime-enforcer/api/policy/exceptions/grants';
+import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

@@ -5,7 +5,7 @@ import { proposalWorkload } from '@runtime-enforcer/api/learning/promotion';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { readInitLayout } from '@runtime-enforcer/api/policy/init-runs';
-import { narrowestScope, type NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import { narrowestScope, type NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import {

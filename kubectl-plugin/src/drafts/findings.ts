@@ -1,5 +1,5 @@
 import { basename } from 'node:path/posix';
-import { suspectsLink } from '@runtime-enforcer/api/policy/path-warnings';
+import { suspectsLink } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import type { ExecutableRules } from '@runtime-enforcer/api/resources/container-rules';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { findPattern, type PathPattern, reachesInto } from '@runtime-enforcer/api/paths/path-pattern';

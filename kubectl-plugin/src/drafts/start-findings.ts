@@ -13,7 +13,7 @@ import {
   resolveRules,
   type RuleSubject,
 } from '@runtime-enforcer/api/policy/effective-rules';
-import { listPeriods } from '@runtime-enforcer/api/policy/compared-scopes';
+import { listPeriods } from '@runtime-enforcer/api/policy/changes/compared-scopes';
 import type { FileState } from '@runtime-enforcer/api/resources/file-state';
 import { toPolicyPath } from '../image/executables.ts';
 import { isAtOrBelow } from '../image/file-tree.ts';

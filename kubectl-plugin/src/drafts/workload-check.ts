@@ -1,6 +1,6 @@
 import { selectPolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { isAutoBound } from '@runtime-enforcer/api/policy/binding';
-import { clusterPolicyWarnings, pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { clusterPolicyWarnings, pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import type { ContainerRules } from '@runtime-enforcer/api/resources/container-rules';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { POLICY_LABEL, REQUIRE_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';

@@ -1,5 +1,5 @@
 import { findNamespaceDefault } from '@runtime-enforcer/api/policy/binding';
-import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
+import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Line } from '../base/line.ts';

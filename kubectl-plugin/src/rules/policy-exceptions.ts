@@ -1,13 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import { findTemporaryProblem, readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { addException } from '@runtime-enforcer/api/policy/exception-edits';
-import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { addException } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { MAX_EXCEPTIONS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import { fromExceptedWorkload, type WorkloadReference } from '@runtime-enforcer/api/resources/workload';
-import { exceptionKey } from '@runtime-enforcer/api/policy/exceptions';
+import { exceptionKey } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
   isTemporary,
   lastingExceptions,

@@ -1,10 +1,10 @@
-import type { NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { describeRisks } from '@runtime-enforcer/api/learning/entry-risks';
 import { lookedUpInVolume } from '@runtime-enforcer/api/paths/dated-directory';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { PATTERN_LIMITS, findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import {
   type ChangedRules,
   type RulesRefusal,
@@ -13,7 +13,7 @@ import {
   allowEntries,
   denyEntries,
   setExtendsDefault,
-} from '@runtime-enforcer/api/policy/rule-changes';
+} from '@runtime-enforcer/api/policy/changes/rule-changes';
 import {
   type RulesByContainer,
   containerRules,

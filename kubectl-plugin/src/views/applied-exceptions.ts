@@ -1,6 +1,9 @@
 // What applying a file does to the openings and temporary exceptions of a policy. A file that lacks their label and
 // annotation leaves them alone, unless the file that was applied before had them.
-import { describeTemporary, findTemporaryChanges } from '@runtime-enforcer/api/policy/temporary-changes';
+import {
+  describeTemporary,
+  findTemporaryChanges,
+} from '@runtime-enforcer/api/policy/changes/temporary-changes';
 import { TEMPORARY_EXCEPTIONS_KEY } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { readStoredExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';

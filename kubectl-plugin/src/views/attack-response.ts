@@ -2,7 +2,7 @@
 // attacked container.
 import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
 import { EVIDENCE_CONTAINER, findCopyObstacle } from '@runtime-enforcer/api/policy/debug-container';
-import { subjectOf } from '@runtime-enforcer/api/policy/exceptions';
+import { subjectOf } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { mayBeDropped } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';

@@ -9,7 +9,7 @@ import {
   exceptionsFor,
   type ExceptionScope,
   type ExceptionSubject,
-} from '@runtime-enforcer/api/policy/exceptions';
+} from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { imagesOf, toPodContainers } from '@runtime-enforcer/api/status/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';

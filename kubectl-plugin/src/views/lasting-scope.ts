@@ -2,7 +2,7 @@ import type { WorkloadReference } from '@runtime-enforcer/api/resources/workload
 import { readController } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
-import type { ImageReason } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { ImageReason } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { findObject, ignoreForbidden } from '../cluster/objects.ts';
 import { containerNames, templateOf, WORKLOADS } from '../cluster/workloads.ts';

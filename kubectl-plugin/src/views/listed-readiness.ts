@@ -2,7 +2,7 @@
 // a workload is ready if its policy for all pods protects, and no workload waits.
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
+import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

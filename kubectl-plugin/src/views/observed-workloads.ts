@@ -1,7 +1,7 @@
 // The workloads of a namespace that protect mode can affect, each with all that is left of it. Unlike the rows of
 // `workloads`, these include the runs that have ended, because the next run will meet the same policy.
 import { isProductPod } from '@runtime-enforcer/api/policy/applied-policies';
-import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions';
+import { type ExceptionScope, exceptionsFor } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { isPerRunKind, repositoryOfRecord } from '@runtime-enforcer/api/resources/pod-workload';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import {

@@ -20,7 +20,7 @@ import {
 import { mayHaveApplied } from '@runtime-enforcer/api/status/confirmation';
 import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { findOpeningEnd } from '@runtime-enforcer/api/policy/opening-end';
+import { findOpeningEnd } from '@runtime-enforcer/api/policy/exceptions/opening-end';
 import { statusErrorOf } from '../cluster/objects.ts';
 import { isFinished, labelsOf, type Pod, textsOf } from '../base/kube-types.ts';
 import { findWorkloadOf, type PodOwners } from '../cluster/pod-owners.ts';

@@ -4,8 +4,8 @@ import { type Guidance, LAST_RESORT_PAGE } from '@runtime-enforcer/api/advice/ad
 import { listPrinted, type OptionKind, type Place } from '@runtime-enforcer/api/advice/places';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
-import type { NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import type { NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';

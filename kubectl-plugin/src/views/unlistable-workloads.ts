@@ -1,7 +1,7 @@
 // The note for a workload whose shell commands no entry can list. It needs an offer for each recorded command, which
 // takes longer than all other columns of `workloads`.
 import { recordsOf } from '@runtime-enforcer/api/policy/links';
-import { scopeFor } from '@runtime-enforcer/api/policy/narrow-scope';
+import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { offerCommands } from '@runtime-enforcer/api/policy/shell-offer/command-offer';
 import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';

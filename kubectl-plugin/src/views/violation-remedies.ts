@@ -12,9 +12,13 @@ import {
   type DebugAccess,
 } from '@runtime-enforcer/api/policy/debug-container';
 import { rulesForRecord, type EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { type NarrowScope, type PlacedContainer, scopeFor } from '@runtime-enforcer/api/policy/narrow-scope';
+import {
+  type NarrowScope,
+  type PlacedContainer,
+  scopeFor,
+} from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
-import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import { isChanged } from '@runtime-enforcer/api/resources/file-state';
 import {

@@ -1,8 +1,8 @@
 // What the withdrawal of an exception denies, in one sentence.
 import { toManagedPolicy, WITHOUT_EXCEPTIONS } from '@runtime-enforcer/api/policy/cluster-policy';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
-import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import { grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {

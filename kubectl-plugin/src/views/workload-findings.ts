@@ -11,7 +11,7 @@ import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/r
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
-import type { PlacedContainer } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { PlacedContainer } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { imageReasonOf } from './lasting-scope.ts';
 import { findInitFilling, type InitFilling, kernelPaths, mountOf } from './pod-volumes.ts';

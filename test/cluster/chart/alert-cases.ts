@@ -1,4 +1,4 @@
-import { END_NOTICE_MS } from '@runtime-enforcer/api/policy/exception-ends';
+import { END_NOTICE_MS } from '@runtime-enforcer/api/policy/exceptions/exception-ends';
 
 /** Samples by series name and labels, in promtool notation, one per minute. */
 export type SeriesValues = Readonly<Record<string, string>>;

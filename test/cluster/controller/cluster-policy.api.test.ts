@@ -13,7 +13,7 @@ import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { readClusterPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { listExceptions } from '@runtime-enforcer/api/policy/exception-list';
+import { listExceptions } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { type ControlPlane, startControlPlane } from '../../harness/control-plane/control-plane.ts';
 import { installCustomResources } from '../../harness/control-plane/custom-resources.ts';
 import { freePorts } from '../../harness/control-plane/port.ts';

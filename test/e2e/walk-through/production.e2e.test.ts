@@ -2,7 +2,7 @@
 
 import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { WAITING_REASON } from '@runtime-enforcer/api/policy/waiting';
+import { WAITING_REASON } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { scrapeController } from '../../harness/whole-cluster/controller-scrape.ts';
 import { useCluster } from '../../harness/whole-cluster/file-cluster.ts';

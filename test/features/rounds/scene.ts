@@ -1,5 +1,5 @@
 // What the tests of the switch in rounds share.
-import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
+import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { anyPolicyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import {

@@ -1,5 +1,5 @@
 // `protect --ready-after`: who waits, what ends the waiting, and when nothing is written.
-import { WAITING_REASON } from '@runtime-enforcer/api/policy/waiting';
+import { WAITING_REASON } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';

@@ -7,7 +7,7 @@ import {
 } from '@runtime-enforcer/api/policy/applied-policies';
 import type { EffectiveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { decide } from '@runtime-enforcer/api/policy/matcher';
-import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
+import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { toExecAttempt } from '../../harness/memory-cluster/exec-attempt.ts';
 import type { Verdict } from '../../harness/memory-cluster/memory-kernel.ts';

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { examplePath } from '@runtime-enforcer/agent/testing/policy-example';
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import type { FileState } from '@runtime-enforcer/api/resources/file-state';
 import { SETTINGS } from '@runtime-enforcer/api/resources/rule-settings';
 import { VIOLATION_REASONS } from '@runtime-enforcer/api/resources/violation';

@@ -1,7 +1,7 @@
 // Replays the examples of the reference pages with the plugin. Each block starts from the same example cluster.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import { parseWorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { createTerminal, type Terminal } from '@runtime-enforcer/kubectl-plugin/base/terminal';
 import { reportError } from '@runtime-enforcer/kubectl-plugin/base/error-text';

@@ -1,6 +1,6 @@
 import { selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { rulesOf } from '@runtime-enforcer/api/policy/binding';
-import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
+import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';

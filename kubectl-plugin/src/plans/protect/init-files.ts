@@ -1,6 +1,6 @@
 // Whether `protect` can write `initFiles: Allow`, and how an existing policy gets that setting.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import type { Settings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

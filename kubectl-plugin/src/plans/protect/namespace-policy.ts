@@ -1,7 +1,7 @@
 import { parseExecutablePath } from '@runtime-enforcer/api/paths/executable-path';
 import { parsePathPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { isBroad } from '@runtime-enforcer/api/paths/pattern-suggestion';
-import { type RuleEntries, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { type RuleEntries, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { GROUP } from '@runtime-enforcer/api/resources/api-names';
 import {
   type ContainerRules,

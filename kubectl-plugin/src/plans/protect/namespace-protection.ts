@@ -1,5 +1,5 @@
 import { summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { type Settings, hasSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { PluginError } from '../../base/plugin-error.ts';

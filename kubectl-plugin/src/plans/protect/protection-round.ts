@@ -1,6 +1,6 @@
 // One round of `protect --ready-after`: who begins to wait in monitor mode, and whose waiting ends.
-import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions';
-import { addWaiting, endWaiting, isWaiting, scopeKey } from '@runtime-enforcer/api/policy/waiting';
+import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { addWaiting, endWaiting, isWaiting, scopeKey } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import { MAX_EXCEPTIONS, type PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { lastingExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

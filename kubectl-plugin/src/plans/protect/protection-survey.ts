@@ -1,6 +1,6 @@
 // Judges the workloads that the writes of `protect cluster` or `protect namespace` affect, and makes their preview.
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
+import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Note } from '../../base/terminal.ts';

@@ -8,8 +8,8 @@ import {
   TRIAL_POLICY_NAME,
   withTrialAdopted,
 } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isWaiting } from '@runtime-enforcer/api/policy/waiting';
-import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
+import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
   type ClusterWorkloadPolicy,
   clusterWorkloadPolicyObject,

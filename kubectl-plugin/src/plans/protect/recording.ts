@@ -1,8 +1,8 @@
 // The recording of arguments for a whole cluster, and the warning about a recording that outlasts monitor mode.
 import { RECORDING_COST } from '@runtime-enforcer/api/advice/adviser';
 import { toManagedPolicy } from '@runtime-enforcer/api/policy/cluster-policy';
-import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isEnabled, type Settings } from '@runtime-enforcer/api/resources/rule-settings';

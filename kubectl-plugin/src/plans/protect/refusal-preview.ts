@@ -4,7 +4,7 @@ import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { eventsOfPod, imagesOf } from '@runtime-enforcer/api/status/pod-containers';
-import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import { narrowestScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { labelsOf, type Pod, textOf, textsOf } from '../../base/kube-types.ts';

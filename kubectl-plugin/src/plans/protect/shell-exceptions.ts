@@ -16,7 +16,7 @@ import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/wor
 import { advise, type AdvisedExec, type Guidance } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied } from '@runtime-enforcer/api/advice/places';
 import { AFTER_ALL_ENDS } from '@runtime-enforcer/api/policy/effective-rules';
-import { narrowestScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import { narrowestScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { indentLine } from '../../base/line.ts';
 import { labelsOf } from '../../base/kube-types.ts';
 import { confirm, type Note } from '../../base/terminal.ts';

@@ -1,7 +1,7 @@
 // The plan of `protect workloads` and `unprotect workloads`. workload-steps.ts decides the step of each workload; this
 // module shows all steps in one table, and runs them in batches.
 import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
-import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
+import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';

@@ -2,8 +2,8 @@
 // cluster, so an interrupted command resumes by deciding again.
 import { promote, strengthenProposal } from '@runtime-enforcer/api/learning/promotion';
 import { restrictPolicy } from '@runtime-enforcer/api/learning/policy-restriction';
-import { describePodLosses } from '@runtime-enforcer/api/policy/losses';
-import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { describePodLosses } from '@runtime-enforcer/api/policy/changes/losses';
+import { allRules, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

@@ -5,7 +5,7 @@ import { decideRecorded } from '@runtime-enforcer/api/policy/recorded-exec';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { describeCosts } from '@runtime-enforcer/api/policy/setting-texts';
-import { scopeFor } from '@runtime-enforcer/api/policy/narrow-scope';
+import { scopeFor } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
 import { listPrinted } from '@runtime-enforcer/api/advice/places';
 import { indentLine, type Line } from '../../base/line.ts';

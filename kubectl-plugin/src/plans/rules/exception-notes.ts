@@ -1,9 +1,9 @@
 // The notes of a command about the exceptions that it grants or withdraws: whom they cover, and what stays allowed
 // without them.
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
-import { containsScope, grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
-import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
-import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { containsScope, grantsOf } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { type Settings, splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { fromExceptedWorkload } from '@runtime-enforcer/api/resources/workload';

@@ -4,7 +4,7 @@ import { findPattern } from '@runtime-enforcer/api/paths/path-pattern';
 import { followLink } from '@runtime-enforcer/api/policy/links';
 import { decidePath, isRestrictedPath } from '@runtime-enforcer/api/policy/matcher';
 import { listablePath, type RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
-import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
@@ -21,7 +21,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { isEnabled } from '@runtime-enforcer/api/resources/rule-settings';
 import { isWorldWritable } from '@runtime-enforcer/api/paths/world-writable';
-import type { PlacedContainer, NarrowScope } from '@runtime-enforcer/api/policy/narrow-scope';
+import type { PlacedContainer, NarrowScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied, listPrinted, type Place } from '@runtime-enforcer/api/advice/places';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';

@@ -1,5 +1,5 @@
-import { setExemption } from '@runtime-enforcer/api/policy/exception-edits';
-import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions';
+import { setExemption } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope, type ExceptionScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { MODE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { PolicyMode } from '@runtime-enforcer/api/resources/container-rules';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';

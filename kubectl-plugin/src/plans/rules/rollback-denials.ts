@@ -1,5 +1,5 @@
 // Who is denied after a rollback has been prepared, and the commands that give them what the earlier release can express.
-import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
+import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { type EffectiveRules, resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { shellAccessOf } from '@runtime-enforcer/api/policy/shell-access';
 import { withExecutables } from '@runtime-enforcer/api/resources/container-rules';

@@ -1,6 +1,6 @@
 import type { Writable } from '@runtime-enforcer/api/base/writable';
-import { withdrawSettings } from '@runtime-enforcer/api/policy/exception-edits';
-import { describeScope, exceptionKey } from '@runtime-enforcer/api/policy/exceptions';
+import { withdrawSettings } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope, exceptionKey } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {
   hasNoSettings,

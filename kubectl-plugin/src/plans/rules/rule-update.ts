@@ -1,12 +1,16 @@
 // The plan that `policy allow`, `deny` and `set` share. A change goes into the policy's own rules if it is for good and for
 // every pod. It becomes an exception if it has an end or a scope, or if a cluster policy manages the policy.
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
-import { isSameScope, withdrawSettings, grantsOf } from '@runtime-enforcer/api/policy/exception-edits';
-import { describeScope } from '@runtime-enforcer/api/policy/exceptions';
+import {
+  isSameScope,
+  withdrawSettings,
+  grantsOf,
+} from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { describeLink, followLink } from '@runtime-enforcer/api/policy/links';
-import { describePolicyLosses } from '@runtime-enforcer/api/policy/losses';
-import { pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
-import { allRules, HOST_FILES, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { describePolicyLosses } from '@runtime-enforcer/api/policy/changes/losses';
+import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
+import { allRules, HOST_FILES, OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import {
   type Settings,

@@ -3,8 +3,8 @@ import {
   isSameScope,
   withdrawSettings,
   grantsOf,
-} from '@runtime-enforcer/api/policy/exception-edits';
-import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+} from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope, exceptionKey, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { splitSettings, hasNoSettings } from '@runtime-enforcer/api/resources/rule-settings';
 import { describeException, formatSettings } from '@runtime-enforcer/api/policy/setting-texts';

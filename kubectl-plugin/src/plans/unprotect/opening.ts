@@ -9,8 +9,8 @@ import {
   isSameScope,
   type OpenedScope,
   setOpening,
-} from '@runtime-enforcer/api/policy/exception-edits';
-import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+} from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { describeScope, hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import {
   storedExceptionsOf,
   toStoredExceptions,

@@ -1,7 +1,7 @@
 // The plans of `unprotect namespace`, and the notes about the policies that still deny after any `unprotect`.
 import { isImplicit, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { findOldest } from '@runtime-enforcer/api/policy/binding';
-import { allRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { allRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';

@@ -1,5 +1,5 @@
 // The changes that the page asks the plugin for, and their results.
-import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/rule-changes';
+import { OTHER_CONTAINERS } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { LIST_NAMES } from '@runtime-enforcer/api/resources/rule-settings';
 import { POLICY_MODES } from '@runtime-enforcer/api/resources/container-rules';
 import { MAX_PATH_TEXT_CHARACTERS } from '@runtime-enforcer/api/paths/executable-path';

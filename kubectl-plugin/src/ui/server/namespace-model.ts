@@ -1,5 +1,5 @@
-import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
-import { hasEnded } from '@runtime-enforcer/api/policy/exceptions';
+import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
+import { hasEnded } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exception';
 import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';

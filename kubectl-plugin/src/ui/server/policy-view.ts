@@ -1,7 +1,7 @@
 import { listTransitioning } from '@runtime-enforcer/api/status/excluded-nodes';
-import { clusterPolicyWarnings, pathWarnings } from '@runtime-enforcer/api/policy/path-warnings';
+import { clusterPolicyWarnings, pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import { isTrial, managerOf, type PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
-import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/rule-changes';
+import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
 import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
 import {
   type ContainerRules,
@@ -20,9 +20,9 @@ import { isReported, rolloutOf } from '@runtime-enforcer/api/status/confirmation
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
-import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exception-list';
+import { listExceptions, type ListedException } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
-import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
+import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { formatRelative } from '../../base/duration.ts';
 import { statusErrorOf } from '../../cluster/objects.ts';
 import { counted } from '../../output/named.ts';

@@ -1,5 +1,5 @@
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
-import { listExceptions } from '@runtime-enforcer/api/policy/exception-list';
+import { listExceptions } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import {
   toStoredExceptions,
   withStoredExceptions,

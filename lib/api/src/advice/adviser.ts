@@ -4,7 +4,7 @@ import { type ShellStart, toReportedStart } from '../learning/shell-starts.ts';
 import { isTrial, managerOf } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
 import { recordsOf } from '../policy/links.ts';
-import { isInScope, type NarrowScope } from '../policy/narrow-scope.ts';
+import { isInScope, type NarrowScope } from '../policy/exceptions/narrow-scope.ts';
 import { mayBeDropped, toCallFacts } from '../policy/recorded-exec.ts';
 import { describeChange, describeCosts } from '../policy/setting-texts.ts';
 import { isReadable } from '../resources/policy-outline.ts';

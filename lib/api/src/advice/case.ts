@@ -1,6 +1,6 @@
 // What the adviser is asked, and what a policy has for the container of each exec.
 import { type EffectiveRules, rulesForRecord, withSettings } from '../policy/effective-rules.ts';
-import { type NarrowScope, type PlacedContainer, scopeFor } from '../policy/narrow-scope.ts';
+import { type NarrowScope, type PlacedContainer, scopeFor } from '../policy/exceptions/narrow-scope.ts';
 import { asViolation, decideRecorded } from '../policy/recorded-exec.ts';
 import { isEnabled, type Settings, toMarked } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';

@@ -2,7 +2,7 @@
 import { isWorldWritable } from '../paths/world-writable.ts';
 import { isImplicit, isTrial } from '../policy/applied-policies.ts';
 import { rulesForRecord } from '../policy/effective-rules.ts';
-import { isInScope } from '../policy/narrow-scope.ts';
+import { isInScope } from '../policy/exceptions/narrow-scope.ts';
 import { asViolation, decideRecorded, mayBeDropped } from '../policy/recorded-exec.ts';
 import { isChanged } from '../resources/file-state.ts';
 import type { Settings } from '../resources/rule-settings.ts';

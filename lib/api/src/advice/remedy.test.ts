@@ -8,7 +8,7 @@ import { VIOLATION_REASONS } from '../resources/violation.ts';
 import { policyWith, rulesIn } from '../testing/rules-example.ts';
 import { asViolation, decideRecorded, type RecordedExec } from '../policy/recorded-exec.ts';
 import { findAdvice, describeRemedy, findRemedy } from './remedy.ts';
-import { allowEntries, writtenRules } from '../policy/rule-changes.ts';
+import { allowEntries, writtenRules } from '../policy/changes/rule-changes.ts';
 import { describeEventCause } from './event-cause.ts';
 
 const UUID = '123e4567-e89b-12d3-a456-426614174000';

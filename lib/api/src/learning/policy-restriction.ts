@@ -1,6 +1,6 @@
 // Conditions for a policy that was promoted without them.
 import { rulesOf } from '../policy/binding.ts';
-import { OTHER_CONTAINERS } from '../policy/rule-changes.ts';
+import { OTHER_CONTAINERS } from '../policy/changes/rule-changes.ts';
 import type { ContainerRules, ExecutableRules, RulesByContainer } from '../resources/container-rules.ts';
 import { entriesOf, hasConditions, isEnabled } from '../resources/rule-settings.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';

@@ -19,7 +19,7 @@ import {
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { Observation, WorkloadPolicyProposal } from '../resources/workload-policy-proposal.ts';
 import { rulesForRecord, type EffectiveRules, type WrittenRules } from '../policy/effective-rules.ts';
-import { type RecordedContainer, subjectOf } from '../policy/exceptions.ts';
+import { type RecordedContainer, subjectOf } from '../policy/exceptions/exceptions.ts';
 import type { Writable } from '../base/writable.ts';
 
 /** Its workload and image select the exceptions. */

@@ -6,7 +6,7 @@ import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { policyWith } from '../testing/rules-example.ts';
 import { selectAmong, type SelectedContainer } from './applied-policies.ts';
 import { rulesOf } from './binding.ts';
-import { describePodLosses, describePolicyLosses } from './losses.ts';
+import { describePodLosses, describePolicyLosses } from './changes/losses.ts';
 import { toAttempt, decideUnderAll } from './matcher.ts';
 import { finishSteps } from '../base/steps.ts';
 import { policyDigest, toNodeRules } from './policy-digest.ts';

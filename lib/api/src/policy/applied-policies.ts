@@ -11,7 +11,7 @@ import {
   type PolicyBinding,
 } from './binding.ts';
 import { AFTER_ALL_ENDS, resolveRules, type EffectiveRules } from './effective-rules.ts';
-import type { ExceptionSubject } from './exceptions.ts';
+import type { ExceptionSubject } from './exceptions/exceptions.ts';
 
 /** What the selection reads of a policy. */
 export interface Selectable {

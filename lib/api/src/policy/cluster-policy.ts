@@ -19,7 +19,7 @@ import {
 } from '../resources/workload-policy.ts';
 import { fieldError, quote, type FieldError, type Parsed } from '../schema/field-error.ts';
 import { isTemporary, lastingExceptions } from '../resources/temporary-exceptions.ts';
-import { applyExceptions } from './exceptions.ts';
+import { applyExceptions } from './exceptions/exceptions.ts';
 import type { Writable } from '../base/writable.ts';
 
 /** The name of a managed policy, unless a user's policy has it. Only the label identifies a managed policy. */

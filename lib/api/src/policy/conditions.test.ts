@@ -9,13 +9,13 @@ import { formatFieldError } from '../schema/field-error.ts';
 import { parseWith } from '../schema/validators.ts';
 import { policyWith, rulesIn } from '../testing/rules-example.ts';
 import { readClusterPolicy, toManagedPolicy } from './cluster-policy.ts';
-import { describePolicyLosses } from './losses.ts';
+import { describePolicyLosses } from './changes/losses.ts';
 import { decide, decidePath, toAttempt, type AttemptFacts } from './matcher.ts';
-import { pathWarnings } from './path-warnings.ts';
+import { pathWarnings } from './changes/path-warnings.ts';
 import { policyDigest } from './policy-digest.ts';
 import { asViolation, decideRecorded, type RecordedExec } from './recorded-exec.ts';
 import { describeRemedy, findRemedy } from '../advice/remedy.ts';
-import { allowEntries, allRules, compareRules, writtenRules } from './rule-changes.ts';
+import { allowEntries, allRules, compareRules, writtenRules } from './changes/rule-changes.ts';
 import { describeEventCause } from '../advice/event-cause.ts';
 
 const [SERVER, SHELL] = ['/usr/bin/postgres', '/usr/bin/dash'];

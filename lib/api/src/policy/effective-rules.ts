@@ -13,7 +13,7 @@ import {
   type ExceptionSubject,
   subjectOf,
   type RecordedContainer,
-} from './exceptions.ts';
+} from './exceptions/exceptions.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 
 /** The time at which every exception with an end, and every monitor window, has ended. */

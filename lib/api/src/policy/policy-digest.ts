@@ -23,7 +23,7 @@ import { compileInSteps, compileShellCommands } from '../shell/table-compiler.ts
 import type { ExecutablePath } from '../paths/executable-path.ts';
 import type { PathPattern } from '../paths/path-pattern.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { fingerprint, listExceptionKeys } from './exceptions.ts';
+import { fingerprint, listExceptionKeys } from './exceptions/exceptions.ts';
 
 /** The rule name for unlisted containers. It is not a valid container name. */
 export const UNLISTED = '*';

@@ -21,7 +21,7 @@ import {
 } from '../schema/validators.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import { resolveRules, type EffectiveRules } from './effective-rules.ts';
-import { describePodScope } from './compared-scopes.ts';
+import { describePodScope } from './changes/compared-scopes.ts';
 import { describeException } from './setting-texts.ts';
 import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
 import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';

@@ -11,8 +11,8 @@ import { policyWith, rulesIn } from '../testing/rules-example.ts';
 import { decidePath } from './matcher.ts';
 import { reviewEntry } from '../shell/shell-entry.ts';
 import dangerous from './dangerous-executables.json' with { type: 'json' };
-import { pathWarnings } from './path-warnings.ts';
-import { allowEntries, allRules, compareRules, denyEntries } from './rule-changes.ts';
+import { pathWarnings } from './changes/path-warnings.ts';
+import { allowEntries, allRules, compareRules, denyEntries } from './changes/rule-changes.ts';
 import { shellAccessOf } from './shell-access.ts';
 import { describeShellMismatch } from './shell-mismatch.ts';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { shellCommandWarnings } from './condition-warnings.ts';
+import { shellCommandWarnings } from './changes/condition-warnings.ts';
 import { toProtectingRules } from './effective-rules.ts';
 import { shellAccessOf } from './shell-access.ts';
 import { offerCommands } from './shell-offer/command-offer.ts';

@@ -5,7 +5,7 @@ import { MAX_STATUS_NODES } from '../resources/limits.ts';
 import { type NodeIssue, reasonOf, type WorkloadPolicyStatus } from '../resources/workload-policy-status.ts';
 import { workloadOfProposal } from '../resources/workload.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import type { ExceptionSubject } from '../policy/exceptions.ts';
+import type { ExceptionSubject } from '../policy/exceptions/exceptions.ts';
 import { countTransitioning, listedExclusion, omitsExcludedNodes } from './excluded-nodes.ts';
 import { isUntouchedByEdit, isUntouchedOnLateNode } from './observed-rules.ts';
 import { countLost, MORE_NODES, type NodeVerdict } from './node-status.ts';

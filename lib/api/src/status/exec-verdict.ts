@@ -24,7 +24,7 @@ import {
   isHiddenByRedaction,
 } from '../policy/recorded-exec.ts';
 import { provisionalWorkload } from '../resources/pod-workload.ts';
-import { subjectOf, type ExceptionSubject } from '../policy/exceptions.ts';
+import { subjectOf, type ExceptionSubject } from '../policy/exceptions/exceptions.ts';
 import type { JointDecision } from '../policy/matcher.ts';
 import type { Writable } from '../base/writable.ts';
 

@@ -4,7 +4,12 @@
  * without exceptions has no summary, because a controller of 0.2.0 discards a status with an unknown field.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { exceptionKey, exceptionsFor, type ExceptionSubject, fingerprint } from '../policy/exceptions.ts';
+import {
+  exceptionKey,
+  exceptionsFor,
+  type ExceptionSubject,
+  fingerprint,
+} from '../policy/exceptions/exceptions.ts';
 import { policyDigest } from '../policy/policy-digest.ts';
 import type { PolicyException } from '../resources/policy-exception.ts';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';

@@ -1,7 +1,7 @@
 // The one verdict on whether protect mode can begin for a workload: it is ready, it needs a change, or it cannot be judged.
 // The verdict promises only the tasks that have run, so it comes with the time of observation.
 import { AFTER_ALL_ENDS, rulesForRecord, type WrittenRules } from '../policy/effective-rules.ts';
-import type { PlacedContainer } from '../policy/narrow-scope.ts';
+import type { PlacedContainer } from '../policy/exceptions/narrow-scope.ts';
 import {
   asViolation,
   decideRecorded,

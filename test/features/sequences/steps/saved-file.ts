@@ -1,4 +1,4 @@
-import { isOpening } from '@runtime-enforcer/api/policy/exception-edits';
+import { isOpening } from '@runtime-enforcer/api/policy/exceptions/exception-edits';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import { readStoredExceptions } from '@runtime-enforcer/api/resources/temporary-exceptions';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';

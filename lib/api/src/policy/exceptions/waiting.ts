@@ -1,13 +1,13 @@
 // A workload that is not ready for protect mode waits in monitor mode. Its exception is an ordinary one, which every
 // release enforces alike. Only its reason shows that a later round of `protect --ready-after` may withdraw it.
 import { isDeepStrictEqual } from 'node:util';
-import type { Steps } from '../base/steps.ts';
-import { isPerRunKind } from '../resources/pod-workload.ts';
-import { clusterException, type PolicyException } from '../resources/policy-exception.ts';
-import { hasNoSettings, splitSettings, withoutServerDefault } from '../resources/rule-settings.ts';
-import { toExceptedWorkload, type WorkloadReference } from '../resources/workload.ts';
-import { parseWith } from '../schema/validators.ts';
-import type { WrittenRules } from './effective-rules.ts';
+import type { Steps } from '../../base/steps.ts';
+import { isPerRunKind } from '../../resources/pod-workload.ts';
+import { clusterException, type PolicyException } from '../../resources/policy-exception.ts';
+import { hasNoSettings, splitSettings, withoutServerDefault } from '../../resources/rule-settings.ts';
+import { toExceptedWorkload, type WorkloadReference } from '../../resources/workload.ts';
+import { parseWith } from '../../schema/validators.ts';
+import type { WrittenRules } from '../effective-rules.ts';
 import { exceptionKey, type ExceptionScope, listExceptionKeys } from './exceptions.ts';
 
 /** Stored policies have this text, so it never changes. */

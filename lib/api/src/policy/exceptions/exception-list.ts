@@ -1,9 +1,9 @@
-import { GRANTED_BY_ANNOTATION } from '../resources/api-names.ts';
-import { toUserName } from '../resources/authors.ts';
-import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
-import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import { isObject } from '../schema/validators.ts';
+import { GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
+import { toUserName } from '../../resources/authors.ts';
+import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
+import { isObject } from '../../schema/validators.ts';
 import { exceptionKey, hasEnded } from './exceptions.ts';
 
 /** An exception with its origin. That of a WorkloadPolicy has the namespace of the policy. */

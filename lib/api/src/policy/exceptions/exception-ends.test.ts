@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { ExecutablePath } from '../paths/executable-path.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
-import { policyWith } from '../testing/rules-example.ts';
+import type { ExecutablePath } from '../../paths/executable-path.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import { policyWith } from '../../testing/rules-example.ts';
 import { isEndAnnounced } from './exception-ends.ts';
 
 const allowing = (...paths: string[]) => ({ executables: { allowed: paths as ExecutablePath[] } });

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { ExecutablePath } from '../paths/executable-path.ts';
-import { policyWith } from '../testing/rules-example.ts';
+import type { ExecutablePath } from '../../paths/executable-path.ts';
+import { policyWith } from '../../testing/rules-example.ts';
 import { pathWarnings } from './path-warnings.ts';
 
 function warningsOf(path: string): string[] {

@@ -1,14 +1,14 @@
 import { hash } from 'node:crypto';
-import type { Steps } from '../base/steps.ts';
-import { extendRules, type ContainerRules } from '../resources/container-rules.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
-import type { ViolationRecord } from '../resources/violation.ts';
-import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { workloadOfRecord } from '../resources/pod-workload.ts';
-import { describeWorkload, isSameWorkload, type PodWorkload } from '../resources/workload.ts';
-import { repositoryOf } from '../schema/image-reference.ts';
-import { isRestricted } from './binding.ts';
-import { joinInSteps, withoutServerDefault } from '../resources/rule-settings.ts';
+import type { Steps } from '../../base/steps.ts';
+import { extendRules, type ContainerRules } from '../../resources/container-rules.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import type { ViolationRecord } from '../../resources/violation.ts';
+import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import { workloadOfRecord } from '../../resources/pod-workload.ts';
+import { describeWorkload, isSameWorkload, type PodWorkload } from '../../resources/workload.ts';
+import { repositoryOf } from '../../schema/image-reference.ts';
+import { isRestricted } from '../binding.ts';
+import { joinInSteps, withoutServerDefault } from '../../resources/rule-settings.ts';
 
 /** A container as exceptions see it. What is not known fits no exception that names it. */
 export interface ExceptionSubject {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { finishSteps } from '../base/steps.ts';
-import { API_VERSION, POLICY_LABEL } from '../resources/api-names.ts';
-import { policyWith } from '../testing/rules-example.ts';
-import { readClusterPolicy } from './cluster-policy.ts';
+import { finishSteps } from '../../base/steps.ts';
+import { API_VERSION, POLICY_LABEL } from '../../resources/api-names.ts';
+import { policyWith } from '../../testing/rules-example.ts';
+import { readClusterPolicy } from '../cluster-policy.ts';
 import { findClusterLosses, describePodLosses, describePolicyLosses } from './losses.ts';
 import { pathWarnings } from './path-warnings.ts';
 import { comparePolicies } from './policy-difference.ts';

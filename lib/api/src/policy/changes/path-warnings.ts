@@ -1,11 +1,11 @@
-import { finishSteps, type Steps } from '../base/steps.ts';
-import { quote } from '../schema/field-error.ts';
-import { rulesOf } from './binding.ts';
-import { distinctNamespaces, toManagedPolicy, withTrialAdopted } from './cluster-policy.ts';
+import { finishSteps, type Steps } from '../../base/steps.ts';
+import { quote } from '../../schema/field-error.ts';
+import { rulesOf } from '../binding.ts';
+import { distinctNamespaces, toManagedPolicy, withTrialAdopted } from '../cluster-policy.ts';
 import { conditionWarnings, shellCommandWarnings } from './condition-warnings.ts';
 import { writtenRules, OTHER_CONTAINERS } from './rule-changes.ts';
-import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
-import type { ContainerRules } from '../resources/container-rules.ts';
+import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
+import type { ContainerRules } from '../../resources/container-rules.ts';
 import {
   entriesOf,
   isEnabled,
@@ -13,8 +13,8 @@ import {
   SWITCHES,
   type ListEntry,
   type Settings,
-} from '../resources/rule-settings.ts';
-import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
+} from '../../resources/rule-settings.ts';
+import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
 
 type WarnedSpec = Pick<WorkloadPolicySpec, 'rulesByContainer' | 'defaultRules' | 'exceptions'>;
 

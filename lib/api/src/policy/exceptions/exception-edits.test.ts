@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { ExecutablePath } from '../paths/executable-path.ts';
-import { MAX_EXCEPTIONS, type PolicyException } from '../resources/policy-exception.ts';
+import type { ExecutablePath } from '../../paths/executable-path.ts';
+import { MAX_EXCEPTIONS, type PolicyException } from '../../resources/policy-exception.ts';
 import { addException, setOpening, withdrawSettings, grantsOf } from './exception-edits.ts';
 
 const NOW_MS = Date.parse('2026-01-31T12:00:00Z');

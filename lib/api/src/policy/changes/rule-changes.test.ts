@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { RulesByContainer } from '../resources/container-rules.ts';
-import type { ExecutablePath } from '../paths/executable-path.ts';
+import type { RulesByContainer } from '../../resources/container-rules.ts';
+import type { ExecutablePath } from '../../paths/executable-path.ts';
 import { allowEntries, compareRules, denyEntries } from './rule-changes.ts';
 
 const paths = (...texts: string[]) => texts as ExecutablePath[];

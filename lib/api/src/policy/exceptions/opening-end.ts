@@ -1,8 +1,8 @@
-import type { PolicyException } from '../resources/policy-exception.ts';
-import type { ViolationRecord } from '../resources/violation.ts';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { earlier, later } from '../schema/timestamp.ts';
-import { resolveRules, rulesForRecord, type RuleSubject } from './effective-rules.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import type { ViolationRecord } from '../../resources/violation.ts';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import { earlier, later } from '../../schema/timestamp.ts';
+import { resolveRules, rulesForRecord, type RuleSubject } from '../effective-rules.ts';
 import { isOpening } from './exception-edits.ts';
 
 /**

@@ -1,8 +1,8 @@
 // Describes what protection a change takes away, for the warnings of admission and of the plugin. The work is bounded,
 // because tenants write the policies.
-import { finishSteps, type Steps } from '../base/steps.ts';
-import type { PolicyMode } from '../resources/container-rules.ts';
-import { findPattern } from '../paths/path-pattern.ts';
+import { finishSteps, type Steps } from '../../base/steps.ts';
+import type { PolicyMode } from '../../resources/container-rules.ts';
+import { findPattern } from '../../paths/path-pattern.ts';
 import {
   entriesOf,
   isEnabled,
@@ -11,16 +11,16 @@ import {
   SWITCHES,
   type ListEntry,
   type Settings,
-} from '../resources/rule-settings.ts';
-import type { WorkloadPolicy, WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { selectAmong } from './applied-policies.ts';
+} from '../../resources/rule-settings.ts';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import { selectAmong } from '../applied-policies.ts';
 import { OTHER_CONTAINERS } from './rule-changes.ts';
 import {
   resolveInSteps,
   type EffectiveRules,
   type RuleSubject,
   type WrittenRules,
-} from './effective-rules.ts';
+} from '../effective-rules.ts';
 import {
   describePodScope,
   findChangedExceptions,
@@ -29,11 +29,11 @@ import {
   listScopes,
   type PodScope,
 } from './compared-scopes.ts';
-import { toManagedPolicy, WITHOUT_EXCEPTIONS } from './cluster-policy.ts';
-import { isRoundOfSwitch } from './waiting.ts';
-import { listExceptionKeys } from './exceptions.ts';
-import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
+import { toManagedPolicy, WITHOUT_EXCEPTIONS } from '../cluster-policy.ts';
+import { isRoundOfSwitch } from '../exceptions/waiting.ts';
+import { listExceptionKeys } from '../exceptions/exceptions.ts';
+import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
 
 /** The labels of a pod, and the policies of its namespace. */
 export interface PodSituation {

@@ -4,7 +4,7 @@ import {
   extendRules,
   withExecutables,
   type ContainerRules,
-} from '../resources/container-rules.ts';
+} from '../../resources/container-rules.ts';
 import {
   allowsSharedMappings,
   entriesOf,
@@ -22,14 +22,18 @@ import {
   findMissing,
   hasNoSettings,
   type AnyListName,
-} from '../resources/rule-settings.ts';
-import { compileShellCommands } from '../shell/table-compiler.ts';
-import { mergedRules } from './binding.ts';
-import type { ExecutablePath } from '../paths/executable-path.ts';
-import { MAX_COMMANDS_PER_CONTAINER, MAX_CONTAINERS, MAX_PATHS_PER_CONTAINER } from '../resources/limits.ts';
-import { findExcessShape, type PathPattern } from '../paths/path-pattern.ts';
-import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import type { Writable } from '../base/writable.ts';
+} from '../../resources/rule-settings.ts';
+import { compileShellCommands } from '../../shell/table-compiler.ts';
+import { mergedRules } from '../binding.ts';
+import type { ExecutablePath } from '../../paths/executable-path.ts';
+import {
+  MAX_COMMANDS_PER_CONTAINER,
+  MAX_CONTAINERS,
+  MAX_PATHS_PER_CONTAINER,
+} from '../../resources/limits.ts';
+import { findExcessShape, type PathPattern } from '../../paths/path-pattern.ts';
+import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import type { Writable } from '../../base/writable.ts';
 
 /** Stands for `defaultRules` wherever a command takes or prints a container name. */
 export const OTHER_CONTAINERS = '*';

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ExecutablePath } from '../paths/executable-path.ts';
-import { addException, grantsOf, withdrawSettings } from './exception-edits.ts';
+import type { ExecutablePath } from '../../paths/executable-path.ts';
+import { addException, grantsOf, withdrawSettings } from '../exceptions/exception-edits.ts';
 import { allowEntries, denyEntries } from './rule-changes.ts';
-import { withExecutables } from '../resources/container-rules.ts';
+import { withExecutables } from '../../resources/container-rules.ts';
 import {
   ALL_LIST_NAMES,
   type AnyListName,
@@ -14,7 +14,7 @@ import {
   joinSettings,
   type Settings,
   splitSettings,
-} from '../resources/rule-settings.ts';
+} from '../../resources/rule-settings.ts';
 
 const PLAIN = '/health/ping.sh' as ExecutablePath;
 const DATED = '/health/..2026_03_01_08_00_00.1/ping.sh' as ExecutablePath;

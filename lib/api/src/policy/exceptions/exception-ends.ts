@@ -1,10 +1,10 @@
 /** Which ends of exceptions matter. The alert and `doctor` announce the same ones. */
-import type { ClusterWorkloadPolicy } from '../resources/cluster-workload-policy.ts';
-import type { PolicyMode } from '../resources/container-rules.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
-import { type Settings, findMissing, hasNoSettings } from '../resources/rule-settings.ts';
-import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
-import { isRestricted, rulesOf } from './binding.ts';
+import type { ClusterWorkloadPolicy } from '../../resources/cluster-workload-policy.ts';
+import type { PolicyMode } from '../../resources/container-rules.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import { type Settings, findMissing, hasNoSettings } from '../../resources/rule-settings.ts';
+import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import { isRestricted, rulesOf } from '../binding.ts';
 import { containsScope, isOpening, grantsOf } from './exception-edits.ts';
 
 /** An end is announced this long in advance. The chart's alert states the same time. */

@@ -1,8 +1,8 @@
 // Edits of a list of exceptions. Each function returns a new list, and leaves ended exceptions alone unless it needs their
 // room: the controller removes those, and records them in Events.
 import { isDeepStrictEqual } from 'node:util';
-import type { PolicyMode } from '../resources/container-rules.ts';
-import { MAX_EXCEPTIONS, type PolicyException } from '../resources/policy-exception.ts';
+import type { PolicyMode } from '../../resources/container-rules.ts';
+import { MAX_EXCEPTIONS, type PolicyException } from '../../resources/policy-exception.ts';
 import {
   joinSettings,
   type Settings,
@@ -10,10 +10,14 @@ import {
   hasSettings,
   hasNoSettings,
   withoutServerDefault,
-} from '../resources/rule-settings.ts';
-import { isTemporary, MAX_TEMPORARY_BYTES, toStoredExceptions } from '../resources/temporary-exceptions.ts';
-import { fromExceptedWorkload, isSameWorkload } from '../resources/workload.ts';
-import { repositoryOf } from '../schema/image-reference.ts';
+} from '../../resources/rule-settings.ts';
+import {
+  isTemporary,
+  MAX_TEMPORARY_BYTES,
+  toStoredExceptions,
+} from '../../resources/temporary-exceptions.ts';
+import { fromExceptedWorkload, isSameWorkload } from '../../resources/workload.ts';
+import { repositoryOf } from '../../schema/image-reference.ts';
 import { type ExceptionScope, hasEnded } from './exceptions.ts';
 import { endWaiting } from './waiting.ts';
 

@@ -2,10 +2,10 @@
  * Exceptions give a policy other rules for some pods and for some time. To compare two versions of a policy, it is enough
  * to resolve their rules for the scopes and at the times that this module lists.
  */
-import type { PolicyException } from '../resources/policy-exception.ts';
-import { SWITCH_NAMES, withoutServerDefault } from '../resources/rule-settings.ts';
-import { exceptionKey, fingerprint } from './exceptions.ts';
-import { type WorkloadReference, fromExceptedWorkload } from '../resources/workload.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import { SWITCH_NAMES, withoutServerDefault } from '../../resources/rule-settings.ts';
+import { exceptionKey, fingerprint } from '../exceptions/exceptions.ts';
+import { type WorkloadReference, fromExceptedWorkload } from '../../resources/workload.ts';
 
 /** The pods of a workload, the containers with an image, or those that are both. With neither: all others. */
 export interface PodScope {

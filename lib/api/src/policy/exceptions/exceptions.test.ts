@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import { findShellOffer } from '../advice/start-offer.ts';
-import { findLearnedStarts } from '../learning/shell-starts.ts';
-import { GRANTED_BY_ANNOTATION } from '../resources/api-names.ts';
-import { MAX_EXCEPTIONS, policyExceptions } from '../resources/policy-exception.ts';
-import { parseWith } from '../schema/validators.ts';
-import { CHAINS, learnChain, podSpecOf, type Chain } from '../testing/learned-chains.ts';
-import { policyWith, rulesIn } from '../testing/rules-example.ts';
+import { findShellOffer } from '../../advice/start-offer.ts';
+import { findLearnedStarts } from '../../learning/shell-starts.ts';
+import { GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
+import { MAX_EXCEPTIONS, policyExceptions } from '../../resources/policy-exception.ts';
+import { parseWith } from '../../schema/validators.ts';
+import { CHAINS, learnChain, podSpecOf, type Chain } from '../../testing/learned-chains.ts';
+import { policyWith, rulesIn } from '../../testing/rules-example.ts';
 import { listExceptions, recordGrants } from './exception-list.ts';
 import { addException } from './exception-edits.ts';
 import { nextEnd, type ExceptionSubject } from './exceptions.ts';
-import { shellAccessOf } from './shell-access.ts';
-import { AFTER_ALL_ENDS, resolveRules } from './effective-rules.ts';
+import { shellAccessOf } from '../shell-access.ts';
+import { AFTER_ALL_ENDS, resolveRules } from '../effective-rules.ts';
 
 const NOON = '2026-01-31T12:00:00Z';
 const NOON_MS = Date.parse(NOON);

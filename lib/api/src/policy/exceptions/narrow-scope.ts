@@ -1,13 +1,13 @@
 // Whom the exception for a violation covers.
 import { isDeepStrictEqual } from 'node:util';
-import { isPerRunKind, repositoryOfRecord } from '../resources/pod-workload.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
-import { isEnabled } from '../resources/rule-settings.ts';
-import type { ViolationRecord } from '../resources/violation.ts';
-import { KIND_NAME, toExceptedWorkload } from '../resources/workload.ts';
-import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import { isImplicit, managerOf } from './applied-policies.ts';
-import { rulesOf } from './binding.ts';
+import { isPerRunKind, repositoryOfRecord } from '../../resources/pod-workload.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import { isEnabled } from '../../resources/rule-settings.ts';
+import type { ViolationRecord } from '../../resources/violation.ts';
+import { KIND_NAME, toExceptedWorkload } from '../../resources/workload.ts';
+import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
+import { isImplicit, managerOf } from '../applied-policies.ts';
+import { rulesOf } from '../binding.ts';
 
 /** Whom an exception covers, besides the container's name. */
 export type NarrowScope = Pick<PolicyException, 'workload' | 'image'>;

@@ -1,7 +1,7 @@
-import type { PolicyException } from '../resources/policy-exception.ts';
-import { fromExceptedWorkload, SHORT_KINDS } from '../resources/workload.ts';
-import { quote } from '../schema/field-error.ts';
-import { isDnsSubdomain } from '../schema/kubernetes-name.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import { fromExceptedWorkload, SHORT_KINDS } from '../../resources/workload.ts';
+import { quote } from '../../schema/field-error.ts';
+import { isDnsSubdomain } from '../../schema/kubernetes-name.ts';
 
 /** The short names of kubectl that {@link SHORT_KINDS} lacks. */
 const OTHER_SHORT_NAMES = new Map([

@@ -1,7 +1,7 @@
 // Who granted an exception, and when. Admission records both in annotations of the policy that holds the exception.
-import { GRANTED_AT_ANNOTATION, GRANTED_BY_ANNOTATION } from '../resources/api-names.ts';
-import type { ObjectMeta } from '../resources/object-meta.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
+import { GRANTED_AT_ANNOTATION, GRANTED_BY_ANNOTATION } from '../../resources/api-names.ts';
+import type { ObjectMeta } from '../../resources/object-meta.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
 import { readGrantors } from './exception-list.ts';
 import { exceptionKey } from './exceptions.ts';
 

@@ -1,14 +1,14 @@
-import { truncate } from '../base/truncate.ts';
-import { redactCommand, redactShellEntry } from '../credentials/redaction.ts';
-import { commandBytes, formatCommand, type AllowedCommand } from '../resources/allowed-command.ts';
-import { entriesOf, hasConditions, isEnabled, type Settings } from '../resources/rule-settings.ts';
-import { quote } from '../schema/field-error.ts';
-import { findEntryMistake } from '../shell/entry-mistakes.ts';
-import { HOLE } from '../shell/holes.ts';
-import { showMarks } from '../shell/redaction-mark.ts';
-import { reviewEntry } from '../shell/shell-entry.ts';
-import { isOpenShell } from './shell-command.ts';
-import { findChosenCode, listApplicationCommands } from './shell-scripts.ts';
+import { truncate } from '../../base/truncate.ts';
+import { redactCommand, redactShellEntry } from '../../credentials/redaction.ts';
+import { commandBytes, formatCommand, type AllowedCommand } from '../../resources/allowed-command.ts';
+import { entriesOf, hasConditions, isEnabled, type Settings } from '../../resources/rule-settings.ts';
+import { quote } from '../../schema/field-error.ts';
+import { findEntryMistake } from '../../shell/entry-mistakes.ts';
+import { HOLE } from '../../shell/holes.ts';
+import { showMarks } from '../../shell/redaction-mark.ts';
+import { reviewEntry } from '../../shell/shell-entry.ts';
+import { isOpenShell } from '../shell-command.ts';
+import { findChosenCode, listApplicationCommands } from '../shell-scripts.ts';
 
 /** The longest command that a kernel before Linux 5.11 can compare. */
 const PORTABLE_COMMAND_BYTES = 506;

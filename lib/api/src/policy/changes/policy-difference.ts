@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { ContainerRules, RulesByContainer } from '../resources/container-rules.ts';
-import type { PolicyException } from '../resources/policy-exception.ts';
+import type { ContainerRules, RulesByContainer } from '../../resources/container-rules.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
 import { findChangedExceptions, listPeriods, listScopes, type PodScope } from './compared-scopes.ts';
-import { AFTER_ALL_ENDS, resolveRules, type WrittenRules } from './effective-rules.ts';
+import { AFTER_ALL_ENDS, resolveRules, type WrittenRules } from '../effective-rules.ts';
 import { compareRules, OTHER_CONTAINERS, type RulesDifference } from './rule-changes.ts';
 
 /** A difference that exceptions cause holds only for their workload or image, and from or until their ends. */

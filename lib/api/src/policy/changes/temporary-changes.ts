@@ -1,11 +1,11 @@
 // What a write does to the temporary exceptions of a policy. Admission, Events and `policy diff` all report it.
-import type { PolicyException } from '../resources/policy-exception.ts';
-import { hasSettings } from '../resources/rule-settings.ts';
-import { fromExceptedWorkload } from '../resources/workload.ts';
-import { grantsOf, isOpening } from './exception-edits.ts';
-import { describeScope, hasEnded } from './exceptions.ts';
-import { describeException } from './setting-texts.ts';
-import { TEMPORARY_EXCEPTIONS_KEY } from '../resources/api-names.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import { hasSettings } from '../../resources/rule-settings.ts';
+import { fromExceptedWorkload } from '../../resources/workload.ts';
+import { grantsOf, isOpening } from '../exceptions/exception-edits.ts';
+import { describeScope, hasEnded } from '../exceptions/exceptions.ts';
+import { describeException } from '../setting-texts.ts';
+import { TEMPORARY_EXCEPTIONS_KEY } from '../../resources/api-names.ts';
 
 export const DOES_NOT_BELONG_IN_FILES = `a file with the label and the annotation ${TEMPORARY_EXCEPTIONS_KEY} replaces the openings at each sync, and does not belong in git; remove both, or save the policy with kubectl runtime-enforcer export`;
 
