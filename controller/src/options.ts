@@ -1,6 +1,6 @@
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { UsageError } from '@runtime-enforcer/api/base/errors';
-import { type AgentPlacement, parseAgentPlacement } from '@runtime-enforcer/api/status/agent-placement';
+import { type AgentPlacement, parseAgentPlacement } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import {
   parseWorkloadTypes,
   WORKLOAD_KINDS_FLAG,

@@ -1,7 +1,10 @@
 // Removes the startup taint from each node whose agent enforces, or that cannot have an agent. Never adds the taint,
 // and backs off if something else does.
 
-import { type ExclusionReason, isPlatformExclusion } from '@runtime-enforcer/api/status/agent-placement';
+import {
+  type ExclusionReason,
+  isPlatformExclusion,
+} from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { deleteExpired, setNewest } from '@runtime-enforcer/api/base/bounded-map';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreOutdated } from '@runtime-enforcer/kube/api-error';

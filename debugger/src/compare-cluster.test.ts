@@ -1,4 +1,4 @@
-import { parseAgentPlacement } from '@runtime-enforcer/api/status/agent-placement';
+import { parseAgentPlacement } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import { describe, expect, it } from 'vitest';

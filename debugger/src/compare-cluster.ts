@@ -6,7 +6,7 @@ import {
   describeExclusion,
   type ExclusionReason,
   findExclusion,
-} from '@runtime-enforcer/api/status/agent-placement';
+} from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import { type LabelSelector, matchesLabels } from '@runtime-enforcer/kube/label-selector';

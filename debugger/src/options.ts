@@ -1,5 +1,5 @@
 import type { Writable } from '@runtime-enforcer/api/base/writable';
-import { type AgentPlacement, parseAgentPlacement } from '@runtime-enforcer/api/status/agent-placement';
+import { type AgentPlacement, parseAgentPlacement } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { LabelSelector } from '@runtime-enforcer/kube/label-selector';
 import { parseLabelSelector } from '@runtime-enforcer/kube/label-selector-text';
 import {

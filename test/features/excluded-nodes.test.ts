@@ -1,5 +1,5 @@
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
-import { listedExclusion } from '@runtime-enforcer/api/status/excluded-nodes';
+import { listedExclusion } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { collectionPath, NODES, objectPath, PODS } from '@runtime-enforcer/kube/resource-path';
 import { expect, it } from 'vitest';
 import { statusOf } from '../../controller/src/status/known-policy.ts';

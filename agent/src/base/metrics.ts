@@ -2,7 +2,7 @@
 // scrape.
 
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
-import type { UncheckedCause } from '@runtime-enforcer/api/status/unchecked-cause';
+import type { UncheckedCause } from '@runtime-enforcer/api/status/workloads/unchecked-cause';
 import type { RpcServer } from '@runtime-enforcer/rpc/rpc-server';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';

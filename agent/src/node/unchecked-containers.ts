@@ -1,4 +1,4 @@
-import type { UncheckedCause } from '@runtime-enforcer/api/status/unchecked-cause';
+import type { UncheckedCause } from '@runtime-enforcer/api/status/workloads/unchecked-cause';
 import type { BoundContainer } from '../base/bound-container.ts';
 import type { UncheckedContainer } from '../base/metrics.ts';
 import { type AgentPodIdentity, isOwnPod } from '../containers/own-pods.ts';

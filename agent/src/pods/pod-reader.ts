@@ -21,7 +21,7 @@ import {
 } from '@runtime-enforcer/api/resources/pod-workload';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import { isDnsLabel, isDnsSubdomain } from '@runtime-enforcer/api/schema/kubernetes-name';
-import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { ApiClient, ApiRequest } from '@runtime-enforcer/kube/api-client';
 import { ApiError } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';

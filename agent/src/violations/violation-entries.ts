@@ -5,8 +5,8 @@ import { CommandSample, SAMPLE_OF_SHAPE } from '@runtime-enforcer/api/policy/she
 import { toShellCommand } from '@runtime-enforcer/api/policy/shell-offer/text-structure';
 import { fileUseOf, violationVariant } from '@runtime-enforcer/api/resources/violation';
 import { hasShellName } from '@runtime-enforcer/api/shell/known-programs';
-import { causeOf, type ViolationFacts } from '@runtime-enforcer/api/status/violation-alerts';
-import { selectKept } from '@runtime-enforcer/api/status/violation-retention';
+import { causeOf, type ViolationFacts } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import { selectKept } from '@runtime-enforcer/api/status/violations/violation-retention';
 import type { RecordKey } from '../kernel/enforcer.ts';
 import { type Occurrence, withArgumentsCut, withoutArguments, withoutCaller } from './occurrence.ts';
 

@@ -3,7 +3,7 @@
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import { TRIAL_POLICY_NAME } from '@runtime-enforcer/api/policy/cluster-policy';
 import { fileUseOf, toExecFacts } from '@runtime-enforcer/api/resources/violation';
-import { outcomeOf } from '@runtime-enforcer/api/status/violation-alerts';
+import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import { toImageAttributes, toViolationAttributes } from '@runtime-enforcer/telemetry/violation-attributes';
 import type { NodeViolation } from './node-violation.ts';

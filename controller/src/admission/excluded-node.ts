@@ -11,7 +11,7 @@ import {
   describeExclusion,
   findExclusion,
   losesProtection,
-} from '@runtime-enforcer/api/status/agent-placement';
+} from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, ConnectionError } from '@runtime-enforcer/kube/api-error';
 import { isJsonObject } from '@runtime-enforcer/kube/kube-object';

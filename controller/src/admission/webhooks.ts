@@ -1,4 +1,4 @@
-import type { AgentPlacement } from '@runtime-enforcer/api/status/agent-placement';
+import type { AgentPlacement } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { runInSlices } from '@runtime-enforcer/kube/slices';

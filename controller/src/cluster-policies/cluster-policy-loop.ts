@@ -20,7 +20,10 @@ import {
 } from '@runtime-enforcer/api/resources/cluster-policy-status';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { parseWith, preserving } from '@runtime-enforcer/api/schema/validators';
-import { type NamespaceVerdict, summarizeNamespaces } from '@runtime-enforcer/api/status/namespace-summary';
+import {
+  type NamespaceVerdict,
+  summarizeNamespaces,
+} from '@runtime-enforcer/api/status/workloads/namespace-summary';
 import {
   temporaryDigestOf,
   withObservedExceptions,

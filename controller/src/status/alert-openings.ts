@@ -6,7 +6,7 @@ import { Grants } from '@runtime-enforcer/api/policy/exceptions/grants';
 import { findOpeningOf } from '@runtime-enforcer/api/policy/exceptions/opening-end';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { ViolationAlert } from '@runtime-enforcer/api/status/violation-alerts';
+import type { ViolationAlert } from '@runtime-enforcer/api/status/violations/violation-alerts';
 
 /** An opening that is missing now was closed at some time since the previous scrape. */
 const SCRAPE_MS = 120_000;

@@ -3,7 +3,7 @@
 
 import type { NodeObservation } from '@runtime-enforcer/api/resources/node-observation';
 import { later } from '@runtime-enforcer/api/schema/timestamp';
-import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violation-status';
+import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violations/violation-status';
 import { type Reflector, REFLECTOR_TIMINGS } from '@runtime-enforcer/kube/reflector';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { PendingEntry, Validation } from './pending-entries.ts';

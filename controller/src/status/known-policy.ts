@@ -2,13 +2,13 @@ import { isDeepStrictEqual } from 'node:util';
 import {
   acknowledgementRequests,
   type AcknowledgementRequest,
-} from '@runtime-enforcer/api/status/acknowledgement';
+} from '@runtime-enforcer/api/status/violations/acknowledgement';
 import { finishSteps, type Steps } from '@runtime-enforcer/api/base/steps';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';
 import { pickGrantAnnotations } from '@runtime-enforcer/api/policy/exceptions/grants';
 import { digestInSteps } from '@runtime-enforcer/api/policy/policy-digest';
 import type { SpecReading } from '@runtime-enforcer/api/status/merge-status';
-import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/observed-rules';
+import { differsOnlyInExceptions } from '@runtime-enforcer/api/status/nodes/observed-rules';
 import { readStoredStatus } from '@runtime-enforcer/api/status/stored-status';
 import { statusMessage } from '@runtime-enforcer/api/status/status-message';
 import { CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';

@@ -5,7 +5,7 @@ import {
   type AgentPlacement,
   type ExclusionReason,
   findExclusion,
-} from '@runtime-enforcer/api/status/agent-placement';
+} from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';

@@ -1,7 +1,7 @@
 // Judges the state of one policy on each node: ready, transitioning, failed or missing. It compares what the node's
 // agent has reported with the version that the controller knows.
 
-import type { ExclusionReason } from '@runtime-enforcer/api/status/agent-placement';
+import type { ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { digestWithRoles, type ImplicitRole } from '@runtime-enforcer/api/policy/policy-digest';
 import type { StatusInput } from '@runtime-enforcer/api/status/merge-status';
 import {
@@ -10,7 +10,7 @@ import {
   nodeVerdict,
   type PolicyFacts,
   UNREACHABLE,
-} from '@runtime-enforcer/api/status/node-status';
+} from '@runtime-enforcer/api/status/nodes/node-status';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import { reasonOf, type WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { type NodeState, OWNERS_FEATURE, ROLES_FEATURE } from '@runtime-enforcer/rpc/reported';

@@ -16,8 +16,8 @@ import {
   type PodContainers,
   type PodWithContainers,
   toPodContainers,
-} from '@runtime-enforcer/api/status/pod-containers';
-import type { RecentNodes } from '@runtime-enforcer/api/status/violation-cursors';
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
+import type { RecentNodes } from '@runtime-enforcer/api/status/violations/violation-cursors';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';

@@ -2,16 +2,16 @@
 // acknowledgements. It also decides when a status is written earlier than its interval allows.
 
 import { isDeepStrictEqual } from 'node:util';
-import { listedExclusion, omitsExcludedNodes } from '@runtime-enforcer/api/status/excluded-nodes';
+import { listedExclusion, omitsExcludedNodes } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { digestWithRoles, toRevision } from '@runtime-enforcer/api/policy/policy-digest';
 import { parsePolicyKey, toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import type { NodeVerdict } from '@runtime-enforcer/api/status/node-status';
-import { authorAnnotation } from '@runtime-enforcer/api/status/acknowledgement';
-import { matchUsers } from '@runtime-enforcer/api/status/exec-sessions';
-import { addLosses, toLoss } from '@runtime-enforcer/api/status/lost-evidence';
-import { toPodNodes } from '@runtime-enforcer/api/status/pod-nodes';
-import { readCursors } from '@runtime-enforcer/api/status/violation-cursors';
-import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violation-status';
+import type { NodeVerdict } from '@runtime-enforcer/api/status/nodes/node-status';
+import { authorAnnotation } from '@runtime-enforcer/api/status/violations/acknowledgement';
+import { matchUsers } from '@runtime-enforcer/api/status/violations/exec-sessions';
+import { addLosses, toLoss } from '@runtime-enforcer/api/status/violations/lost-evidence';
+import { toPodNodes } from '@runtime-enforcer/api/status/nodes/pod-nodes';
+import { readCursors } from '@runtime-enforcer/api/status/violations/violation-cursors';
+import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violations/violation-status';
 import {
   policyStatus,
   type StatusInput,

@@ -3,7 +3,7 @@
 // at that position. A change of the wanted state therefore never changes what is known of a node.
 
 import { randomUUID } from 'node:crypto';
-import type { PolicyFacts, WantedPolicy } from '@runtime-enforcer/api/status/node-status';
+import type { PolicyFacts, WantedPolicy } from '@runtime-enforcer/api/status/nodes/node-status';
 import { versionTerm } from '@runtime-enforcer/rpc/policy-version';
 import type { PolicySummary, ReportedPolicies, ReportedPolicy } from '@runtime-enforcer/rpc/reported';
 

@@ -7,7 +7,7 @@ import {
   type JudgedWorkload,
   toWorkloadReports,
   type ViolatedPolicy,
-} from '@runtime-enforcer/api/status/workload-reports';
+} from '@runtime-enforcer/api/status/workloads/workload-reports';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ApiError, isNotFound, ignoreNotFound } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, withoutManagedFields } from '@runtime-enforcer/kube/kube-object';

@@ -1,4 +1,4 @@
-import { findEnforcementProblem } from '@runtime-enforcer/api/status/confirmation';
+import { findEnforcementProblem } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import {
   advance,

@@ -5,7 +5,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deleteExpired } from '@runtime-enforcer/api/base/bounded-map';
-import type { AgentPlacement, ExclusionReason } from '@runtime-enforcer/api/status/agent-placement';
+import type { AgentPlacement, ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { ReflectorTimings } from '@runtime-enforcer/kube/reflector';

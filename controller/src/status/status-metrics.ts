@@ -1,4 +1,4 @@
-import { EXCLUSION_REASONS, type ExclusionReason } from '@runtime-enforcer/api/status/agent-placement';
+import { EXCLUSION_REASONS, type ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { parsePolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
@@ -7,7 +7,7 @@ import {
   POD_STATES,
   type PodShell,
   type PodState,
-} from '@runtime-enforcer/api/status/workload-state';
+} from '@runtime-enforcer/api/status/workloads/workload-state';
 import { Counter, Gauge, Histogram, type Registry } from '@prometheus-io/client';
 import type { Rejection } from './pending-entries.ts';
 import { observeViolations, type ReadPolicies } from './violation-metrics.ts';

@@ -7,14 +7,14 @@ import { isTrial } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { ViolationAction } from '@runtime-enforcer/api/resources/violation';
 import type { DisplacedViolations } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { recentlyDisplaced } from '@runtime-enforcer/api/status/displaced-violations';
+import { recentlyDisplaced } from '@runtime-enforcer/api/status/violations/displaced-violations';
 import {
   type AlertSeverity,
   isRecent,
   modeOf,
   NamespaceAlerts,
   type PolicyViolations,
-} from '@runtime-enforcer/api/status/violation-alerts';
+} from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { Gauge, type Registry } from '@prometheus-io/client';
 import { AlertOpenings } from './alert-openings.ts';
 import { type KnownPolicy, statusOf } from './known-policy.ts';

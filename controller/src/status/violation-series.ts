@@ -8,9 +8,9 @@ import {
   ALERT_WINDOW_MS,
   type ViolationAlert,
   workloadKey,
-} from '@runtime-enforcer/api/status/violation-alerts';
+} from '@runtime-enforcer/api/status/violations/violation-alerts';
 import type { AlertOpening } from './alert-openings.ts';
-import { type Candidate, selectKept } from '@runtime-enforcer/api/status/violation-retention';
+import { type Candidate, selectKept } from '@runtime-enforcer/api/status/violations/violation-retention';
 
 /** For each severity, so that warnings never displace a critical alert. */
 export const SERIES_LIMITS = { workload: 10, namespace: 50, cluster: 1_000 } as const;

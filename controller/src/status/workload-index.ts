@@ -8,22 +8,22 @@ import { monitorWindowOf } from '@runtime-enforcer/api/policy/binding';
 import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { type ExclusionReason, losesProtection } from '@runtime-enforcer/api/status/agent-placement';
-import type { NodeVerdict } from '@runtime-enforcer/api/status/node-status';
+import { type ExclusionReason, losesProtection } from '@runtime-enforcer/api/status/nodes/agent-placement';
+import type { NodeVerdict } from '@runtime-enforcer/api/status/nodes/node-status';
 import {
   type AgentEvent,
   eventsOfPod,
   findPodProblem,
   isContainerEvent,
   toContainerEvents,
-} from '@runtime-enforcer/api/status/pod-containers';
-import type { JudgedWorkload } from '@runtime-enforcer/api/status/workload-reports';
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
+import type { JudgedWorkload } from '@runtime-enforcer/api/status/workloads/workload-reports';
 import {
   judgePod,
   leastClosed,
   leastProtected,
   type PodVerdict,
-} from '@runtime-enforcer/api/status/workload-state';
+} from '@runtime-enforcer/api/status/workloads/workload-state';
 import { isGone } from '@runtime-enforcer/kube/api-error';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';

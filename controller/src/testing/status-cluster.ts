@@ -1,4 +1,4 @@
-import { parseAgentPlacement } from '@runtime-enforcer/api/status/agent-placement';
+import { parseAgentPlacement } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { type MemoryApi, createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';

@@ -12,9 +12,9 @@ import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-obje
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { parseWorkloadPolicy, type WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { Parsed } from '@runtime-enforcer/api/schema/field-error';
-import { judgeExec } from '@runtime-enforcer/api/status/exec-verdict';
-import { isAllowedNow } from '@runtime-enforcer/api/status/violation-status';
-import { judgePod } from '@runtime-enforcer/api/status/workload-state';
+import { judgeExec } from '@runtime-enforcer/api/status/workloads/exec-verdict';
+import { isAllowedNow } from '@runtime-enforcer/api/status/violations/violation-status';
+import { judgePod } from '@runtime-enforcer/api/status/workloads/workload-state';
 import {
   DRAWN_CONTAINERS,
   DRAWN_IMAGES,

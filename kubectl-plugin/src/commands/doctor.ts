@@ -1,4 +1,4 @@
-import { findPlatformExclusion } from '@runtime-enforcer/api/status/agent-placement';
+import { findPlatformExclusion } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { PRODUCT_VERSION } from '@runtime-enforcer/api/platform/version';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { printLine } from '../base/terminal.ts';

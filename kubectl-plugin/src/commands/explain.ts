@@ -13,13 +13,24 @@ import { objectNameError } from '@runtime-enforcer/api/schema/kubernetes-name';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
 import { mayStandFor } from '@runtime-enforcer/api/shell/redaction-mark';
-import { describeVerdict, type ExecVerdict, judgeExec } from '@runtime-enforcer/api/status/exec-verdict';
-import { type ContainerEvent, imagesOf, otherImageName } from '@runtime-enforcer/api/status/pod-containers';
+import {
+  describeVerdict,
+  type ExecVerdict,
+  judgeExec,
+} from '@runtime-enforcer/api/status/workloads/exec-verdict';
+import {
+  type ContainerEvent,
+  imagesOf,
+  otherImageName,
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { PodWorkload, WorkloadReference } from '@runtime-enforcer/api/resources/workload';
-import type { JudgedExec, PodVolume } from '@runtime-enforcer/api/status/known-file';
+import type { JudgedExec, PodVolume } from '@runtime-enforcer/api/status/workloads/known-file';
 import type { Writable } from '@runtime-enforcer/api/base/writable';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { NamespaceEvidence, type ViolationEvidence } from '@runtime-enforcer/api/status/violation-evidence';
+import {
+  NamespaceEvidence,
+  type ViolationEvidence,
+} from '@runtime-enforcer/api/status/violations/violation-evidence';
 import { escapeLine, type Line } from '../base/line.ts';
 import { parseExecutableArgument } from '../base/executable-argument.ts';
 import { EXIT_FINDING, EXIT_OK } from '../base/exit-code.ts';

@@ -1,5 +1,5 @@
 import { reasonOf } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { describeExclusion } from '@runtime-enforcer/api/status/agent-placement';
+import { describeExclusion } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { compareText } from '@runtime-enforcer/api/base/text-order';
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
@@ -14,7 +14,7 @@ import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-po
 import type { Condition } from '@runtime-enforcer/api/resources/condition';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { findEnforcementProblem } from '@runtime-enforcer/api/status/confirmation';
+import { findEnforcementProblem } from '@runtime-enforcer/api/status/nodes/confirmation';
 import { listExceptions } from '@runtime-enforcer/api/policy/exceptions/exception-list';
 import { describeScope } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import { describeException } from '@runtime-enforcer/api/policy/setting-texts';

@@ -2,7 +2,7 @@ import { countKeys } from '@runtime-enforcer/api/base/counts';
 import { PROMOTE_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { escapeUnprintable } from '@runtime-enforcer/api/schema/printable-text';
-import { rolloutOf } from '@runtime-enforcer/api/status/confirmation';
+import { rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { Line } from '../base/line.ts';
 import { printLine } from '../base/terminal.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows';
+import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violations/violation-rows';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { createReflector } from '@runtime-enforcer/kube/reflector';

@@ -4,7 +4,7 @@ import {
   type ExclusionReason,
   findExclusion,
   parseAgentPlacement,
-} from '@runtime-enforcer/api/status/agent-placement';
+} from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { groupsOf } from '../base/groups.ts';
 import { labelsOf } from '../base/kube-types.ts';
 import { nodeOf } from '../cluster/components.ts';

@@ -3,7 +3,7 @@ import type {
   V1MutatingWebhookConfiguration,
   V1Secret,
 } from '@kubernetes/client-node';
-import type { ExclusionReason } from '@runtime-enforcer/api/status/agent-placement';
+import type { ExclusionReason } from '@runtime-enforcer/api/status/nodes/agent-placement';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { Event, Node, Pod, Stored, Workload } from '../base/kube-types.ts';

@@ -1,10 +1,10 @@
-import { listTransitioning } from '@runtime-enforcer/api/status/excluded-nodes';
+import { listTransitioning } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import { lastChangeOf } from '@runtime-enforcer/api/resources/authors';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { type NodeIssue, reasonOf } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { isReported, overrideOf } from '@runtime-enforcer/api/status/confirmation';
-import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
+import { isReported, overrideOf } from '@runtime-enforcer/api/status/nodes/confirmation';
+import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import { CLUSTER_WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { parseClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { formatFieldError } from '@runtime-enforcer/api/schema/field-error';

@@ -1,7 +1,7 @@
 // Names the containers that run unchecked. It asks the agents and not the Events, which are rate-limited, expire, and
 // cannot be written by an agent that is cut off from the API server.
 
-import { describeUncheckedCause } from '@runtime-enforcer/api/status/unchecked-cause';
+import { describeUncheckedCause } from '@runtime-enforcer/api/status/workloads/unchecked-cause';
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { groupsOf } from '../base/groups.ts';
 import type { Pod } from '../base/kube-types.ts';

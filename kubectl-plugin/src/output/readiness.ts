@@ -1,5 +1,5 @@
 // The words of `workloads`, `doctor` and the page for a workload's readiness for protect mode.
-import type { Readiness, ReadinessCause } from '@runtime-enforcer/api/status/readiness';
+import type { Readiness, ReadinessCause } from '@runtime-enforcer/api/status/workloads/readiness';
 import { formatAge } from '../base/duration.ts';
 
 export interface ListedReadiness {

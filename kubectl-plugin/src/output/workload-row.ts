@@ -1,4 +1,4 @@
-import type { PodPolicy, PodShell, PodState } from '@runtime-enforcer/api/status/workload-state';
+import type { PodPolicy, PodShell, PodState } from '@runtime-enforcer/api/status/workloads/workload-state';
 import { formatRelative } from '../base/duration.ts';
 import { describeReadiness, type ListedReadiness } from './readiness.ts';
 import type { Column } from './table.ts';

@@ -7,7 +7,7 @@ import type { NamespaceIssue } from '@runtime-enforcer/api/resources/cluster-pol
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { quote } from '@runtime-enforcer/api/schema/field-error';
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
+import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { labelsOf, textsOf, type Workload } from '../base/kube-types.ts';
 import { PluginError } from '../base/plugin-error.ts';

@@ -4,7 +4,7 @@ import {
   findAcknowledgementEffect,
   findUnseenPart,
   type UnseenPart,
-} from '@runtime-enforcer/api/status/violation-alerts';
+} from '@runtime-enforcer/api/status/violations/violation-alerts';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { describeEnd, toTimestamp } from '../base/duration.ts';
 import { PluginError } from '../base/plugin-error.ts';

@@ -1,6 +1,6 @@
 import type { WorkloadPolicyStatus } from '@runtime-enforcer/api/resources/workload-policy-status';
-import { recentlyDisplaced } from '@runtime-enforcer/api/status/displaced-violations';
-import { isFull } from '@runtime-enforcer/api/status/violation-status';
+import { recentlyDisplaced } from '@runtime-enforcer/api/status/violations/displaced-violations';
+import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import { counted } from '../output/named.ts';
 

@@ -11,7 +11,7 @@ import {
   type ExceptionSubject,
 } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { imagesOf, toPodContainers } from '@runtime-enforcer/api/status/pod-containers';
+import { imagesOf, toPodContainers } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isFinished, labelsOf, type Pod } from '../base/kube-types.ts';
 import { ignoreForbidden, listObjects, PODS } from '../cluster/objects.ts';

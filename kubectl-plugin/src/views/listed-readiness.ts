@@ -6,7 +6,7 @@ import { isWaiting } from '@runtime-enforcer/api/policy/exceptions/waiting';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import { isReadable } from '@runtime-enforcer/api/resources/policy-outline';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { describeGap } from '@runtime-enforcer/api/status/evidence-gaps';
+import { describeGap } from '@runtime-enforcer/api/status/violations/evidence-gaps';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { CLUSTER_POLICIES, clusterPolicyOf, listObjects, statusErrorOf } from '../cluster/objects.ts';

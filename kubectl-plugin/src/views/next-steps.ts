@@ -6,7 +6,7 @@ import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path
 import { isTrial, managerOf } from '@runtime-enforcer/api/policy/applied-policies';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import type { ViolationEvidence } from '@runtime-enforcer/api/status/violation-evidence';
+import type { ViolationEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
 import { escapeLine, type Line } from '../base/line.ts';
 import {
   type Advice,

@@ -10,7 +10,7 @@ import {
   type PodWorkload,
 } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
-import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { findWorkloadOf } from '../cluster/pod-owners.ts';
 import { WORKLOADS } from '../cluster/workloads.ts';

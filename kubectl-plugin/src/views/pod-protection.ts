@@ -1,6 +1,9 @@
 // Joins pods with their policies, agents and Events, and gives each pod its state. lib/api's `judgePod` makes the
 // decision.
-import { type ExclusionReason, findPlatformExclusion } from '@runtime-enforcer/api/status/agent-placement';
+import {
+  type ExclusionReason,
+  findPlatformExclusion,
+} from '@runtime-enforcer/api/status/nodes/agent-placement';
 import { isProductPod, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
 import { readPolicyBinding } from '@runtime-enforcer/api/policy/binding';
 import {
@@ -16,9 +19,9 @@ import {
   imagesOf,
   isUnchecked,
   toPodContainers,
-} from '@runtime-enforcer/api/status/pod-containers';
-import { mayHaveApplied } from '@runtime-enforcer/api/status/confirmation';
-import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workload-state';
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
+import { mayHaveApplied } from '@runtime-enforcer/api/status/nodes/confirmation';
+import { judgePod, type PodVerdict } from '@runtime-enforcer/api/status/workloads/workload-state';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { findOpeningEnd } from '@runtime-enforcer/api/policy/exceptions/opening-end';
 import { statusErrorOf } from '../cluster/objects.ts';

@@ -4,7 +4,10 @@ import type { PolicyKey } from '@runtime-enforcer/api/resources/policy-key';
 import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
 import { POLICY_LABEL, CLUSTER_POLICY_LABEL } from '@runtime-enforcer/api/resources/api-names';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { type ContainerEvent, toContainerEvents } from '@runtime-enforcer/api/status/pod-containers';
+import {
+  type ContainerEvent,
+  toContainerEvents,
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';
 import { type KubeObject, objectKey } from '@runtime-enforcer/kube/kube-object';
 import { listAllPages } from '@runtime-enforcer/kube/paged-list';

@@ -10,7 +10,7 @@ import { isEnabled, joinSettings } from '@runtime-enforcer/api/resources/rule-se
 import { toOperand } from '@runtime-enforcer/api/resources/shell-commands';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { isFull } from '@runtime-enforcer/api/status/violation-status';
+import { isFull } from '@runtime-enforcer/api/status/violations/violation-status';
 import { groupsOf } from '../base/groups.ts';
 import { indentLine, type Line } from '../base/line.ts';
 import { type Advice, formatAdvice, joinEqualAdvice } from '../output/advice.ts';

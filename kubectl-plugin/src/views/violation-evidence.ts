@@ -3,8 +3,11 @@ import { type FileState, INIT_FILE_WORDS } from '@runtime-enforcer/api/resources
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { earlier } from '@runtime-enforcer/api/schema/timestamp';
 import { isShell } from '@runtime-enforcer/api/shell/known-programs';
-import { outcomeOf } from '@runtime-enforcer/api/status/violation-alerts';
-import { sumOverPods, type ViolationEvidence } from '@runtime-enforcer/api/status/violation-evidence';
+import { outcomeOf } from '@runtime-enforcer/api/status/violations/violation-alerts';
+import {
+  sumOverPods,
+  type ViolationEvidence,
+} from '@runtime-enforcer/api/status/violations/violation-evidence';
 import type { Line } from '../base/line.ts';
 import { counted, shortList } from '../output/named.ts';
 import { formatArguments } from '../output/shell-word.ts';

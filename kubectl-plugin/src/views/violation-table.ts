@@ -2,7 +2,10 @@ import type { RecordedExec } from '@runtime-enforcer/api/policy/recorded-exec';
 import { nameFileFacts } from '@runtime-enforcer/api/resources/file-state';
 import { isConditionReason } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { type PolicyViolation, withRecordedArguments } from '@runtime-enforcer/api/status/violation-rows';
+import {
+  type PolicyViolation,
+  withRecordedArguments,
+} from '@runtime-enforcer/api/status/violations/violation-rows';
 import { formatAge } from '../base/duration.ts';
 import { formatArguments } from '../output/shell-word.ts';
 import { type Column, formatTable } from '../output/table.ts';

@@ -10,7 +10,7 @@ import { FIRST_PROGRAM } from '@runtime-enforcer/api/resources/exec-origin';
 import { isConditionReason, type ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { PlacedContainer } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import { labelsOf, type Pod } from '../base/kube-types.ts';
 import { imageReasonOf } from './lasting-scope.ts';

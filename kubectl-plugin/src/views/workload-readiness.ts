@@ -13,15 +13,22 @@ import type { PolicyException } from '@runtime-enforcer/api/resources/policy-exc
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
-import { type EnforcementProblem, findEnforcementProblem } from '@runtime-enforcer/api/status/confirmation';
-import { EvidenceGaps } from '@runtime-enforcer/api/status/evidence-gaps';
-import { eventsOfPod, findPodProblem, toPodContainers } from '@runtime-enforcer/api/status/pod-containers';
+import {
+  type EnforcementProblem,
+  findEnforcementProblem,
+} from '@runtime-enforcer/api/status/nodes/confirmation';
+import { EvidenceGaps } from '@runtime-enforcer/api/status/violations/evidence-gaps';
+import {
+  eventsOfPod,
+  findPodProblem,
+  toPodContainers,
+} from '@runtime-enforcer/api/status/workloads/pod-containers';
 import {
   judgeReadiness,
   type ObservedPod,
   type ProtectionChange,
   type Readiness,
-} from '@runtime-enforcer/api/status/readiness';
+} from '@runtime-enforcer/api/status/workloads/readiness';
 import { clusterNowMs } from '../base/cluster-clock.ts';
 import type { Pod } from '../base/kube-types.ts';
 import {

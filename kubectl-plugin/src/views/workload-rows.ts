@@ -7,8 +7,8 @@ import { workloadOfProposal } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violation-rows';
-import { leastClosed, leastProtected } from '@runtime-enforcer/api/status/workload-state';
+import { mergeAcrossPolicies } from '@runtime-enforcer/api/status/violations/violation-rows';
+import { leastClosed, leastProtected } from '@runtime-enforcer/api/status/workloads/workload-state';
 import type { Pod } from '../base/kube-types.ts';
 import type { WorkloadPolicyUse, WorkloadRow } from '../output/workload-row.ts';
 import {

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ALERT_WINDOW_MS } from '@runtime-enforcer/api/status/violation-alerts';
+import { ALERT_WINDOW_MS } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { promtoolBinary } from '../../harness/telemetry/promtool-binary.ts';

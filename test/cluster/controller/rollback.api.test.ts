@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
 import { WORKLOAD_POLICIES } from '@runtime-enforcer/api/resources/api-paths';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
-import { addSessions, type execSessions } from '@runtime-enforcer/api/status/exec-sessions';
+import { addSessions, type execSessions } from '@runtime-enforcer/api/status/violations/exec-sessions';
 import { toKnownPolicy } from '@runtime-enforcer/controller/status/known-policy';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';

@@ -13,7 +13,7 @@ import {
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import { workloadPolicyObject } from '@runtime-enforcer/api/resources/plain-object';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { boundedRecords, isAllowedNow } from '@runtime-enforcer/api/status/violation-status';
+import { boundedRecords, isAllowedNow } from '@runtime-enforcer/api/status/violations/violation-status';
 import { learnChain, parseExecs, podSpecOf } from '@runtime-enforcer/api/testing/learned-chains';
 import { NAMESPACES } from '@runtime-enforcer/kube/resource-path';
 import {

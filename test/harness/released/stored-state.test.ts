@@ -16,12 +16,12 @@ import {
 } from '@runtime-enforcer/api/resources/cluster-workload-policy';
 import type { Parsed } from '@runtime-enforcer/api/schema/field-error';
 import { parseWith } from '@runtime-enforcer/api/schema/validators';
-import { execSessions } from '@runtime-enforcer/api/status/exec-sessions';
+import { execSessions } from '@runtime-enforcer/api/status/violations/exec-sessions';
 import {
   advanceCursors,
   readCursors,
   type StoredCursors,
-} from '@runtime-enforcer/api/status/violation-cursors';
+} from '@runtime-enforcer/api/status/violations/violation-cursors';
 import { resolveRules } from '@runtime-enforcer/api/policy/effective-rules';
 import { decidePath } from '@runtime-enforcer/api/policy/matcher';
 import type { ExecutablePath } from '@runtime-enforcer/api/paths/executable-path';

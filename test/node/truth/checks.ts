@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { ExecVerdict } from '@runtime-enforcer/api/status/exec-verdict';
+import type { ExecVerdict } from '@runtime-enforcer/api/status/workloads/exec-verdict';
 import { SHELL } from './node-protocol.ts';
 import { type PolicyRecord, recordKey, type Result, resultKey } from './record-ledger.ts';
 import { type Finding, listPolicies, type PolicyObject, type Scene } from './scene.ts';

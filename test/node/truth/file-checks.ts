@@ -6,7 +6,7 @@ import type { Simulation } from '@runtime-enforcer/api/learning/simulation';
 import { managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import { API_VERSION } from '@runtime-enforcer/api/resources/api-names';
 import type { FileFacts } from '@runtime-enforcer/api/resources/file-state';
-import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { policyOf } from '../../../kubectl-plugin/src/cluster/objects.ts';
 import { groupByWorkload, listWorkloads } from '../../../kubectl-plugin/src/views/workload-pods.ts';

@@ -3,11 +3,11 @@
 import { isProductPod, managerOf, selectAmong } from '@runtime-enforcer/api/policy/applied-policies';
 import type { WorkloadPolicy, WorkloadPolicySpec } from '@runtime-enforcer/api/resources/workload-policy';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import { deniedExecs, type DeniedExec } from '@runtime-enforcer/api/status/denied-execs';
+import { deniedExecs, type DeniedExec } from '@runtime-enforcer/api/status/violations/denied-execs';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
-import { imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { AFTER_ALL_ENDS, resolveRules, rulesForRecord } from '@runtime-enforcer/api/policy/effective-rules';
-import { EvidenceGaps } from '@runtime-enforcer/api/status/evidence-gaps';
+import { EvidenceGaps } from '@runtime-enforcer/api/status/violations/evidence-gaps';
 import type { WorkloadPolicyProposal } from '@runtime-enforcer/api/resources/workload-policy-proposal';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { labelsOf, type Pod } from '../../base/kube-types.ts';

@@ -3,7 +3,7 @@ import { isProductPod, isStaticPod, selectAmong } from '@runtime-enforcer/api/po
 import { CONTAINER_EVENT } from '@runtime-enforcer/api/resources/container-event';
 import type { PodWorkload } from '@runtime-enforcer/api/resources/workload';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { eventsOfPod, imagesOf } from '@runtime-enforcer/api/status/pod-containers';
+import { eventsOfPod, imagesOf } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { narrowestScope } from '@runtime-enforcer/api/policy/exceptions/narrow-scope';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { ignoreUnreadable } from '@runtime-enforcer/kube/api-error';

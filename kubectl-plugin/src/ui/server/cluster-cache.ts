@@ -6,7 +6,7 @@ import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/clus
 import { AGENT_COMPONENT } from '@runtime-enforcer/api/resources/container-event';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
-import { toContainerEvents } from '@runtime-enforcer/api/status/pod-containers';
+import { toContainerEvents } from '@runtime-enforcer/api/status/workloads/pod-containers';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import type { Event } from '../../base/kube-types.ts';
 import { MUTATING_WEBHOOKS, PRODUCT_SELECTOR, toComponents } from '../../cluster/components.ts';

@@ -5,7 +5,7 @@ import { isTemporary } from '@runtime-enforcer/api/resources/temporary-exception
 import { isSameWorkload } from '@runtime-enforcer/api/resources/workload';
 import { countKeys } from '@runtime-enforcer/api/base/counts';
 import { managerOf, summarizePolicies } from '@runtime-enforcer/api/policy/applied-policies';
-import { MORE_NODES } from '@runtime-enforcer/api/status/node-status';
+import { MORE_NODES } from '@runtime-enforcer/api/status/nodes/node-status';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import type { NodeIssue } from '@runtime-enforcer/api/resources/workload-policy-status';
 import { clusterNowMs } from '../../base/cluster-clock.ts';

@@ -1,4 +1,4 @@
-import { listTransitioning } from '@runtime-enforcer/api/status/excluded-nodes';
+import { listTransitioning } from '@runtime-enforcer/api/status/nodes/excluded-nodes';
 import { clusterPolicyWarnings, pathWarnings } from '@runtime-enforcer/api/policy/changes/path-warnings';
 import { isTrial, managerOf, type PolicyRole } from '@runtime-enforcer/api/policy/applied-policies';
 import { OTHER_CONTAINERS, writtenRules } from '@runtime-enforcer/api/policy/changes/rule-changes';
@@ -15,8 +15,8 @@ import {
   SWITCH_NAMES,
 } from '@runtime-enforcer/api/resources/rule-settings';
 import { toPolicyKey } from '@runtime-enforcer/api/resources/policy-key';
-import { deniedExecs } from '@runtime-enforcer/api/status/denied-execs';
-import { isReported, rolloutOf } from '@runtime-enforcer/api/status/confirmation';
+import { deniedExecs } from '@runtime-enforcer/api/status/violations/denied-execs';
+import { isReported, rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
 import { formatCommand } from '@runtime-enforcer/api/resources/allowed-command';
 import type { ClusterWorkloadPolicy } from '@runtime-enforcer/api/resources/cluster-workload-policy';

@@ -11,10 +11,10 @@ import {
   violationVariant,
 } from '@runtime-enforcer/api/resources/violation';
 import type { WorkloadPolicy } from '@runtime-enforcer/api/resources/workload-policy';
-import { rolloutOf } from '@runtime-enforcer/api/status/confirmation';
-import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violation-rank';
-import { withRecordedArguments } from '@runtime-enforcer/api/status/violation-rows';
-import { NamespaceEvidence } from '@runtime-enforcer/api/status/violation-evidence';
+import { rolloutOf } from '@runtime-enforcer/api/status/nodes/confirmation';
+import { compareViolations, findAlarmSigns } from '@runtime-enforcer/api/status/violations/violation-rank';
+import { withRecordedArguments } from '@runtime-enforcer/api/status/violations/violation-rows';
+import { NamespaceEvidence } from '@runtime-enforcer/api/status/violations/violation-evidence';
 import type { Guidance } from '@runtime-enforcer/api/advice/adviser';
 import { findApplied } from '@runtime-enforcer/api/advice/places';
 import type { NamespacePods } from '../../views/attack-response.ts';

@@ -6,7 +6,7 @@ import { isEnabled, type Settings, toMarked } from '../resources/rule-settings.t
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { isShell } from '../shell/known-programs.ts';
-import { causeOf } from '../status/violation-alerts.ts';
+import { causeOf } from '../status/violations/violation-alerts.ts';
 import { findRemedy, isOfSameContainer } from './remedy.ts';
 import type { SuspectedExec } from './suspicion.ts';
 

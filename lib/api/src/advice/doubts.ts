@@ -8,7 +8,7 @@ import { isChanged } from '../resources/file-state.ts';
 import type { Settings } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
-import { outcomeOf, workloadKey } from '../status/violation-alerts.ts';
+import { outcomeOf, workloadKey } from '../status/violations/violation-alerts.ts';
 import { type AdvisedExec, type Case, isSameExec } from './case.ts';
 import { findIntrusions } from './intrusions.ts';
 import type { Doubt } from './places.ts';

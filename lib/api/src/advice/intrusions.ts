@@ -5,7 +5,7 @@ import { mayBeDropped } from '../policy/recorded-exec.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import type { WorkloadPolicy } from '../resources/workload-policy.ts';
 import { hasShellName } from '../shell/known-programs.ts';
-import { causeOf, workloadKey } from '../status/violation-alerts.ts';
+import { causeOf, workloadKey } from '../status/violations/violation-alerts.ts';
 import { isAllowedBy } from './start-offer.ts';
 import { findAdditionsAmong, textOf } from './suspicion.ts';
 

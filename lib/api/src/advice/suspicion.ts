@@ -10,7 +10,7 @@ import { findAddition, structureOf, toShellCommand } from '../policy/shell-offer
 import type { Settings } from '../resources/rule-settings.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
 import { hasShellName } from '../shell/known-programs.ts';
-import { causeOf } from '../status/violation-alerts.ts';
+import { causeOf } from '../status/violations/violation-alerts.ts';
 import { isOfSameContainer, type WorkloadExec } from './remedy.ts';
 
 /** A program counts as started by a violation until this long after the last occurrence of that violation. */

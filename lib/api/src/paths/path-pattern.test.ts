@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LISTS } from '../resources/rule-settings.ts';
 import type { ExecutablePath } from './executable-path.ts';
-import { judgeExec } from '../status/exec-verdict.ts';
+import { judgeExec } from '../status/workloads/exec-verdict.ts';
 import { POLICY_LABEL } from '../resources/api-names.ts';
 import { findPattern, parsePathPattern, type PathPattern } from './path-pattern.ts';
 import { runPolicyTest } from '../policy/policy-test.ts';

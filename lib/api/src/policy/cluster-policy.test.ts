@@ -7,7 +7,7 @@ import {
 } from '../resources/cluster-workload-policy.ts';
 import { workloadPolicyObject } from '../resources/plain-object.ts';
 import { formatFieldError, type Parsed } from '../schema/field-error.ts';
-import { summarizeNamespaces, type NamespaceVerdict } from '../status/namespace-summary.ts';
+import { summarizeNamespaces, type NamespaceVerdict } from '../status/workloads/namespace-summary.ts';
 import { admissionOf, readCrd } from '../testing/custom-resource.ts';
 import { structuralProblems } from '../testing/structural-schema.ts';
 import {

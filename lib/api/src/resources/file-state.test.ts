@@ -5,7 +5,7 @@ import { decidePath } from '../policy/matcher.ts';
 import { policyDigest } from '../policy/policy-digest.ts';
 import { simulate } from '../learning/simulation.ts';
 import { policyWith, rulesIn } from '../testing/rules-example.ts';
-import { isAllowedNow } from '../status/violation-status.ts';
+import { isAllowedNow } from '../status/violations/violation-status.ts';
 import type { ViolationRecord } from './violation.ts';
 
 const IMAGE_ONLY = { drift: 'Deny', imageFiles: 'All' };

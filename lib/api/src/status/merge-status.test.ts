@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { parseWith } from '../schema/validators.ts';
-import { nodeStatus, type NodeFacts, nodeVerdict, type PolicyFacts } from './node-status.ts';
+import { nodeStatus, type NodeFacts, nodeVerdict, type PolicyFacts } from './nodes/node-status.ts';
 import { policyStatus, type StatusInput } from './merge-status.ts';
 import { workloadPolicyStatusObject } from '../resources/plain-object.ts';
 import { NO_STATUS, workloadPolicyStatus } from '../resources/workload-policy-status.ts';

@@ -1,24 +1,24 @@
 // Computes the next status of a policy from the previous one and from what the agents report. It has no clock and no client.
 import { INVALID_POLICY } from './acceptance.ts';
-import { acknowledge, type AcknowledgementRequest } from './acknowledgement.ts';
+import { acknowledge, type AcknowledgementRequest } from './violations/acknowledgement.ts';
 import { setCondition, type Condition } from '../resources/condition.ts';
-import { withDisplaced } from './displaced-violations.ts';
-import type { ExclusionReason } from './agent-placement.ts';
-import { withExcludedNodes } from './excluded-nodes.ts';
-import { withLostEvidence } from './lost-evidence.ts';
-import { nodeStatus, type NamedVerdict, type NodeStatus } from './node-status.ts';
-import { toObservedRules } from './observed-rules.ts';
-import { toPodNodes } from './pod-nodes.ts';
+import { withDisplaced } from './violations/displaced-violations.ts';
+import type { ExclusionReason } from './nodes/agent-placement.ts';
+import { withExcludedNodes } from './nodes/excluded-nodes.ts';
+import { withLostEvidence } from './violations/lost-evidence.ts';
+import { nodeStatus, type NamedVerdict, type NodeStatus } from './nodes/node-status.ts';
+import { toObservedRules } from './nodes/observed-rules.ts';
+import { toPodNodes } from './nodes/pod-nodes.ts';
 import { statusMessage } from './status-message.ts';
 import type { ViolationRecord } from '../resources/violation.ts';
-import type { RecentNodes } from './violation-cursors.ts';
+import type { RecentNodes } from './violations/violation-cursors.ts';
 import {
   boundedRecords,
   isAllowedNow,
   mergeViolationLogs,
   roomForRecords,
   type ViolationLogBatch,
-} from './violation-status.ts';
+} from './violations/violation-status.ts';
 import type { WorkloadPolicySpec } from '../resources/workload-policy.ts';
 import {
   type AcknowledgedViolation,

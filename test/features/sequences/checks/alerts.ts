@@ -1,4 +1,4 @@
-import { ALERT_WINDOW_MS } from '@runtime-enforcer/api/status/violation-alerts';
+import { ALERT_WINDOW_MS } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { isAcknowledged, isSilenced } from '../acknowledged.ts';
 import { CROWDED_NAMESPACE, NEIGHBOUR } from '../applications.ts';
 import { listPolicies } from '../intent.ts';

@@ -1,4 +1,4 @@
-import type { ExecVerdict } from '@runtime-enforcer/api/status/exec-verdict';
+import type { ExecVerdict } from '@runtime-enforcer/api/status/workloads/exec-verdict';
 import type { KernelDecision } from '../../../harness/memory-cluster/memory-kernel.ts';
 import { SERVER } from '../../../harness/memory-cluster/workload-objects.ts';
 import { EXECS } from '../applications.ts';

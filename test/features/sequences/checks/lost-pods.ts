@@ -1,4 +1,4 @@
-import type { ExecVerdict } from '@runtime-enforcer/api/status/exec-verdict';
+import type { ExecVerdict } from '@runtime-enforcer/api/status/workloads/exec-verdict';
 import { APPLICATIONS, EXECS } from '../applications.ts';
 import type { Check } from '../world.ts';
 

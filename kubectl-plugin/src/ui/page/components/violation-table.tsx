@@ -1,6 +1,6 @@
 import { describeCaller } from '@runtime-enforcer/api/resources/exec-origin';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
-import type { AlarmSign } from '@runtime-enforcer/api/status/violation-rank';
+import type { AlarmSign } from '@runtime-enforcer/api/status/violations/violation-rank';
 import type { Branch } from '../../../output/advice.ts';
 import { counted } from '../../../output/named.ts';
 import { ACTION_NAMES, REASON_NAMES } from '../../../output/words.ts';

@@ -1,0 +1,121 @@
+// Decides which nodes cannot have an agent. Such a node is "excluded": it is no fault, and its pods are not enforceable.
+//
+// A node is excluded only if the DaemonSet of the agents does not select it. So the decision reads the chart's values
+// and the node's name and labels, and nothing that a pod declares. The chart forbids a kubelet to relabel its node out
+// of the selection.
+
+import { meetsRequirement, parseWholeNumber, type Requirement } from '../../policy/label-requirement.ts';
+import type { PolicyMode } from '../../resources/container-rules.ts';
+import { formatFieldError } from '../../schema/field-error.ts';
+import { list, mapOf, object, oneOf, parseWith, text, type ValueOf } from '../../schema/validators.ts';
+
+export const EXCLUSION_REASONS = [
+  'Windows',
+  'Fargate',
+  'VirtualKubelet',
+  'NodeSelector',
+  'Affinity',
+] as const;
+export type ExclusionReason = (typeof EXCLUSION_REASONS)[number];
+
+/** The nodes that the DaemonSet of the agents selects. */
+export interface AgentPlacement {
+  readonly nodeSelector: ReadonlyMap<string, string>;
+  /** Of the required node affinity. One of them must match. Undefined: there is no such affinity. */
+  readonly terms: readonly NodeTerm[] | undefined;
+}
+
+interface NodeTerm {
+  readonly ofLabels: readonly Requirement[];
+  readonly ofName: readonly Requirement[];
+}
+
+export interface LabelledNode {
+  readonly name: string;
+  readonly labels: ReadonlyMap<string, string>;
+}
+
+/** The platforms on which no agent can run, with the label that marks their nodes. */
+const PLATFORMS = [
+  { reason: 'Windows', label: 'kubernetes.io/os', value: 'windows' },
+  { reason: 'Fargate', label: 'eks.amazonaws.com/compute-type', value: 'fargate' },
+  { reason: 'VirtualKubelet', label: 'type', value: 'virtual-kubelet' },
+] as const;
+
+const DESCRIPTIONS: Readonly<Record<ExclusionReason, string>> = {
+  Windows: 'no agent can run on Windows',
+  Fargate: 'no agent can run on Fargate',
+  VirtualKubelet: 'no agent can run on a virtual kubelet',
+  NodeSelector: "the agent's nodeSelector excludes the node",
+  Affinity: "the agent's affinity excludes the node",
+};
+
+const MANY = { max: 10_000 };
+const word = text({ max: 317 });
+const expression = object(
+  { key: word, operator: oneOf(['In', 'NotIn', 'Exists', 'DoesNotExist', 'Gt', 'Lt']) },
+  { values: list(word, MANY) },
+);
+const term = object({}, { matchExpressions: list(expression, MANY), matchFields: list(expression, MANY) });
+const placement = object({}, { nodeSelector: mapOf(word, word, MANY), nodeSelectorTerms: list(term, MANY) });
+
+/** Parses the value of `--agent-placement`: JSON with `nodeSelector` and `nodeSelectorTerms`, as in a pod. @throws Error */
+export function parseAgentPlacement(json: string): AgentPlacement {
+  const parsed = parseWith(placement, JSON.parse(json));
+  if (!parsed.ok) throw new Error(parsed.errors.map(formatFieldError).join('; '));
+  const { nodeSelector = new Map<string, string>(), nodeSelectorTerms } = parsed.value;
+  const terms = nodeSelectorTerms?.map(({ matchExpressions = [], matchFields = [] }) => ({
+    ofLabels: matchExpressions.map(toRequirement),
+    ofName: matchFields.map(toRequirement),
+  }));
+  return { nodeSelector, terms };
+}
+
+function toRequirement({ key, operator, values = [] }: ValueOf<typeof expression>): Requirement {
+  if (operator === 'In' || operator === 'NotIn') return { key, operator, values };
+  if (operator === 'Exists' || operator === 'DoesNotExist') return { key, operator };
+  const value = parseWholeNumber(values[0] ?? '');
+  if (value === undefined) throw new Error(`${key} ${operator}: expected a whole number in values`);
+  return { key, operator, value };
+}
+
+/** Why a node gets no agent. Undefined if it must have one, whatever else its labels claim. */
+export function findExclusion(node: LabelledNode, agents: AgentPlacement): ExclusionReason | undefined {
+  const isSelected = agents.nodeSelector.entries().every(([key, value]) => node.labels.get(key) === value);
+  const hasAffinity = agents.terms?.some((each) => matchesTerm(node, each)) ?? true;
+  if (isSelected && hasAffinity) return undefined;
+  return findPlatformExclusion(node.labels) ?? (isSelected ? 'Affinity' : 'NodeSelector');
+}
+
+/** As in Kubernetes, an empty term matches no node, and the only field is `metadata.name`. */
+function matchesTerm({ name, labels }: LabelledNode, { ofLabels, ofName }: NodeTerm): boolean {
+  return (
+    ofLabels.length + ofName.length > 0 &&
+    ofLabels.every((each) => meetsRequirement(each, labels.get(each.key))) &&
+    ofName.every((each) => meetsRequirement(each, name))
+  );
+}
+
+/** The platform without agents that the labels of a node, or the node selector of a pod, name. */
+export function findPlatformExclusion(labels: ReadonlyMap<string, string>): ExclusionReason | undefined {
+  return PLATFORMS.find(({ label, value }) => labels.get(label) === value)?.reason;
+}
+
+/** Whether no agent can ever have run on the node. Other excluded nodes can have had one, or can get one. */
+export function isPlatformExclusion(reason: string): boolean {
+  return PLATFORMS.some((each) => each.reason === reason);
+}
+
+/**
+ * Whether a pod on an excluded node has left its protection. A DaemonSet has pods on every node by design.
+ * @param mode of the pod's containers; undefined if no policy checks them
+ */
+export function losesProtection(workloadKind: string, mode: PolicyMode | 'mixed' | undefined): boolean {
+  return workloadKind !== 'DaemonSet' && (mode === 'protect' || mode === 'mixed');
+}
+
+/** A status can have the reason of a later version. */
+export function describeExclusion(reason: string): string {
+  const known = EXCLUSION_REASONS.find((each) => each === reason);
+  return known === undefined ? `the node cannot have an agent (${reason})` : DESCRIPTIONS[known];
+}

@@ -1,0 +1,102 @@
+/**
+ * Many workloads share one policy, and most edits are an exception for one of them. The status keeps a summary of the
+ * version that it describes, so that the status stays valid for the containers that an edit does not affect. A policy
+ * without exceptions has no summary, because a controller of 0.2.0 discards a status with an unknown field.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import {
+  exceptionKey,
+  exceptionsFor,
+  type ExceptionSubject,
+  fingerprint,
+} from '../../policy/exceptions/exceptions.ts';
+import { policyDigest } from '../../policy/policy-digest.ts';
+import type { PolicyException } from '../../resources/policy-exception.ts';
+import type { WorkloadPolicy, WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import { MAX_OBSERVED_EXCEPTIONS, type ObservedRules } from '../../resources/workload-policy-status.ts';
+import type { Writable } from '../../base/writable.ts';
+
+type Summary = Pick<ObservedRules, 'digest' | 'exceptions'>;
+type ObservedException = Summary['exceptions'][number];
+
+const summaries = new WeakMap<WorkloadPolicySpec, Summary>();
+
+/**
+ * Undefined without exceptions, and with too many for a status.
+ * @param previous the version that some nodes still have, if it {@link differsOnlyInExceptions}
+ */
+export function toObservedRules(
+  spec: WorkloadPolicySpec,
+  generation: number,
+  previous: WorkloadPolicySpec | undefined,
+): ObservedRules | undefined {
+  const most = Math.max(spec.exceptions?.length ?? 0, previous?.exceptions?.length ?? 0);
+  if (most === 0 || most > MAX_OBSERVED_EXCEPTIONS) return undefined;
+  const observed = { generation, ...summarize(spec) };
+  return previous === undefined
+    ? observed
+    : { ...observed, previousExceptions: summarize(previous).exceptions };
+}
+
+export function differsOnlyInExceptions(one: WorkloadPolicySpec, other: WorkloadPolicySpec): boolean {
+  if (one.exceptions === undefined && other.exceptions === undefined) return false;
+  return summarize(one).digest === summarize(other).digest;
+}
+
+/** Whether these containers have their current rules also on a node with the reason `PreviousExceptions`. */
+export function isUntouchedOnLateNode(
+  { spec, status }: WorkloadPolicy,
+  subjects: readonly ExceptionSubject[],
+): boolean {
+  const previous = status?.observedRules?.previousExceptions;
+  return previous !== undefined && hasSameExceptions(spec, previous, subjects);
+}
+
+/** Whether the status describes the previous version of a policy, and these containers have the same rules in both. */
+export function isUntouchedByEdit(
+  { metadata, spec, status }: WorkloadPolicy,
+  subjects: readonly ExceptionSubject[],
+): boolean {
+  const observed = status?.observedRules;
+  if (observed === undefined || metadata.generation === undefined) return false;
+  // After two edits, a node may have the version between them. A temporary exception changes no generation.
+  const edits = metadata.generation - observed.generation;
+  if (edits !== 0 && edits !== 1) return false;
+  return summarize(spec).digest === observed.digest && hasSameExceptions(spec, observed.exceptions, subjects);
+}
+
+function hasSameExceptions(
+  spec: WorkloadPolicySpec,
+  others: readonly ObservedException[],
+  subjects: readonly ExceptionSubject[],
+): boolean {
+  const { exceptions } = summarize(spec);
+  const isSame = (subject: ExceptionSubject): boolean =>
+    isDeepStrictEqual(
+      exceptionsFor({ ...spec, exceptions: others }, subject),
+      exceptionsFor({ ...spec, exceptions }, subject),
+    );
+  return subjects.length > 0 && subjects.every(isSame);
+}
+
+function summarize(spec: WorkloadPolicySpec): Summary {
+  let summary = summaries.get(spec);
+  if (summary === undefined) {
+    const { exceptions = [], ...rules } = spec;
+    const digest = fingerprint([rules.mode, rules.binding, policyDigest(rules)]);
+    summary = { digest, exceptions: exceptions.map(toObservedException) };
+    summaries.set(spec, summary);
+  }
+  return summary;
+}
+
+function toObservedException(exception: PolicyException): ObservedException {
+  const { workload, image, container } = exception;
+  const observed: Writable<ObservedException> = {
+    digest: exceptionKey(exception),
+  };
+  if (workload !== undefined) observed.workload = workload;
+  if (image !== undefined) observed.image = image;
+  if (container !== undefined) observed.container = container;
+  return observed;
+}

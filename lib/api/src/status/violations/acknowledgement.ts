@@ -1,0 +1,76 @@
+import {
+  ACKNOWLEDGE_ANNOTATION_PREFIX,
+  ACKNOWLEDGED_BY_ANNOTATION_PREFIX,
+} from '../../resources/api-names.ts';
+import { toUserName } from '../../resources/authors.ts';
+import { statusMessage } from '../status-message.ts';
+import { boundedAcknowledgements } from './violation-status.ts';
+import type { AcknowledgedViolation, WorkloadPolicyStatus } from '../../resources/workload-policy-status.ts';
+
+/** A request to acknowledge a violation, from an annotation of its policy. */
+export interface AcknowledgementRequest {
+  readonly annotation: string;
+  readonly id: number;
+  readonly reason: string;
+  readonly user?: string;
+}
+
+const ID = /^\d{1,19}$/;
+
+/** The annotation that names the author of the request in `annotation`. */
+export function authorAnnotation(annotation: string): string {
+  return annotation.replace(ACKNOWLEDGE_ANNOTATION_PREFIX, ACKNOWLEDGED_BY_ANNOTATION_PREFIX);
+}
+
+/** Reads the acknowledge annotations. Ignores those without a numeric id. */
+export function acknowledgementRequests(
+  annotations: Readonly<Record<string, string>> = {},
+): AcknowledgementRequest[] {
+  return Object.entries(annotations).flatMap(([annotation, reason]) => {
+    if (!annotation.startsWith(ACKNOWLEDGE_ANNOTATION_PREFIX)) return [];
+    const id = annotation.slice(ACKNOWLEDGE_ANNOTATION_PREFIX.length);
+    if (!ID.test(id)) return [];
+    const user = annotations[authorAnnotation(annotation)];
+    const request = { annotation, id: Number(id), reason: statusMessage(reason) };
+    return [user ? { ...request, user: toUserName(user) } : request];
+  });
+}
+
+type Lists = Pick<WorkloadPolicyStatus, 'violations' | 'acknowledgedViolations'>;
+
+export interface Acknowledged extends Lists {
+  /** Acknowledged by this call. */
+  readonly taken: readonly AcknowledgedViolation[];
+  /** Requests that match neither an active nor an acknowledged record. */
+  readonly unknown: readonly AcknowledgementRequest[];
+}
+
+/** Moves the requested records to the acknowledged list. `now` is RFC 3339. */
+export function acknowledge(
+  { violations, acknowledgedViolations }: Lists,
+  requests: readonly AcknowledgementRequest[],
+  now: string,
+): Acknowledged {
+  const taken: AcknowledgedViolation[] = [];
+  const unknown: AcknowledgementRequest[] = [];
+  const takenIds = new Set<number>();
+  const before = new Set(acknowledgedViolations.map(({ violation }) => violation.id));
+  for (const request of requests) {
+    const violation = violations.find(({ id }) => id === request.id);
+    if (violation !== undefined && !takenIds.has(request.id)) {
+      const { reason, user } = request;
+      const entry = { violation, reason, acknowledgedAt: now };
+      taken.push(user === undefined ? entry : { ...entry, acknowledgedBy: user });
+      takenIds.add(request.id);
+    } else if (violation === undefined && !before.has(request.id)) {
+      unknown.push(request);
+    }
+  }
+  if (taken.length === 0) return { violations, acknowledgedViolations, taken, unknown };
+  return {
+    violations: violations.filter(({ id }) => !takenIds.has(id)),
+    acknowledgedViolations: boundedAcknowledgements([...taken, ...acknowledgedViolations], Date.parse(now)),
+    taken,
+    unknown,
+  };
+}

@@ -1,0 +1,45 @@
+import { execsOfViolations, simulate } from '../../learning/simulation.ts';
+import type { WorkloadPolicy } from '../../resources/workload-policy.ts';
+import { decideRecorded } from '../../policy/recorded-exec.ts';
+import type { ViolationRecord } from '../../resources/violation.ts';
+import { AFTER_ALL_ENDS, rulesForRecord } from '../../policy/effective-rules.ts';
+
+/** A recorded exec that protect mode denies. */
+export interface DeniedExec {
+  readonly container: string;
+  readonly executable: string;
+  readonly occurrences: number;
+  /** An agent found it among the running processes. */
+  readonly wasRunning: boolean;
+}
+
+/**
+ * The recorded execs that a policy denies, one for each container and executable. Neither an acknowledgement nor an
+ * exception that ends allows an exec.
+ */
+export function deniedExecs({ spec, status }: WorkloadPolicy): readonly DeniedExec[] {
+  if (status === undefined) return [];
+  const records = [...status.violations, ...status.acknowledgedViolations.map(({ violation }) => violation)];
+  const running = records.filter(({ origin }) => origin === 'snapshot');
+  const isDenied = (record: ViolationRecord): boolean => {
+    const decision = decideRecorded(rulesForRecord(spec, record, AFTER_ALL_ENDS), record);
+    return decision.outcome === 'violation' && decision.action === 'protect';
+  };
+  const denied = simulate(spec, execsOfViolations(records.filter(isDenied)), AFTER_ALL_ENDS).execs.filter(
+    ({ decision }) => decision.outcome === 'violation' && decision.action === 'protect',
+  );
+  // The simulation separates execs by caller, arguments and the state of the file.
+  const byFile = new Map<string, DeniedExec>();
+  for (const { containerName, executablePath, occurrences } of denied) {
+    const key = JSON.stringify([containerName, executablePath]);
+    byFile.set(key, {
+      container: containerName,
+      executable: executablePath || 'further executables',
+      occurrences: (byFile.get(key)?.occurrences ?? 0) + occurrences,
+      wasRunning: running.some(
+        (each) => each.containerName === containerName && each.executablePath === executablePath,
+      ),
+    });
+  }
+  return [...byFile.values()];
+}

@@ -1,0 +1,125 @@
+// Writes `status.lostEvidence`: for each workload, when the status last lost a violation that the rules do not allow.
+// Protect mode would deny that exec, and no record shows it any more. An entry has no end: evidence-gaps.ts compares
+// its time with the workload's last start.
+import { unescapeArgument } from '../../paths/executable-path.ts';
+import { AFTER_ALL_ENDS } from '../../policy/effective-rules.ts';
+import { toFileFacts } from '../../resources/file-state.ts';
+import { isPerRunKind, repositoryOfRecord, workloadOfRecord } from '../../resources/pod-workload.ts';
+import { isConditionReason, type ViolationRecord, violationVariant } from '../../resources/violation.ts';
+import type { WorkloadPolicySpec } from '../../resources/workload-policy.ts';
+import {
+  type LostEvidence,
+  MAX_LOST_EVIDENCE,
+  type WorkloadPolicyStatus,
+} from '../../resources/workload-policy-status.ts';
+import { causeOf, type ViolationFacts, workloadKey } from './violation-alerts.ts';
+import {
+  hasFullAcknowledgements,
+  isAllowedNow,
+  isFull,
+  MAX_LOST_EVIDENCE_BYTES,
+  roomForLostEvidence,
+  withinBytes,
+} from './violation-status.ts';
+
+/** What one write takes from a status. */
+interface Removal {
+  readonly before: WorkloadPolicyStatus;
+  /** The records that leave either list, or find no room in it. */
+  readonly removed: readonly ViolationRecord[];
+  /** The losses of violations that never reached the status. */
+  readonly rejected: readonly LostEvidence[];
+  /** Undefined if it is invalid. */
+  readonly spec: WorkloadPolicySpec | undefined;
+  /** RFC 3339 */
+  readonly now: string;
+}
+
+/** A full status always gets the field, even empty. That distinguishes it from one that {@link hasUntrackedLosses}. */
+export function withLostEvidence(status: WorkloadPolicyStatus, removal: Removal): WorkloadPolicyStatus {
+  const { before, rejected, now } = removal;
+  const losses = [...findLostRecords(status, removal).map((record) => toLoss(record, now)), ...rejected];
+  if (hasUntrackedLosses(before)) losses.push({ lostAt: now });
+  if (losses.length === 0 && !hasUntrackedLosses(status)) return status;
+  return {
+    ...status,
+    lostEvidence: addLosses(before.lostEvidence ?? [], losses, roomForLostEvidence(status)),
+  };
+}
+
+/** Whether a controller up to 0.6.0 may have dropped records. It did not note whose they were. */
+export function hasUntrackedLosses(status: WorkloadPolicyStatus): boolean {
+  if (status.lostEvidence !== undefined) return false;
+  return status.displacedViolations !== undefined || isFull(status) || hasFullAcknowledgements(status);
+}
+
+/** The next run of a Job or a bare pod has another name, so its entry names the image and the container. */
+export function toLoss(record: ViolationFacts, lostAt: string): LostEvidence {
+  const { kind, name } = workloadOfRecord(record) ?? { kind: 'Pod', name: record.podName };
+  const image = isPerRunKind(kind) ? repositoryOfRecord(record) : undefined;
+  if (image === undefined) return { workload: { kind, name }, lostAt };
+  return { image, container: record.containerName, lostAt };
+}
+
+export function isOfNamespace({ workload, image }: LostEvidence): boolean {
+  return workload === undefined && image === undefined;
+}
+
+/** Keeps the latest loss of each workload, the latest first. Those without room become one loss of the namespace. */
+export function addLosses(
+  known: readonly LostEvidence[],
+  added: readonly LostEvidence[],
+  maxBytes = MAX_LOST_EVIDENCE_BYTES,
+): LostEvidence[] {
+  const all = [...added, ...known].sort((one, other) => Date.parse(other.lostAt) - Date.parse(one.lostAt));
+  const byScope = new Map<string, LostEvidence>();
+  for (const loss of all) {
+    const key = JSON.stringify([loss.workload?.kind, loss.workload?.name, loss.image, loss.container]);
+    if (!byScope.has(key)) byScope.set(key, loss);
+  }
+  const latest = [...byScope.values()];
+  const named = latest.filter((loss) => !isOfNamespace(loss)).slice(0, MAX_LOST_EVIDENCE - 1);
+  const kept = new Set(withinBytes(named, maxBytes));
+  const unnamed = latest.find((loss) => !kept.has(loss));
+  return unnamed === undefined ? [...kept] : [...kept, { lostAt: unnamed.lostAt }];
+}
+
+/** The violation of a probe or a hook has the origin of a session, so only a matched user shows that it was one. */
+export function isKnownSession(record: ViolationFacts): boolean {
+  return causeOf(record) === 'session' && (record.matchedUsers ?? []).length > 0;
+}
+
+function findLostRecords(status: WorkloadPolicyStatus, { removed, spec }: Removal): ViolationRecord[] {
+  if (removed.length === 0) return [];
+  const acknowledged = status.acknowledgedViolations.map(({ violation }) => violation);
+  const keptByExec = Map.groupBy([...status.violations, ...acknowledged], execKey);
+  return removed.filter((record) => {
+    if (isKnownSession(record)) return false;
+    if (keptByExec.get(execKey(record))?.some((kept) => standsFor(kept, record))) return false;
+    // An exception with an end removes the record, and the exec is a violation again afterwards.
+    return spec === undefined || !isAllowedNow(record, spec, AFTER_ALL_ENDS);
+  });
+}
+
+/** Equal for the records of a workload's replicas that the same change of the rules would allow. */
+function execKey(record: ViolationRecord): string {
+  return JSON.stringify([
+    workloadKey(record),
+    repositoryOfRecord(record),
+    record.containerName,
+    record.executablePath,
+    record.reason,
+    causeOf(record),
+    isKnownSession(record),
+    toFileFacts(record),
+    violationVariant(record),
+  ]);
+}
+
+/** A record that lacks its path, its arguments or a credential counts only until the next start, so its time matters. */
+function standsFor(kept: ViolationRecord, removed: ViolationRecord): boolean {
+  const hasAllArguments = removed.arguments?.every((each) => unescapeArgument(each) !== undefined) === true;
+  const lacksArguments = isConditionReason(removed.reason) && !hasAllArguments;
+  if (removed.executablePath !== '' && !lacksArguments) return true;
+  return Date.parse(kept.lastObservedTimestamp) >= Date.parse(removed.lastObservedTimestamp);
+}
