@@ -18,10 +18,10 @@ import {
   observeStartupTaints,
 } from './metrics.ts';
 import type { ControllerOptions } from './options.ts';
-import { observeExceptions } from './status/exception-metrics.ts';
-import { createSessionStore } from './status/session-store.ts';
+import { observeExceptions } from './status/metrics/exception-metrics.ts';
+import { createSessionStore } from './status/pods/session-store.ts';
 import type { StatusLoopOptions } from './status/status-loop.ts';
-import { createStatusMetrics } from './status/status-metrics.ts';
+import { createStatusMetrics } from './status/metrics/status-metrics.ts';
 
 export interface Controller {
   readonly metrics: ControllerMetrics;

@@ -14,7 +14,7 @@ import type { ControllerMetrics } from './metrics.ts';
 import { createPromotion, type Promotion } from './promotion/promotion-loop.ts';
 import { createStartupTaintRemover, type StartupTaintRemover } from './startup-taint.ts';
 import { createStatusLoop, type StatusLoop, type StatusLoopOptions } from './status/status-loop.ts';
-import type { StatusGauges } from './status/status-metrics.ts';
+import type { StatusGauges } from './status/metrics/status-metrics.ts';
 
 const FLUSH_MS = 1_000;
 const COMPONENT = 'runtime-enforcer-controller';

@@ -18,7 +18,7 @@ import { type Controller, createController } from './controller.ts';
 import { createMetricsAccess } from './metrics-access.ts';
 import { type ControllerMetrics, observeExportLosses } from './metrics.ts';
 import type { CertificateLocation, ControllerOptions } from './options.ts';
-import { STATUS_SCOPE } from './status/policy-events.ts';
+import { STATUS_SCOPE } from './status/writing/policy-events.ts';
 
 const EXPORT_STOP_MS = 700;
 

@@ -16,8 +16,8 @@ import { NODES, objectPath } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import type { LeaderTask } from './leadership/leadership.ts';
-import { AGENT_GRACE_MS } from './status/agent-fleet.ts';
-import type { AgentStream } from './status/agent-stream.ts';
+import { AGENT_GRACE_MS } from './status/agents/agent-fleet.ts';
+import type { AgentStream } from './status/agents/agent-stream.ts';
 
 /** Interval at which the last report of a tainted node's agent is read. That needs no request. */
 const POLL_MS = 500;

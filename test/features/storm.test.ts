@@ -7,9 +7,9 @@ import {
   exampleSources,
   exampleViolation,
 } from '@runtime-enforcer/agent/testing/observer-example';
-import { AgentStream } from '@runtime-enforcer/controller/status/agent-stream';
-import type { PendingEntry } from '@runtime-enforcer/controller/status/pending-entries';
-import { createPolicyReports } from '@runtime-enforcer/controller/status/policy-reports';
+import { AgentStream } from '@runtime-enforcer/controller/status/agents/agent-stream';
+import type { PendingEntry } from '@runtime-enforcer/controller/status/agents/pending-entries';
+import { createPolicyReports } from '@runtime-enforcer/controller/status/agents/policy-reports';
 import { eventually } from '@runtime-enforcer/controller/testing/eventually';
 import { SILENT_LOG } from '@runtime-enforcer/controller/testing/silent';
 import { FEATURES, type ReportedViolation } from '@runtime-enforcer/rpc/reported';

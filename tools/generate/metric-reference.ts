@@ -5,8 +5,8 @@ import {
   observeExportLosses,
   observeStartupTaints,
 } from '@runtime-enforcer/controller/metrics';
-import { observeExceptions } from '@runtime-enforcer/controller/status/exception-metrics';
-import { createStatusMetrics } from '@runtime-enforcer/controller/status/status-metrics';
+import { observeExceptions } from '@runtime-enforcer/controller/status/metrics/exception-metrics';
+import { createStatusMetrics } from '@runtime-enforcer/controller/status/metrics/status-metrics';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { observeExportSettings } from '@runtime-enforcer/telemetry/export-metric';
 import { Registry } from '@prometheus-io/client';

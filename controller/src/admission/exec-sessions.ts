@@ -4,7 +4,7 @@ import type { ExecSession } from '@runtime-enforcer/api/status/violations/exec-s
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { isJsonObject, isKubeObject, type KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { collectionPath, PODS } from '@runtime-enforcer/kube/resource-path';
-import type { SessionStore } from '../status/session-store.ts';
+import type { SessionStore } from '../status/pods/session-store.ts';
 import { type AdmissionRequest, type Admit, ALLOWED } from './admission-review.ts';
 
 /** Leaves time to store the session before the webhook's deadline. */

@@ -2,7 +2,7 @@ import type { AgentPlacement } from '@runtime-enforcer/api/status/nodes/agent-pl
 import type { WorkloadType } from '@runtime-enforcer/api/resources/workload-type';
 import type { ApiClient } from '@runtime-enforcer/kube/api-client';
 import { runInSlices } from '@runtime-enforcer/kube/slices';
-import type { SessionStore } from '../status/session-store.ts';
+import type { SessionStore } from '../status/pods/session-store.ts';
 import type { Admit } from './admission-review.ts';
 import { recordAuthors } from './authors.ts';
 import { createSessionAdmission } from './exec-sessions.ts';

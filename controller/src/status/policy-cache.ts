@@ -19,7 +19,7 @@ import type { ViolatedPolicy } from '@runtime-enforcer/api/status/workloads/work
 import { objectKey } from '@runtime-enforcer/kube/kube-object';
 import { createObjectStore, type ObjectStore } from '@runtime-enforcer/kube/object-store';
 import { asksToBeImplicit, type KnownPolicy, statusOf, storedPods, toKnownPolicy } from './known-policy.ts';
-import type { IndexedPod, PodIndex } from './pod-index.ts';
+import type { IndexedPod, PodIndex } from './pods/pod-index.ts';
 
 type PolicyIndex = 'implicit' | 'namespace';
 

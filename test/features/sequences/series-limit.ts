@@ -1,5 +1,5 @@
 import { ALERT_WINDOW_MS } from '@runtime-enforcer/api/status/violations/violation-alerts';
-import { SERIES_LIMITS } from '../../../controller/src/status/violation-series.ts';
+import { SERIES_LIMITS } from '../../../controller/src/status/metrics/violation-series.ts';
 import type { Application } from './applications.ts';
 import type { World } from './world.ts';
 

@@ -7,9 +7,9 @@ import {
   observeClusterPolicies,
   observeStartupTaints,
 } from '@runtime-enforcer/controller/metrics';
-import { observeExceptions } from '@runtime-enforcer/controller/status/exception-metrics';
+import { observeExceptions } from '@runtime-enforcer/controller/status/metrics/exception-metrics';
 import { toKnownPolicy } from '@runtime-enforcer/controller/status/known-policy';
-import { createStatusMetrics } from '@runtime-enforcer/controller/status/status-metrics';
+import { createStatusMetrics } from '@runtime-enforcer/controller/status/metrics/status-metrics';
 import { observeCertificateEnds } from '@runtime-enforcer/telemetry/certificate-metric';
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 

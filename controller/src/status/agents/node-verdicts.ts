@@ -17,9 +17,9 @@ import { type NodeState, OWNERS_FEATURE, ROLES_FEATURE } from '@runtime-enforcer
 import { isKnownOnlyByOwners } from '@runtime-enforcer/api/resources/workload';
 import type { AgentFleet } from './agent-fleet.ts';
 import type { AgentStream } from './agent-stream.ts';
-import { type KnownPolicy, statusOf } from './known-policy.ts';
-import type { IndexedPod } from './pod-index.ts';
-import type { StatusContext } from './status-writer.ts';
+import { type KnownPolicy, statusOf } from '../known-policy.ts';
+import type { IndexedPod } from '../pods/pod-index.ts';
+import type { StatusContext } from '../writing/status-writer.ts';
 
 const ROLES_UNCONFIRMED: NodeVerdict = {
   code: 'Transitioning',

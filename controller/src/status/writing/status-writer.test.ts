@@ -1,6 +1,6 @@
 import { ApiError, ConnectionError } from '@runtime-enforcer/kube/api-error';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { NotLeaderError } from '../leadership/leader-client.ts';
+import { NotLeaderError } from '../../leadership/leader-client.ts';
 import {
   createSelfWriteFilter,
   type SelfWriteFilter,

@@ -33,7 +33,7 @@ import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
 import type { ViolationRecord } from '@runtime-enforcer/api/resources/violation';
 import { EarlyWrites, hasOpenRequest, isStored } from './early-writes.ts';
-import { toStatusEntry, validateViolation } from './entry-validation.ts';
+import { toStatusEntry, validateViolation } from '../agents/entry-validation.ts';
 import {
   type KnownPolicy,
   readAhead,
@@ -41,14 +41,14 @@ import {
   statusOf,
   storedPods,
   asksToBeImplicit,
-} from './known-policy.ts';
-import { isBeingLoaded, type JudgedPolicy, judgeNode, judgeNodes } from './node-verdicts.ts';
-import type { PendingEntry, ValidatedBatch } from './pending-entries.ts';
-import { createPodCountQueue, type PodCountQueue } from './pod-count-queue.ts';
-import type { IndexedPod, PodIndex } from './pod-index.ts';
-import { PolicyCache } from './policy-cache.ts';
+} from '../known-policy.ts';
+import { isBeingLoaded, type JudgedPolicy, judgeNode, judgeNodes } from '../agents/node-verdicts.ts';
+import type { PendingEntry, ValidatedBatch } from '../agents/pending-entries.ts';
+import { createPodCountQueue, type PodCountQueue } from '../pods/pod-count-queue.ts';
+import type { IndexedPod, PodIndex } from '../pods/pod-index.ts';
+import { PolicyCache } from '../policy-cache.ts';
 import { recordNotStored, recordPolicyEvents, toAcknowledgedEvent } from './policy-events.ts';
-import type { SessionStore } from './session-store.ts';
+import type { SessionStore } from '../pods/session-store.ts';
 import { createStatusWriter, type StatusContext, type StatusWriter } from './status-writer.ts';
 
 /** Time that nodes have to receive a new policy. */

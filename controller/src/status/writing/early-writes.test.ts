@@ -1,6 +1,6 @@
 import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { advance, createCluster, putPolicy, useFakeClock, violation } from '../testing/status-cluster.ts';
+import { advance, createCluster, putPolicy, useFakeClock, violation } from '../../testing/status-cluster.ts';
 import { MAX_EARLY_WRITES } from './write-budget.ts';
 
 const INTERVAL_MS = 30_000;

@@ -1,7 +1,7 @@
 import { createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { eventually } from '../testing/eventually.ts';
-import { MADE, NOW, pod } from '../testing/status-cluster.ts';
+import { eventually } from '../../testing/eventually.ts';
+import { MADE, NOW, pod } from '../../testing/status-cluster.ts';
 import { LATE_REPORT_MS, type OutstandingReports } from './deleted-pods.ts';
 import { createPodIndex, DEPARTED_AFTER_MS } from './pod-index.ts';
 

@@ -8,7 +8,7 @@ import {
   putPolicy,
   useFakeClock,
   violation,
-} from '../testing/status-cluster.ts';
+} from '../../testing/status-cluster.ts';
 
 let cluster: ReturnType<typeof createCluster>;
 afterEach(async () => await cluster.stop());

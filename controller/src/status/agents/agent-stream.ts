@@ -20,7 +20,7 @@ import {
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { creditOfEach, hasRoomForCredit, type IntakeLoad, needsPause, spreadMsOf } from './intake-limits.ts';
 import { createStoredCursor, type PendingEntry, type ReportRejection } from './pending-entries.ts';
-import type { AgentPod } from './pod-index.ts';
+import type { AgentPod } from '../pods/pod-index.ts';
 import type { NodeReports, PolicyReports } from './policy-reports.ts';
 
 /** After a lost connection the last report of the node stays valid for this long. */

@@ -14,7 +14,7 @@ import type { EventRecorder } from '@runtime-enforcer/kube/event-recorder';
 import type { EventNote, EventSubject } from '@runtime-enforcer/kube/event-series';
 import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import type { ExportedEvent } from '@runtime-enforcer/telemetry/log-export';
-import type { PodIndex } from './pod-index.ts';
+import type { PodIndex } from '../pods/pod-index.ts';
 
 /** Name of the instrumentation scope of {@link toAcknowledgedEvent}. */
 export const STATUS_SCOPE = 'workload-policy-status';

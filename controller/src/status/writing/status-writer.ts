@@ -11,10 +11,10 @@ import { createReflector, type Reflector, type ReflectorTimings } from '@runtime
 import type { Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { NotLeaderError } from '../leadership/leader-client.ts';
-import type { AgentFleet } from './agent-fleet.ts';
-import { CACHE_DELAY_MS, type CacheCompleteness } from './entry-validation.ts';
-import type { NodeExclusions } from './node-exclusions.ts';
+import { NotLeaderError } from '../../leadership/leader-client.ts';
+import type { AgentFleet } from '../agents/agent-fleet.ts';
+import { CACHE_DELAY_MS, type CacheCompleteness } from '../agents/entry-validation.ts';
+import type { NodeExclusions } from '../agents/node-exclusions.ts';
 import {
   createPendingEntries,
   isFullWrite,
@@ -22,10 +22,10 @@ import {
   type PendingEntry,
   type ReportRejection,
   type ValidatedBatch,
-} from './pending-entries.ts';
-import type { PodIndex } from './pod-index.ts';
-import type { PolicyReports } from './policy-reports.ts';
-import type { StatusMetrics } from './status-metrics.ts';
+} from '../agents/pending-entries.ts';
+import type { PodIndex } from '../pods/pod-index.ts';
+import type { PolicyReports } from '../agents/policy-reports.ts';
+import type { StatusMetrics } from '../metrics/status-metrics.ts';
 
 const CONCURRENCY = 16;
 /** Longest time for which a change waits for related changes, so that one write covers them. */

@@ -10,7 +10,7 @@ import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
 import { AgentStream, type AgentStreamOptions, type EntryIntake } from './agent-stream.ts';
-import { type AgentPod, toAgentPod } from './pod-index.ts';
+import { type AgentPod, toAgentPod } from '../pods/pod-index.ts';
 import type { PolicyReports } from './policy-reports.ts';
 
 /** New agents that are connected at the same time. More would delay each other's handshakes and first lists. */

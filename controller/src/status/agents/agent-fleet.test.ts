@@ -1,10 +1,10 @@
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { eventually } from '../testing/eventually.ts';
+import { eventually } from '../../testing/eventually.ts';
 import { type MemoryApi, createMemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
-import { SILENT_LOG } from '../testing/silent.ts';
+import { SILENT_LOG } from '../../testing/silent.ts';
 import { type AgentFleet, createAgentFleet } from './agent-fleet.ts';
 import { createPolicyReports } from './policy-reports.ts';
-import { createFakeAgent } from '../testing/fake-agent.ts';
+import { createFakeAgent } from '../../testing/fake-agent.ts';
 
 const NAMESPACE = 'runtime-enforcer';
 const HOUR_MS = 3_600_000;

@@ -5,7 +5,7 @@ import type { KubeObject } from '@runtime-enforcer/kube/kube-object';
 import { Registry } from '@prometheus-io/client';
 import { expect, it } from 'vitest';
 import { observeExceptions } from './exception-metrics.ts';
-import { toPolicy } from './known-policy.ts';
+import { toPolicy } from '../known-policy.ts';
 
 const until = '2999-01-01T00:00:00Z';
 const LATER = '2999-02-01T00:00:00Z';

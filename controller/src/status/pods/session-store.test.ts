@@ -1,10 +1,10 @@
 import type { ExecSession } from '@runtime-enforcer/api/status/violations/exec-sessions';
 import { createMemoryApi, type MemoryApi } from '@runtime-enforcer/kube/testing/memory-api';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
-import type { AdmissionRequest } from '../admission/admission-review.ts';
-import { createSessionAdmission } from '../admission/exec-sessions.ts';
-import { eventually } from '../testing/eventually.ts';
-import { SILENT_LOG } from '../testing/silent.ts';
+import type { AdmissionRequest } from '../../admission/admission-review.ts';
+import { createSessionAdmission } from '../../admission/exec-sessions.ts';
+import { eventually } from '../../testing/eventually.ts';
+import { SILENT_LOG } from '../../testing/silent.ts';
 import { createSessionStore, type SessionStore } from './session-store.ts';
 
 const PATH = '/api/v1/namespaces/enforcer/configmaps/sessions';

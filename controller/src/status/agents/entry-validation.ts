@@ -7,7 +7,7 @@ import type { ViolationLogEntry } from '@runtime-enforcer/api/status/violations/
 import { type Reflector, REFLECTOR_TIMINGS } from '@runtime-enforcer/kube/reflector';
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import type { PendingEntry, Validation } from './pending-entries.ts';
-import type { PodIndex } from './pod-index.ts';
+import type { PodIndex } from '../pods/pod-index.ts';
 
 /** An agent can know a new object this much earlier than the controller's cache. */
 export const CACHE_DELAY_MS = 10_000;

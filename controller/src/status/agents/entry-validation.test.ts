@@ -1,6 +1,6 @@
 import type { ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import { describe, expect, it } from 'vitest';
-import type { IndexedPod, PodIndex } from './pod-index.ts';
+import type { IndexedPod, PodIndex } from '../pods/pod-index.ts';
 import {
   CACHE_DELAY_MS,
   createCacheCompleteness,

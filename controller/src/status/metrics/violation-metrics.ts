@@ -17,7 +17,7 @@ import {
 } from '@runtime-enforcer/api/status/violations/violation-alerts';
 import { Gauge, type Registry } from '@prometheus-io/client';
 import { AlertOpenings } from './alert-openings.ts';
-import { type KnownPolicy, statusOf } from './known-policy.ts';
+import { type KnownPolicy, statusOf } from '../known-policy.ts';
 import {
   type NamespacedAlert,
   type SeriesSelection,

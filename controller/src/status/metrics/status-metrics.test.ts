@@ -1,8 +1,8 @@
 import { ACKNOWLEDGE_ANNOTATION_PREFIX } from '@runtime-enforcer/api/resources/api-names';
 import { Registry } from '@prometheus-io/client';
 import { expect, it, onTestFinished } from 'vitest';
-import { createCluster, putPolicy, violation } from '../testing/status-cluster.ts';
-import type { StatusLoop } from './status-loop.ts';
+import { createCluster, putPolicy, violation } from '../../testing/status-cluster.ts';
+import type { StatusLoop } from '../status-loop.ts';
 import { createStatusMetrics } from './status-metrics.ts';
 
 const POLL = { timeout: 60_000 };

@@ -16,9 +16,9 @@ import { createObjectStore } from '@runtime-enforcer/kube/object-store';
 import { readObject } from '@runtime-enforcer/kube/read-object';
 import { objectPath } from '@runtime-enforcer/kube/resource-path';
 import { FOREIGN_ROOT_FEATURE } from '@runtime-enforcer/rpc/reported';
-import { validateObservation } from './entry-validation.ts';
-import type { PendingEntry } from './pending-entries.ts';
-import type { PodIndex } from './pod-index.ts';
+import { validateObservation } from '../agents/entry-validation.ts';
+import type { PendingEntry } from '../agents/pending-entries.ts';
+import type { PodIndex } from '../pods/pod-index.ts';
 import { createStatusWriter, type StatusContext, type StatusWriter } from './status-writer.ts';
 
 type ProposalWriter = StatusWriter<{ readonly object: KubeObject }, NodeObservation>;

@@ -7,9 +7,9 @@ import {
   putPolicy,
   useFakeClock,
   violation,
-} from '../testing/status-cluster.ts';
+} from '../../testing/status-cluster.ts';
 import { MAX_EARLY_WRITES } from './write-budget.ts';
-import { toKnownPolicy } from './known-policy.ts';
+import { toKnownPolicy } from '../known-policy.ts';
 
 const INTERVAL_MS = 30_000;
 const CONFIRMED_MS = 500;

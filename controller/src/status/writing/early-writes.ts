@@ -16,7 +16,7 @@ import {
 } from '@runtime-enforcer/api/resources/violation';
 import { createWorkQueue, type WorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { type KnownPolicy, statusOf } from './known-policy.ts';
+import { type KnownPolicy, statusOf } from '../known-policy.ts';
 import { WriteBudget } from './write-budget.ts';
 
 /** Requests within this time share a write. */

@@ -5,7 +5,14 @@ import { AGENT_COMPONENT, CONTAINER_EVENT } from '@runtime-enforcer/api/resource
 import { policyWith } from '@runtime-enforcer/api/testing/rules-example';
 import { ROLES_FEATURE } from '@runtime-enforcer/rpc/reported';
 import { afterEach, describe, expect, it } from 'vitest';
-import { advance, createCluster, pod, POLICIES, putPolicy, useFakeClock } from '../testing/status-cluster.ts';
+import {
+  advance,
+  createCluster,
+  pod,
+  POLICIES,
+  putPolicy,
+  useFakeClock,
+} from '../../testing/status-cluster.ts';
 
 const PODS = '/api/v1/namespaces/shop/pods';
 const POLL = { timeout: 60_000 };

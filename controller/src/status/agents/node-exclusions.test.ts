@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { createCluster, pod, putPolicy } from '../testing/status-cluster.ts';
+import { createCluster, pod, putPolicy } from '../../testing/status-cluster.ts';
 
 const POLL = { timeout: 60_000 };
 

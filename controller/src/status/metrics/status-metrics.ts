@@ -9,7 +9,7 @@ import {
   type PodState,
 } from '@runtime-enforcer/api/status/workloads/workload-state';
 import { Counter, Gauge, Histogram, type Registry } from '@prometheus-io/client';
-import type { Rejection } from './pending-entries.ts';
+import type { Rejection } from '../agents/pending-entries.ts';
 import { observeViolations, type ReadPolicies } from './violation-metrics.ts';
 
 /** The workloads of a namespace by their state, and by whether their application can start a shell. */

@@ -31,8 +31,8 @@ import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { EVENTS } from '@runtime-enforcer/kube/resource-path';
 import { nextEnd } from '@runtime-enforcer/api/policy/exceptions/exceptions';
 import type { IndexedPod } from './pod-index.ts';
-import type { StatusContext } from './status-writer.ts';
-import type { StateCounts } from './status-metrics.ts';
+import type { StatusContext } from '../writing/status-writer.ts';
+import type { StateCounts } from '../metrics/status-metrics.ts';
 
 /** Judging this many pods blocks the event loop, and with it the webhooks, for a few milliseconds. */
 const PODS_PER_TURN = 200;

@@ -2,9 +2,9 @@ import type { AgentClient } from '@runtime-enforcer/rpc/agent-client';
 import type { WatchOptions } from '@runtime-enforcer/rpc/agent-watch';
 import type { ReportedEntry, ReportedViolation } from '@runtime-enforcer/rpc/reported';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { SILENT_LOG } from '../testing/silent.ts';
+import { SILENT_LOG } from '../../testing/silent.ts';
 import { AgentStream, type AgentStreamOptions } from './agent-stream.ts';
-import { createFakeAgent } from '../testing/fake-agent.ts';
+import { createFakeAgent } from '../../testing/fake-agent.ts';
 import { createPolicyReports } from './policy-reports.ts';
 
 const ENTRIES_PER_PAGE = 1_000;

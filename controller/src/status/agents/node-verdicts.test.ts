@@ -9,10 +9,10 @@ import {
   POLICIES,
   putPolicy,
   useFakeClock,
-} from '../testing/status-cluster.ts';
+} from '../../testing/status-cluster.ts';
 import { AGENT_GRACE_MS } from './agent-fleet.ts';
-import { toKnownPolicy } from './known-policy.ts';
-import type { StatusLoop } from './status-loop.ts';
+import { toKnownPolicy } from '../known-policy.ts';
+import type { StatusLoop } from '../status-loop.ts';
 
 const SPEC = { mode: 'protect', defaultRules: { executables: { allowed: ['/app'] } } };
 

@@ -16,7 +16,7 @@ import { createReflector } from '@runtime-enforcer/kube/reflector';
 import { objectPath, type Resource } from '@runtime-enforcer/kube/resource-path';
 import { createWorkQueue } from '@runtime-enforcer/kube/work-queue';
 import type { Logger } from '@runtime-enforcer/telemetry/logger';
-import { createWorkloadUids } from './workload-uids.ts';
+import { createWorkloadUids } from '../pods/workload-uids.ts';
 
 const REPORTS: Resource = { group: 'openreports.io', version: 'v1alpha1', plural: 'reports' };
 const MANAGED_BY_LABEL = 'app.kubernetes.io/managed-by';

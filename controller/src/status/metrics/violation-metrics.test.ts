@@ -1,7 +1,7 @@
 import { API_VERSION, WORKLOAD_POLICY_KIND } from '@runtime-enforcer/api/resources/api-names';
 import { Registry } from '@prometheus-io/client';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { type KnownPolicy, toKnownPolicy } from './known-policy.ts';
+import { type KnownPolicy, toKnownPolicy } from '../known-policy.ts';
 import { observeViolations } from './violation-metrics.ts';
 import { SERIES_LIMITS } from './violation-series.ts';
 
